@@ -3,6 +3,7 @@
 
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { commitDefinition } from "../src/host/build-commit.ts";
 
 const root: string = resolve(import.meta.dir, "..");
 const directory: string = join(root, "dist", "package");
@@ -13,6 +14,7 @@ const { success, logs } = await Bun.build({
   outdir: directory,
   naming: "[name].[ext]",
   target: "bun",
+  define: commitDefinition(),
   minify: true,
   splitting: true,
 });

@@ -4,6 +4,7 @@
 import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { commitDefinition } from "../src/host/build-commit.ts";
 import { installRuntime, targetNamed } from "./targets.ts";
 
 const root: string = resolve(import.meta.dir, "..");
@@ -23,6 +24,7 @@ export function compile(target: string | null, path: string): void {
       "build",
       "--compile",
       ...platform,
+      `--define=midgeCommit=${commitDefinition().midgeCommit}`,
       "--minify",
       "--bytecode",
       "--format=esm",

@@ -36,13 +36,18 @@ logged() {
 
 cd "$work/clone" || exit 1
 version="$(node -p 'require("./package.json").version')"
-check "npm pack works without Bun" npm pack --pack-destination "$work"
+check "npm pack works without Bun" env MIDGE_COMMIT=0123abcd npm pack --pack-destination "$work"
 check "the package has the bundles" tar -tzf "$work/midge-$version.tgz" package/dist/package/main.js
 
 cd "$work/project" || exit 1
 echo '{}' >package.json
 check "npm installs the package" npm install --prefer-offline "$work/midge-$version.tgz"
-check "the command reports the package's version" grep -F "(midge $version)" <(npx --no -- midge --version)
+check "the command reports the package's version and commit" grep -F "(midge $version+0123abcd)" <(npx --no -- midge --version)
+check "midge/node starts a cluster and restarts a member" node -e '
+  require("midge/node").startCluster().then(async (cluster) => {
+    await cluster.servers[0].restart();
+    await cluster.stop();
+  })'
 
 echo 'listen: "127.0.0.1:-1"' >midge.conf
 npx --no -- midge -c midge.conf -P "$work/pid" >"$work/log" 2>&1 &

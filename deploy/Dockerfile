@@ -1,7 +1,8 @@
-# docker build -f deploy/Dockerfile -t midge .
+# docker build -f deploy/Dockerfile --build-arg MIDGE_COMMIT=$(git rev-parse HEAD) -t midge .
 # The executable is cross-compiled, so that a build for another architecture does not run Bun under emulation.
 FROM --platform=$BUILDPLATFORM oven/bun:1.4.5 AS build
 ARG TARGETARCH
+ARG MIDGE_COMMIT
 WORKDIR /midge
 COPY . .
 RUN bun run compile --target="linux-$TARGETARCH" --outfile=dist/midge

@@ -3,14 +3,25 @@
 /// <reference lib="esnext.disposable" />
 
 import type {
+  ClusterMember,
+  CreateClusterOptions,
   CreateServerOptions,
   JetStreamSettings,
   JetStreamWishes,
+  LocalCluster,
   ServerFacts,
   TlsFiles,
 } from "./options.cjs";
 
-export type { CreateServerOptions, JetStreamSettings, JetStreamWishes, TlsFiles };
+export type {
+  ClusterMember,
+  CreateClusterOptions,
+  CreateServerOptions,
+  JetStreamSettings,
+  JetStreamWishes,
+  LocalCluster,
+  TlsFiles,
+};
 
 export interface EmbeddedServer extends ServerFacts, AsyncDisposable {
   /** Opens an in-process client connection, which uses no socket. */
@@ -38,3 +49,6 @@ export declare class ServerError extends Error {
 
 /** Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid. */
 export declare function createServer(wanted?: CreateServerOptions): Promise<EmbeddedServer>;
+
+/** Starts a cluster in this process, and resolves when it accepts replicated streams. Rejects with ServerError. */
+export declare function createCluster(options?: CreateClusterOptions): Promise<LocalCluster>;

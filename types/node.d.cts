@@ -3,14 +3,25 @@
 /// <reference lib="esnext.disposable" />
 
 import type {
+  ClusterMember,
+  CreateClusterOptions,
   CreateServerOptions,
   JetStreamSettings,
   JetStreamWishes,
+  LocalCluster,
   ServerFacts,
   TlsFiles,
 } from "./options.cjs";
 
-export type { CreateServerOptions, JetStreamSettings, JetStreamWishes, TlsFiles };
+export type {
+  ClusterMember,
+  CreateClusterOptions,
+  CreateServerOptions,
+  JetStreamSettings,
+  JetStreamWishes,
+  LocalCluster,
+  TlsFiles,
+};
 
 export interface ServerProcess extends ServerFacts, AsyncDisposable {
   /** Reloads the configuration file. Rejects with ServerError if it is invalid or cannot be applied; the previous one then stays in effect. */
@@ -30,3 +41,6 @@ export declare class ServerError extends Error {
  * The child process exits when this program exits, for any reason, and does not keep this program alive.
  */
 export declare function startServer(options?: CreateServerOptions): Promise<ServerProcess>;
+
+/** Starts a cluster in one child process, and resolves when it accepts replicated streams. Rejects with ServerError. */
+export declare function startCluster(options?: CreateClusterOptions): Promise<LocalCluster>;

@@ -1,5 +1,7 @@
 // Types shared by createServer in "midge" and startServer in "midge/node".
 
+/// <reference lib="esnext.disposable" />
+
 /** All options are optional. By default the server listens on a free port of 127.0.0.1, without authentication or logging. */
 export interface CreateServerOptions {
   /** The address to listen on. Default: the configured address, or "127.0.0.1". */
@@ -13,7 +15,7 @@ export interface CreateServerOptions {
   readonly config?: string;
   /** Like `config`, but read from this file. */
   readonly configFile?: string;
-  /** Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in memory unless the configuration sets a store directory. */
+  /** Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in memory (in a cluster, in a temporary directory) unless the configuration sets a store directory. */
   readonly jetStream?: boolean | JetStreamSettings;
   /** Enables TLS for client connections. Default: as configured. */
   readonly tls?: TlsFiles;
@@ -22,6 +24,41 @@ export interface CreateServerOptions {
   readonly token?: string;
   /** "stderr" logs like the midge executable. By default, the server logs only if the configuration has a `log_file`. */
   readonly log?: "silent" | "stderr";
+}
+
+/** The options apply to every member. By default, three servers with JetStream listen on free ports of 127.0.0.1. */
+export interface CreateClusterOptions extends CreateServerOptions {
+  /** The number of servers, from 2 to 9. Default: 3. */
+  readonly size?: number;
+  /** The cluster's name. Default: "local". The servers are named n1, n2 and so on. */
+  readonly name?: string;
+  /** The first of consecutive client ports. Default: free ports. */
+  readonly port?: number;
+  /** The first of consecutive monitoring ports. Default: free ports. */
+  readonly httpPort?: number;
+  /** Default: true. Each member uses a subdirectory of the store directory, or of a temporary one that `stop` deletes. */
+  readonly jetStream?: boolean | JetStreamSettings;
+}
+
+export interface LocalCluster extends AsyncDisposable {
+  readonly servers: readonly ClusterMember[];
+  /** The client URLs of all members, for the `servers` option of a client. */
+  readonly urls: string[];
+  /** The monitoring URL of the first member. */
+  readonly dashboardUrl: string;
+  /** Stops all members. */
+  stop(): Promise<void>;
+}
+
+/** A member keeps its addresses and its data across restarts. If a quorum is running, each method also waits for a meta leader. */
+export interface ClusterMember extends Omit<ServerFacts, "id"> {
+  readonly monitorUrl: string;
+  readonly isRunning: boolean;
+  /** Shuts the server down gracefully, if it is running. */
+  stop(): Promise<void>;
+  /** Starts the server, if it is stopped. */
+  start(): Promise<void>;
+  restart(): Promise<void>;
 }
 
 /** TLS settings. The files are given as paths and must be in PEM format. */

@@ -86,7 +86,7 @@ jobs:
       - name: Build and push the image
         run: |
           image="ghcr.io/${GITHUB_REPOSITORY,,}"
-          docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 \
+          docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 --build-arg MIDGE_COMMIT="$GITHUB_SHA" \
             --tag "$image:${GITHUB_REF_NAME#v}" --tag "$image:latest" --push .
       - name: Create the release
         env:

@@ -1,9 +1,9 @@
-// Parses the command line like Go's flag package: one or two dashes, and a value after `=` or in the next argument. It has no
-// side effects. The flags are defined in config/flags.ts.
+// Interprets the server's command line. It has no side effects. The flags are defined in config/flags.ts.
 
-import { nearestWord } from "../base/nearest-word.ts";
-import { type FlagDefinition, type Flags, flagDefinitions } from "../config/flags.ts";
+import { type Flags, flagDefinitions } from "../config/flags.ts";
 import { isPort, portForm } from "../config/options/listen-options.ts";
+import { flagValues } from "./command.ts";
+import { type GivenFlag, type Scan, scanFlags, UsageError } from "./flag-scanner.ts";
 
 /** What the command line asks for. */
 export type Request =
@@ -21,29 +21,11 @@ export type Request =
 
 type Value = string | number | boolean;
 
-interface Scan {
-  readonly values: Map<FlagDefinition, Value>;
-  readonly fields: Record<string, Value>;
-  readonly words: readonly string[];
-}
-
-/** A command-line usage error. It is thrown and caught within this file. */
-class Misuse extends Error {}
-
-const definitions: ReadonlyMap<string, FlagDefinition> = new Map(
-  flagDefinitions.flatMap((definition) =>
-    definition.names.map((name): [string, FlagDefinition] => [name, definition]),
-  ),
-);
-
-const trueValues: ReadonlySet<string> = new Set(["1", "t", "T", "TRUE", "true", "True"]);
-const falseValues: ReadonlySet<string> = new Set(["0", "f", "F", "FALSE", "false", "False"]);
-
 export function parseArguments(args: readonly string[]): Request {
   try {
-    return requestOf(scanArguments(args));
+    return requestOf(scanFlags(args, flagDefinitions, "server"));
   } catch (failure) {
-    if (failure instanceof Misuse) {
+    if (failure instanceof UsageError) {
       return { kind: "misused", message: failure.message };
     }
     throw failure;
@@ -51,33 +33,32 @@ export function parseArguments(args: readonly string[]): Request {
 }
 
 function requestOf(scan: Scan): Request {
-  const hasFlag = (name: string): boolean => givenValue(scan, name) === true;
-  if (hasFlag("v")) {
+  const flags = serverFlags(scan.given);
+  const values = flagValues(scan.given);
+  if (values.has("version")) {
     return { kind: "version" };
   }
-  if (hasFlag("h")) {
+  if (values.has("help")) {
     return { kind: "help" };
   }
-  if (hasFlag("help_tls")) {
+  if (values.has("help_tls")) {
     return { kind: "tls-help" };
   }
   const word = scan.words[0];
   if (word !== undefined) {
     return requestOfWord(word);
   }
-  const command = givenValue(scan, "sl");
-  if (typeof command === "string" && command !== "") {
+  const command = values.get("signal");
+  if (command) {
     return { kind: "signal", command };
   }
-  // The cast is safe: each field was set by a flag whose definition has the matching type.
-  const flags = scan.fields as Flags;
-  const reloadTo = givenValue(scan, "test_reload");
-  if (typeof reloadTo === "string" && reloadTo !== "") {
-    return hasFlag("t")
+  const reloadTo = values.get("test_reload");
+  if (reloadTo) {
+    return values.has("t")
       ? { kind: "check", flags, reloadTo }
       : { kind: "refused", message: "--test_reload can only be used together with -t" };
   }
-  return { kind: hasFlag("t") ? "check" : "serve", flags };
+  return { kind: values.has("t") ? "check" : "serve", flags };
 }
 
 function requestOfWord(word: string): Request {
@@ -91,89 +72,35 @@ function requestOfWord(word: string): Request {
   }
 }
 
-function givenValue(scan: Scan, name: string): Value | undefined {
-  const definition = definitions.get(name);
-  return definition === undefined ? undefined : scan.values.get(definition);
-}
-
-function scanArguments(args: readonly string[]): Scan {
-  const scan = { values: new Map<FlagDefinition, Value>(), fields: {} };
-  let index = 0;
-  while (index < args.length) {
-    const arg = args[index] ?? "";
-    if (arg.length < 2 || !arg.startsWith("-")) {
-      break;
+/** Ignores the flags that are not the server's. Throws UsageError. */
+export function serverFlags(given: readonly GivenFlag[]): Flags {
+  const fields: Record<string, Value> = {};
+  for (const one of given) {
+    for (const field of flagDefinitions.find((flag) => flag === one.flag)?.fields ?? []) {
+      fields[field] = typedValue(one);
     }
-    index += 1;
-    if (arg === "--") {
-      break;
-    }
-    index += takeFlag(scan, arg, args[index]);
   }
-  return { ...scan, words: args.slice(index) };
+  // The cast is safe: each field was set by a flag whose definition has the matching type.
+  return fields as Flags;
 }
 
-/** Parses one flag and returns the number of following arguments that it consumed. */
-function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefined): 0 | 1 {
-  const text = arg.startsWith("--") ? arg.slice(2) : arg.slice(1);
-  if (text === "" || text.startsWith("-") || text.startsWith("=")) {
-    throw new Misuse(`bad flag syntax: ${arg}`);
-  }
-  const separatorAt = text.indexOf("=", 1);
-  const name = separatorAt < 0 ? text : text.slice(0, separatorAt);
-  const definition = definitions.get(name);
-  if (definition === undefined) {
-    const nearest = nearestWord(name, [...definitions.keys()]);
-    const hint = nearest === null ? "-h lists all flags" : `did you mean -${nearest}?`;
-    throw new Misuse(`flag provided but not defined: -${name} (${hint})`);
-  }
-  const attached = separatorAt < 0 ? undefined : text.slice(separatorAt + 1);
-  if (definition.kind === "boolean") {
-    const word = attached?.toLowerCase() ?? "";
-    record(scan, definition, word === definition.word ? word : booleanOf(name, attached ?? "true"));
-    return 0;
-  }
-  const given = attached ?? next;
-  if (given === undefined) {
-    throw new Misuse(`flag needs an argument: -${name}`);
-  }
-  record(scan, definition, valueOfKind(definition.kind, name, given));
-  return attached === undefined ? 1 : 0;
-}
-
-function record(scan: Omit<Scan, "words">, definition: FlagDefinition, value: Value): void {
-  scan.values.set(definition, value);
-  for (const field of definition.fields) {
-    scan.fields[field] = value;
-  }
-}
-
-function valueOfKind(kind: FlagDefinition["kind"], name: string, text: string): Value {
-  switch (kind) {
-    case "integer":
+function typedValue({ flag, name, value }: GivenFlag): Value {
+  const text = String(value);
+  switch (flag.value) {
+    case "NUMBER":
       return integerOf(name, text, "an integer");
-    case "port": {
+    case "PORT": {
       const port = integerOf(name, text, portForm);
       return isPort(port) ? port : mismatch(name, text, portForm);
     }
     default:
-      return text;
+      return value;
   }
 }
 
 function mismatch(name: string, text: string, takes: string): never {
-  throw new Misuse(`invalid value ${JSON.stringify(text)} for flag -${name}: it takes ${takes}`);
-}
-
-function booleanOf(name: string, text: string): boolean {
-  if (trueValues.has(text)) {
-    return true;
-  }
-  if (falseValues.has(text)) {
-    return false;
-  }
-  throw new Misuse(
-    `invalid boolean value ${JSON.stringify(text)} for -${name}: it takes true or false`,
+  throw new UsageError(
+    `invalid value ${JSON.stringify(text)} for flag -${name}: it takes ${takes}`,
   );
 }
 

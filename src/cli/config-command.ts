@@ -4,8 +4,7 @@
 import { maxOf } from "../base/lists.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
 import { ConfigError } from "../config/config-error.ts";
-import type { Flags } from "../config/flags.ts";
-import type { ConfigPorts } from "../config/load.ts";
+import { type Flags, flagDefinitions } from "../config/flags.ts";
 import { type CheckedConfig, checkConfig } from "../config/report/check.ts";
 import {
   type ConfigDiagnostic,
@@ -17,81 +16,62 @@ import { configSchema } from "../config/report/schema.ts";
 import { type EffectiveValue, formatConfig } from "../config/report/show.ts";
 import { nodeOf } from "../config/report/warnings.ts";
 import type { Host } from "../ports/host.ts";
+import { jetStreamObstacles } from "../server/jetstream-obstacles.ts";
 import { openListeners } from "../server/open-listeners.ts";
 import { Server } from "../server/server.ts";
-import { parseArguments } from "./arguments.ts";
+import { serverFlags } from "./arguments.ts";
+import { type Command, type CommandDeps, type CommandLine, jsonFlag, operands } from "./command.ts";
 
 /** The text for stdout, and the exit code. */
-export interface CommandOutput {
+interface Report {
   readonly text: string;
   readonly code: number;
 }
 
-export interface ConfigCommandDeps {
-  readonly ports: ConfigPorts;
-  readonly host: Host;
-}
+const overrides = flagDefinitions.filter(({ fields }) => fields.length > 0);
 
-export const configUsage = `Usage: PROGRAM config check FILE [--json] [--strict] [flags]
-       PROGRAM config show FILE [--json] [flags]
-       PROGRAM config schema
-`;
+export const configCommand: Command = {
+  name: "config",
+  summary: "validate a configuration, or print its effective settings or the schema",
+  forms: [
+    "check FILE [--json] [--strict] [server flags]",
+    "show FILE [--json] [server flags]",
+    "schema",
+  ],
+  description: `check reports errors and warnings. show prints each effective setting and its origin. Both apply the server's flags to the
+file. schema prints the JSON schema of the configuration file.`,
+  flags: [jsonFlag, { names: ["strict"], help: "with check, also fail on warnings" }],
+  actions: { check: overrides, show: overrides, schema: [] },
+  run: (line, deps) => {
+    const { text, code } = reportFor(line, deps);
+    deps.print(text);
+    return code;
+  },
+};
 
-export function configCommand(args: readonly string[], deps: ConfigCommandDeps): CommandOutput {
-  const [command = "", ...rest] = args;
-  const options = new Set<string>(rest.filter((word) => word === "--json" || word === "--strict"));
-  const words = rest.filter((word) => !options.has(word));
-  switch (command) {
-    case "schema":
-      return words.length === 0 ? { text: json(configSchema()), code: 0 } : misused();
-    case "check":
-    case "show": {
-      const flags = flagsOf(words);
-      if (flags === null) {
-        return misused();
-      }
-      if ("text" in flags) {
-        return flags;
-      }
-      const isJson = options.has("--json");
-      return command === "show"
-        ? show(flags, isJson, deps)
-        : check(flags, isJson, options.has("--strict"), deps);
-    }
-    default:
-      return misused();
+function reportFor(line: CommandLine, deps: CommandDeps): Report {
+  if (line.action === "schema") {
+    operands(line);
+    return { text: json(configSchema()), code: 0 };
   }
-}
-
-function misused(): CommandOutput {
-  return { text: configUsage, code: 1 };
+  const [config = ""] = operands(line, "FILE");
+  const flags = { ...serverFlags(line.given), config };
+  const isJson = line.flags.has("json");
+  return line.action === "show"
+    ? show(flags, isJson, deps)
+    : check(flags, isJson, line.flags.has("strict"), deps);
 }
 
 function json(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`;
 }
 
-/** Returns null if the file is missing or the flags request another command, and the output to print if a flag is invalid. */
-function flagsOf(
-  words: readonly string[],
-): (Flags & { readonly config: string }) | CommandOutput | null {
-  const [file = "", ...others] = words;
-  if (file === "" || file.startsWith("-")) {
-    return null;
-  }
-  const request = parseArguments(others);
-  if (request.kind === "misused" || request.kind === "refused") {
-    return { text: `${request.message}\n`, code: 1 };
-  }
-  return request.kind === "serve" ? { ...request.flags, config: file } : null;
-}
-
 function check(
   flags: Flags & { readonly config: string },
   isJson: boolean,
   isStrict: boolean,
-  { ports, host }: ConfigCommandDeps,
-): CommandOutput {
+  { ports, host }: CommandDeps,
+): Report {
   const checked = checkConfig(flags, ports);
   const all = [...checked.remarks, ...checkServer(checked, flags.config, host)].toSorted(
     byLocation,
@@ -117,10 +97,16 @@ function checkServer(
     return [];
   }
   try {
-    const { authenticator } = new Server(options, host, null).broker;
-    return Array.from(openListeners(options, authenticator, host.crypto), ({ keys, reason }) =>
-      diagnosticAt("warning", nodeOf(entries, keys), reason),
-    );
+    const server = new Server(options, host, null);
+    const open = openListeners(options, server.broker.authenticator, host.crypto);
+    return [
+      ...Array.from(open, ({ keys, reason }) =>
+        diagnosticAt("warning", nodeOf(entries, keys), reason),
+      ),
+      ...Array.from(jetStreamObstacles(server), ({ severity, account, reason }) =>
+        diagnosticAt(severity, nodeOf(entries, "accounts", account, "jetstream"), reason),
+      ),
+    ];
   } catch (failure) {
     const prefix = accountsLocation === null ? "" : `${accountsLocation}: `;
     const errors = messageOrRethrow(failure).split("\n");
@@ -138,7 +124,7 @@ function counted(count: number, what: string): string {
   return `${count === 0 ? "no" : count} ${what}${count === 1 ? "" : "s"}`;
 }
 
-function show(flags: Flags, isJson: boolean, { ports }: ConfigCommandDeps): CommandOutput {
+function show(flags: Flags, isJson: boolean, { ports }: CommandDeps): Report {
   try {
     const values = formatConfig(flags, ports);
     return { text: isJson ? json(values) : table(values), code: 0 };

@@ -1,59 +1,62 @@
 // Implements the `dead-letters` command, which lists, resends or discards the dead letters in a stream.
 
-import { messageOf } from "../base/server-error.ts";
 import { protocolWord } from "../client/client-connection.ts";
 import { type DeadLetter, DeadLetterStream } from "../client/dead-letter-stream.ts";
-import type { Host } from "../ports/host.ts";
+import { logIn } from "./client-login.ts";
 import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
   type CommandOutput,
-  logIn,
-  loginUsage,
-  parseClientArguments,
+  type FlagValues,
+  jsonFlag,
+  operands,
   printable,
-} from "./client-login.ts";
+  requireUsage,
+} from "./command.ts";
+import { loginFlags } from "./login-settings.ts";
 
-const usage = `Usage: PROGRAM dead-letters list STREAM [--subject SUBJECT] [--json]
-       PROGRAM dead-letters resend|discard STREAM SEQUENCE...
-       PROGRAM dead-letters resend|discard STREAM --all [--subject SUBJECT]
+export const deadLettersCommand: Command = {
+  name: "dead-letters",
+  summary: "list, resend or discard the dead letters in a stream",
+  forms: [
+    "list STREAM [--subject SUBJECT] [--json]",
+    "resend|discard STREAM SEQUENCE...",
+    "resend|discard STREAM --all [--subject SUBJECT]",
+  ],
+  description:
+    "STREAM is the stream that stores the dead letters. resend publishes each to its original subject, then deletes it.",
+  flags: [
+    { names: ["all"], help: "select every dead letter" },
+    { names: ["subject"], value: "SUBJECT", help: "only those that are stored under this subject" },
+    jsonFlag,
+    ...loginFlags,
+  ],
+  actions: { list: [], resend: [], discard: [] },
+  run,
+};
 
-STREAM is the stream that stores the dead letters. resend publishes each to its original subject, then deletes it.
-
-${loginUsage}`;
-
-interface Command {
+interface Selection {
   readonly action: "list" | "resend" | "discard";
   readonly stream: string;
   readonly sequences: readonly number[];
-  readonly flags: ReadonlyMap<string, string>;
+  readonly flags: FlagValues;
 }
 
-/** Returns the exit code. */
-export async function deadLettersCommand(
-  args: readonly string[],
-  host: Host,
-  output: CommandOutput,
-): Promise<number> {
-  const command = parseCommand(args);
-  if (command === null) {
-    output.print(usage.replaceAll("PROGRAM", output.program));
-    return args.includes("-h") || args.includes("--help") ? 0 : 1;
-  }
-  const login = await logIn(host, command.flags).catch((failure: unknown) => {
-    output.fail(messageOf(failure));
-    return null;
-  });
-  if (login === null) {
-    return 1;
-  }
-  const { client, prefix } = login;
-  const letters = new DeadLetterStream(client, host.clock, command.stream, prefix);
-  const isComplete = await run(command, letters, output);
-  client.close();
-  return isComplete ? 0 : 1;
+async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
+  const selection = selectionOf(line);
+  using login = await logIn(deps.host, line.flags);
+  const letters = new DeadLetterStream(
+    login.client,
+    deps.host.clock,
+    selection.stream,
+    login.prefix,
+  );
+  return (await applyTo(selection, letters, deps)) ? 0 : 1;
 }
 
-async function run(
-  { action, stream, sequences, flags }: Command,
+async function applyTo(
+  { action, stream, sequences, flags }: Selection,
   letters: DeadLetterStream,
   { print, fail }: CommandOutput,
 ): Promise<boolean> {
@@ -93,23 +96,16 @@ function describe(letter: DeadLetter): string {
   return `${seq}  ${time}  ${subject}  ${stream} > ${consumer}  deliveries: ${deliveries}  ${why}`;
 }
 
-/** Returns null if the arguments are invalid. */
-function parseCommand(args: readonly string[]): Command | null {
-  const parsed = parseClientArguments(args, ["subject"], ["all", "json"]);
-  return parsed && commandOf(parsed.words, new Map(parsed.flags));
-}
-
-function commandOf(words: readonly string[], flags: ReadonlyMap<string, string>): Command | null {
-  const [action, stream = "", ...numbers] = words;
-  if (action !== "list" && action !== "resend" && action !== "discard") {
-    return null;
-  }
+function selectionOf(line: CommandLine): Selection {
+  const { flags } = line;
+  const action = line.action === "resend" || line.action === "discard" ? line.action : "list";
   const isForAll = action === "list" || flags.has("all");
-  const isSelectionValid = isForAll
-    ? numbers.length === 0
-    : numbers.length > 0 && !flags.has("subject");
-  const areNumbers = numbers.every((text) => /^[1-9]\d{0,14}$/.test(text));
-  return protocolWord.test(stream) && isSelectionValid && areNumbers
-    ? { action, stream, sequences: numbers.map(Number), flags }
-    : null;
+  const [stream = "", ...numbers] = isForAll ? operands(line, "STREAM") : line.words;
+  requireUsage(protocolWord.test(stream), "STREAM must be the name of a stream");
+  requireUsage(isForAll || numbers.length > 0, `${action} needs sequences or --all`);
+  requireUsage(isForAll || !flags.has("subject"), "--subject needs --all");
+  for (const text of numbers) {
+    requireUsage(/^[1-9]\d{0,14}$/.test(text), `invalid sequence ${JSON.stringify(text)}`);
+  }
+  return { action, stream, sequences: numbers.map(Number), flags };
 }

@@ -10,10 +10,32 @@ import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
 import { storeDirectoryOf } from "../server/jetstream-settings.ts";
+import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
+  jsonFlag,
+  operands,
+  requireUsage,
+} from "./command.ts";
 
-export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--json]   check a store_dir that no server is using
-       PROGRAM doctor URL [--json]                       check a running server through its monitoring port
-`;
+export const doctorCommand: Command = {
+  name: "doctor",
+  summary: "diagnose a store or a running server and suggest fixes",
+  forms: ["DIR [-c FILE] [--quick] [--json]", "URL|HOST:PORT [--json]"],
+  description: `Checks a store_dir that no server is using, or a running server and its cluster through the monitoring port.
+The exit code is 1 if there is an error.`,
+  flags: [
+    {
+      names: ["c", "config"],
+      value: "FILE",
+      help: "the server's configuration, for an encryption key",
+    },
+    { names: ["quick"], help: "do not read every message" },
+    jsonFlag,
+  ],
+  run,
+};
 
 interface DoctorArguments {
   readonly target: string;
@@ -22,18 +44,8 @@ interface DoctorArguments {
   readonly isJson: boolean;
 }
 
-/** Returns the exit code, which is 1 if there is any error. */
-export async function doctorCommand(
-  args: readonly string[],
-  host: Host,
-  ports: ConfigPorts,
-  print: (text: string) => void,
-): Promise<number> {
-  const parsed = parseArguments(args);
-  if (parsed === null) {
-    print(doctorUsage);
-    return 1;
-  }
+async function run(line: CommandLine, { host, ports, print }: CommandDeps): Promise<number> {
+  const parsed = argumentsOf(line, host);
   const diagnostics: Diagnostic[] = [];
   try {
     for await (const diagnostic of examine(parsed, host, ports)) {
@@ -67,18 +79,20 @@ function reasonOf(failure: unknown): string {
   return messageOf(failure);
 }
 
-function parseArguments(args: readonly string[]): DoctorArguments | null {
-  const words = [...args];
-  const take = (name: string): boolean => {
-    const at = words.indexOf(name);
-    return at >= 0 && words.splice(at, 1).length > 0;
+function argumentsOf(line: CommandLine, { disk }: Host): DoctorArguments {
+  const { flags } = line;
+  const [word = ""] = operands(line, "DIR|URL");
+  requireUsage(
+    isUrl(word) || !word.includes("://"),
+    "doctor needs the URL of the monitoring port, such as http://127.0.0.1:8222",
+  );
+  const isAddress = /:\d{1,5}$/.test(word.split("/")[0] ?? "") && !disk.exists(word);
+  return {
+    target: isAddress ? `http://${word.replace(/^:/, "127.0.0.1:")}` : word,
+    config: flags.get("config") ?? null,
+    isQuick: flags.has("quick"),
+    isJson: flags.has("json"),
   };
-  const [isQuick, isJson] = [take("--quick"), take("--json")];
-  const at = words.indexOf("-c");
-  const [, config = null] = at < 0 ? [] : words.splice(at, 2);
-  const [target = "", ...others] = words;
-  const isMisused = target === "" || target.startsWith("-") || others.length > 0;
-  return isMisused ? null : { target, config, isQuick, isJson };
 }
 
 function isUrl(target: string): boolean {

@@ -3,9 +3,8 @@
 import { plural } from "../base/plural.ts";
 import { ServerError } from "../base/server-error.ts";
 import { trimEnd } from "../base/trim.ts";
-import { type ConfigPorts, configure } from "../config/load.ts";
+import { configure } from "../config/load.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
-import type { Host } from "../ports/host.ts";
 import { acceptClusterPlan, declareServerLost } from "../server/import-directory.ts";
 import {
   describeStream,
@@ -14,45 +13,56 @@ import {
   StoreImport,
   type StoreImportDeps,
 } from "../server/store-import.ts";
+import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
+  operands,
+  requireAtMostOne,
+  requireUsage,
+} from "./command.ts";
 
-const importUsage = `Usage: PROGRAM import --check DIR [-c FILE]          report what would be imported; changes nothing
-       PROGRAM import [--skip-damaged] DIR [-c FILE]  import now, instead of when the server starts
-       PROGRAM import --accept DIR                    accept the choices that stopped a cluster's import
-       PROGRAM import --without SERVER DIR [-c FILE]  stop waiting for a server that no longer exists
-
-DIR is the store_dir of a stopped nats-server. FILE is its configuration, which is needed for an encryption key.
-With --skip-damaged, everything that is readable is imported although there are errors.
+export const importCommand: Command = {
+  name: "import",
+  summary: "import the store of a stopped nats-server, or only check it",
+  forms: ["[--check | --skip-damaged | --accept | --without SERVER] DIR [-c FILE]"],
+  description: `Imports now, instead of when the server starts. DIR is the store_dir of a stopped nats-server.
 
 A cluster's import stops if it would leave out a stream with messages, or if replicas differ without a majority.
 To accept the choices in its log, run --accept on every server. To choose differently, move the unwanted replica
 out of its server's DIR/jetstream and delete DIR/midge-data there. In both cases, restart every server.
 
 A cluster's import waits for every server of nats-server's meta group. Run --without on any one waiting server, with
-the name or peer ID that its log shows. Also remove the lost server from the routes of every configuration.
-`;
+the name or peer ID that its log shows. Also remove the lost server from the routes of every configuration.`,
+  flags: [
+    { names: ["check"], help: "report what would be imported; changes nothing" },
+    {
+      names: ["skip-damaged"],
+      help: "import everything that is readable, although there are errors",
+    },
+    { names: ["accept"], help: "accept the choices that stopped a cluster's import" },
+    {
+      names: ["without"],
+      value: "SERVER",
+      help: "stop waiting for a server that no longer exists",
+    },
+    {
+      names: ["c", "config"],
+      value: "FILE",
+      help: "the server's configuration, for an encryption key",
+    },
+  ],
+  run,
+};
 
 /** Returns the exit code, which is 1 if the check found an error. Throws ServerError if the import fails. */
-export async function importCommand(
-  args: readonly string[],
-  host: Host,
-  ports: ConfigPorts,
-  print: (text: string) => void,
-): Promise<number> {
-  const words = [...args];
-  const take = (name: string, count: number): readonly string[] =>
-    words.includes(name) ? words.splice(words.indexOf(name), count) : [];
-  const isCheck = take("--check", 1).length > 0;
-  const skipsDamaged = take("--skip-damaged", 1).length > 0;
-  const accepts = take("--accept", 1).length > 0;
-  const [without, lost] = take("--without", 2);
-  const [flag, config] = [...take("-c", 2), ...take("--config", 2)];
-  const [target = "", ...others] = words;
-  const isMisused = target === "" || target.startsWith("-") || others.length > 0;
-  const modes = [isCheck, skipsDamaged, accepts, without].filter(Boolean).length;
-  if (isMisused || modes > 1 || (flag && !config) || (without && !lost)) {
-    print(importUsage.replaceAll("PROGRAM", host.process.executableName));
-    return target === "-h" || target === "--help" ? 0 : 1;
-  }
+async function run(line: CommandLine, { host, ports, print }: CommandDeps): Promise<number> {
+  const { flags } = line;
+  const [target = ""] = operands(line, "DIR");
+  const [lost, config] = [flags.get("without"), flags.get("config")];
+  requireAtMostOne(flags, "check", "skip-damaged", "accept", "without");
+  requireUsage(lost !== "", "--without needs the name of a server");
+  requireUsage(config !== "", "-c needs the name of a file");
   const configured = config === undefined ? null : configure({ config }, ports).options;
   const options = configured?.jetStream ?? defaultJetStreamOptions;
   const listener: ImportListener = {
@@ -66,12 +76,12 @@ export async function importCommand(
     print(`the import will continue without ${server}, unless that server has responded\n`);
     return 0;
   }
-  if (accepts) {
+  if (flags.has("accept")) {
     acceptClusterPlan(host, work.imported);
     print("accepted: do the same on every server, then restart them\n");
     return 0;
   }
-  return checkOrImport(work, isCheck, skipsDamaged, print);
+  return checkOrImport(work, flags.has("check"), flags.has("skip-damaged"), print);
 }
 
 async function checkOrImport(

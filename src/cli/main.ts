@@ -18,19 +18,12 @@ import { jitWarning } from "../host/bun-process.ts";
 import { loneClient } from "../host/lone-client.ts";
 import { writeToStandardError } from "../host/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
-import { product } from "../protocol/version.ts";
+import { buildVersion, serverVersion } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
-import { configCommand } from "./config-command.ts";
-import { deadLettersCommand } from "./dead-letters-command.ts";
-import { doctorCommand } from "./doctor-command.ts";
-import { importCommand } from "./import-command.ts";
-import { oidcCommand } from "./oidc-command.ts";
-import { rebalanceCommand } from "./rebalance-command.ts";
+import { commands, runCommand } from "./commands.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
-import { tierCommand } from "./tier-command.ts";
 import { tlsHelp, usage } from "./usage.ts";
-import { verifyCommand } from "./verify-command.ts";
 
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;
@@ -52,8 +45,18 @@ function fail(message: string): 1 {
   return 1;
 }
 
-async function readInput(): Promise<string> {
-  return (await process.stdin.setEncoding("utf8").toArray()).join("");
+async function* inputLines(): AsyncIterable<string> {
+  // A server reads no input, and does not load this module.
+  const { createInterface } = await import("node:readline");
+  yield* createInterface({ input: process.stdin });
+}
+
+function interrupted(): Promise<void> {
+  return new Promise((resolve) => {
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+      process.on(signal, () => resolve());
+    }
+  });
 }
 
 const processes: ProcessTable = {
@@ -189,9 +192,9 @@ async function serve(flags: Flags): Promise<number> {
 function runRequest(request: Request): number | Promise<number> {
   switch (request.kind) {
     case "version":
-      return print(`${program}: ${product}\n`);
+      return print(`${program}: v${serverVersion} (midge ${buildVersion(host.process)})\n`);
     case "help":
-      return print(usage(program));
+      return print(usage(program, commands));
     case "tls-help":
       return print(tlsHelp());
     case "misused":
@@ -210,37 +213,11 @@ function runRequest(request: Request): number | Promise<number> {
   }
 }
 
-function explain(args: readonly string[]): number {
-  const { text, code } = configCommand(args, { ports, host });
-  print(text.replaceAll("PROGRAM", program));
-  return code;
-}
-
 async function main(): Promise<number> {
-  const [command, ...args] = process.argv.slice(2);
+  const args = process.argv.slice(2);
+  const deps = { program, print, fail, host, ports, inputLines, interrupted };
   try {
-    switch (command) {
-      case "config":
-        return explain(args);
-      case "import":
-        return await importCommand(args, host, ports, print);
-      case "tier":
-        return await tierCommand(args, host, { program, print, fail });
-      case "dead-letters":
-        return await deadLettersCommand(args, host, { program, print, fail });
-      case "verify":
-        return await verifyCommand(args, host, { program, print, fail });
-      case "oidc":
-        return await oidcCommand(args, host, { program, print, fail, ports, readInput });
-      case "rebalance":
-        return await rebalanceCommand(args, host, { program, print, fail });
-      case "doctor":
-        return await doctorCommand(args, host, ports, (text) => {
-          print(text.replaceAll("PROGRAM", program));
-        });
-      default:
-        return await runRequest(parseArguments(process.argv.slice(2)));
-    }
+    return (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args)));
   } catch (failure) {
     return fail(messageOrRethrow(failure));
   }

@@ -7,7 +7,7 @@ import { claimAt, unmetCondition } from "../auth/oidc/rules.ts";
 import { entryFor, quoted, readToken, timeText } from "../auth/oidc/token.ts";
 import { TokenVerifier } from "../auth/oidc/token-verifier.ts";
 import { ServerError } from "../base/server-error.ts";
-import { type ConfigPorts, configure } from "../config/load.ts";
+import { configure } from "../config/load.ts";
 import type { OidcRule } from "../config/options/oidc-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { RateLimit } from "../config/options/rate-limit-options.ts";
@@ -16,19 +16,26 @@ import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { SilentLog } from "../host/silent-log.ts";
 import type { Host } from "../ports/host.ts";
-import { type CommandOutput, printable } from "./client-login.ts";
+import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
+  jsonFlag,
+  operands,
+  printable,
+} from "./command.ts";
 
-const usage = `Usage: PROGRAM oidc explain CONFIG [TOKEN | FILE | -] [--json]
-
-Verifies an OpenID Connect token as a server with the configuration file CONFIG would, and prints the account, permissions
+export const oidcCommand: Command = {
+  name: "oidc",
+  summary: "show what a configuration grants to an OpenID Connect token",
+  forms: ["explain CONFIG [TOKEN | FILE | -] [--json]"],
+  description: `Verifies an OpenID Connect token as a server with the configuration file CONFIG would, and prints the account, permissions
 and limits that it is granted, or why it is rejected. Give the token itself, a file that contains it, or - (the default)
-for standard input. The exit code is 1 if the token is rejected.
-`;
-
-export interface OidcCommandDeps extends CommandOutput {
-  readonly ports: ConfigPorts;
-  readonly readInput: () => Promise<string>;
-}
+for standard input. The exit code is 1 if the token is rejected.`,
+  flags: [jsonFlag],
+  actions: { explain: [] },
+  run,
+};
 
 /** The fields of the JSON output. */
 interface Explanation {
@@ -42,18 +49,9 @@ interface Explanation {
 type Grant = ReturnType<typeof grantOf>;
 
 /** Returns the exit code. Rejects with ServerError if the configuration or the token's file cannot be read. */
-export async function oidcCommand(
-  args: readonly string[],
-  host: Host,
-  deps: OidcCommandDeps,
-): Promise<number> {
-  const words = args.filter((word) => word !== "--json");
-  const [action, config, source = "-", ...others] = words;
-  const hasFlag = words.some((word) => word !== "-" && word.startsWith("-"));
-  if (action !== "explain" || config === undefined || others.length > 0 || hasFlag) {
-    deps.print(usage.replaceAll("PROGRAM", deps.program));
-    return args.includes("--help") || args.includes("-h") ? 0 : 1;
-  }
+async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
+  const { host } = deps;
+  const [config = "", source = "-"] = operands(line, "CONFIG", "[TOKEN]");
   if (looksLikeJwt(config)) {
     throw new ServerError("usage", "give the configuration file first, and then the token");
   }
@@ -61,10 +59,11 @@ export async function oidcCommand(
   if (options.oidc.length === 0) {
     throw new ServerError("usage", `${config} has no oidc block`);
   }
-  const token = source === "-" ? await deps.readInput() : tokenAt(source, host);
+  const token =
+    source === "-" ? (await Array.fromAsync(deps.inputLines())).join("\n") : tokenAt(source, host);
   const explanation = await explain(token, options, host);
   deps.print(
-    args.includes("--json")
+    line.flags.has("json")
       ? `${JSON.stringify(explanation, null, 2)}\n`
       : `${linesOf(explanation).map(printable).join("\n")}\n`,
   );

@@ -3,26 +3,38 @@
 import { utf8Bytes } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
 import { type Result, refused } from "../base/result.ts";
-import { messageOf } from "../base/server-error.ts";
 import { requestApi } from "../client/api-request.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
+import { type Login, logIn } from "./client-login.ts";
 import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
   type CommandOutput,
-  type Login,
-  logIn,
-  loginUsage,
-  parseClientArguments,
+  integerFlag,
+  operands,
   printable,
-} from "./client-login.ts";
+} from "./command.ts";
+import { loginFlags } from "./login-settings.ts";
 
-const usage = `Usage: PROGRAM rebalance [--apply] [--parallel N]
-
-Shows the moves that would give every server its share of the stream replicas. Needs a user of the system account.
-
-        --apply              carry out the moves, and report their progress
-        --parallel N         move up to N replicas at once (default: 1, at most 16)
-${loginUsage}`;
+export const rebalanceCommand: Command = {
+  name: "rebalance",
+  summary: "show or make the moves that even out the replicas in a cluster",
+  forms: ["[--apply] [--parallel N]"],
+  description:
+    "Shows the moves that would give every server its share of the stream replicas. Needs a user of the system account.",
+  flags: [
+    { names: ["apply"], help: "carry out the moves, and report their progress" },
+    {
+      names: ["parallel"],
+      value: "N",
+      help: "move up to N replicas at once (default: 1, at most 16)",
+    },
+    ...loginFlags,
+  ],
+  run,
+};
 
 const maxParallel = 16;
 const requestMillis = 8000;
@@ -41,30 +53,12 @@ interface Move {
   readonly to: string;
 }
 
-/** Returns the exit code. */
-export async function rebalanceCommand(
-  args: readonly string[],
-  host: Host,
-  output: CommandOutput,
-): Promise<number> {
-  const parsed = parseClientArguments(args, ["parallel"], ["apply"]);
-  const flags = new Map(parsed?.flags);
-  const parallel = Number(flags.get("parallel") ?? 1);
-  const isInRange = Number.isInteger(parallel) && parallel >= 1 && parallel <= maxParallel;
-  if (parsed === null || parsed.words.length > 0 || !isInRange) {
-    output.print(usage.replaceAll("PROGRAM", output.program));
-    return args.includes("-h") || args.includes("--help") ? 0 : 1;
-  }
-  const login = await logIn(host, flags).catch((failure: unknown) => {
-    output.fail(messageOf(failure));
-    return null;
-  });
-  if (login === null) {
-    return 1;
-  }
-  const isComplete = await new Rebalance(host, login, output).run(flags.has("apply"), parallel);
-  login.client.close();
-  return isComplete ? 0 : 1;
+async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
+  operands(line);
+  const { flags } = line;
+  const parallel = integerFlag(flags, "parallel", 1, maxParallel) ?? 1;
+  using login = await logIn(deps.host, flags);
+  return (await new Rebalance(deps.host, login, deps).run(flags.has("apply"), parallel)) ? 0 : 1;
 }
 
 class Rebalance {

@@ -9,53 +9,75 @@ import { protocolWord } from "../client/client-connection.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
+import { type Login, logIn } from "./client-login.ts";
 import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
   type CommandOutput,
-  type Login,
-  logIn,
-  loginUsage,
-  parseClientArguments,
+  integerFlag,
+  jsonFlag,
+  operands,
   printable,
-} from "./client-login.ts";
+  requireAtMostOne,
+  requireUsage,
+} from "./command.ts";
+import { loginFlags } from "./login-settings.ts";
 
-const usage = `Usage: PROGRAM tier list [--json]
-       PROGRAM tier restore STREAM [--copy ID | --latest] [--as NAME] [--subjects LIST] [OPTIONS]
-       PROGRAM tier restore --all [--latest] [OPTIONS]
-       PROGRAM tier release STREAM --copy ID [--force]
+const copyFlag = {
+  names: ["copy"],
+  value: "ID",
+  help: "the copy, as shown by list; restore needs it only if there are several",
+};
 
-list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream and its
+export const tierCommand: Command = {
+  name: "tier",
+  summary: "list or restore the streams in the bucket of tiered storage",
+  forms: [
+    "list [--json]",
+    "restore STREAM [--copy ID | --latest] [--as NAME] [--subjects LIST] [flags]",
+    "restore --all [--latest] [flags]",
+    "release STREAM --copy ID [--force]",
+  ],
+  description: `list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream and its
 durable consumers from the bucket, up to its last upload, without downloading its messages. release permanently deletes a
-copy whose servers no longer exist, and the objects that no other copy uses.
+copy whose servers no longer exist, and the objects that no other copy uses.`,
+  flags: loginFlags,
+  actions: {
+    list: [jsonFlag],
+    restore: [
+      { names: ["all"], help: "restore every stream in the bucket that the account does not have" },
+      copyFlag,
+      { names: ["latest"], help: "of several copies, restore the one that was updated last" },
+      { names: ["as"], value: "NAME", help: "give the restored stream another name" },
+      { names: ["subjects"], value: "LIST", help: "give it other subjects, separated by commas" },
+      { names: ["no-consumers"], help: "restore without the durable consumers" },
+      {
+        names: ["replicas"],
+        value: "N",
+        help: "instead of the stream's former number of replicas",
+      },
+      { names: ["no-placement"], help: "ignore the stream's former cluster and tags" },
+      {
+        names: ["skip-damaged"],
+        help: "restore without the messages of missing or damaged objects",
+      },
+    ],
+    release: [
+      copyFlag,
+      { names: ["force"], help: "release a copy even if it was updated in the last two hours" },
+    ],
+  },
+  run,
+};
 
-        --all                restore every stream in the bucket that the account does not have
-        --copy ID            the copy, as shown by list; restore needs it only if there are several
-        --latest             of several copies, restore the one that was updated last
-        --as NAME            give the restored stream another name
-        --subjects LIST      give it other subjects, separated by commas
-        --no-consumers       restore without the durable consumers
-        --replicas N         instead of the stream's former number of replicas
-        --no-placement       ignore the stream's former cluster and tags
-        --skip-damaged       restore without the messages of missing or damaged objects
-        --force              release a copy even if it was updated in the last two hours
-${loginUsage}`;
-
+const maxReplicas = 9;
 /** The server repeats a request to a stalled bucket for about three minutes. */
 const timeoutMillis = 240_000;
 /** After this long without a reply, the command checks that the server knows the request at all, and waits as long for that. */
 const probeMillis = 6000;
 
-const flagsOf: Readonly<
-  Record<string, readonly [values: readonly string[], switches: readonly string[]]>
-> = {
-  list: [[], ["json"]],
-  restore: [
-    ["copy", "as", "subjects", "replicas"],
-    ["all", "latest", "no-consumers", "no-placement", "skip-damaged"],
-  ],
-  release: [["copy"], ["force"]],
-};
-
-interface Command {
+interface Task {
   readonly action: string;
   readonly stream: string;
   readonly flags: ReadonlyMap<string, string>;
@@ -75,51 +97,36 @@ class Refusal extends Error {
   }
 }
 
-/** Returns the exit code. */
-export async function tierCommand(
-  args: readonly string[],
-  host: Host,
-  output: CommandOutput,
-): Promise<number> {
-  const command = parseCommand(args);
-  if (command === null) {
-    output.print(usage.replaceAll("PROGRAM", output.program));
-    return args.includes("-h") || args.includes("--help") ? 0 : 1;
-  }
-  let login: Login | null = null;
+async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
+  const task = taskOf(line);
+  using login = await logIn(deps.host, task.flags);
   try {
-    login = await logIn(host, command.flags);
-    const run = command.action === "list" ? list : command.action === "restore" ? restore : release;
-    await run(command, askerOf(login, host), output);
+    const perform = task.action === "list" ? list : task.action === "restore" ? restore : release;
+    await perform(task, askerOf(login, deps.host), deps);
     return 0;
   } catch (failure) {
-    output.fail(printable(messageOf(failure)));
+    deps.fail(printable(messageOf(failure)));
     return 1;
-  } finally {
-    login?.client.close();
   }
 }
 
-/** Returns null if the arguments are invalid. */
-function parseCommand(args: readonly string[]): Command | null {
-  for (const [action, [values, switches]] of Object.entries(flagsOf)) {
-    const parsed = parseClientArguments(args, values, switches);
-    if (parsed?.words[0] === action) {
-      const [, stream = "", ...rest] = parsed.words;
-      const flags = new Map(parsed.flags);
-      const isAboutAll = action === "list" || flags.has("all");
-      const isValid =
-        rest.length === 0 &&
-        (isAboutAll
-          ? stream === "" && !["copy", "as", "subjects"].some((flag) => flags.has(flag))
-          : isStreamName(stream) && isStreamName(flags.get("as") ?? stream)) &&
-        !(flags.has("copy") && flags.has("latest")) &&
-        (action !== "release" || flags.has("copy")) &&
-        /^[1-9]$/.test(flags.get("replicas") ?? "1");
-      return isValid ? { action, stream, flags } : null;
-    }
+function taskOf(line: CommandLine): Task {
+  const { action, flags } = line;
+  const [stream] =
+    action === "list" || flags.has("all") ? operands(line) : operands(line, "STREAM");
+  for (const name of [stream, flags.get("as")]) {
+    requireUsage(
+      name === undefined || isStreamName(name),
+      `invalid stream name ${JSON.stringify(name)}`,
+    );
   }
-  return null;
+  for (const flag of ["copy", "as", "subjects"]) {
+    requireAtMostOne(flags, "all", flag);
+  }
+  requireAtMostOne(flags, "copy", "latest");
+  requireUsage(action !== "release" || flags.has("copy"), "release needs --copy");
+  integerFlag(flags, "replicas", 1, maxReplicas);
+  return { action, stream: stream ?? "", flags };
 }
 
 function isStreamName(name: string): boolean {
@@ -172,7 +179,7 @@ async function listCopies(ask: Ask): Promise<Listing> {
   return { url: printable(page.string("url", "")), copies, byName };
 }
 
-async function list({ flags }: Command, ask: Ask, { print }: CommandOutput): Promise<void> {
+async function list({ flags }: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
   const { url, copies, byName } = await listCopies(ask);
   if (flags.has("json")) {
     print(copies.map((copy) => `${JSON.stringify(copy)}\n`).join(""));
@@ -211,7 +218,7 @@ function table(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => `${line(row).trimEnd()}\n`).join("");
 }
 
-async function restore(command: Command, ask: Ask, { print }: CommandOutput): Promise<void> {
+async function restore(command: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
   const { stream, flags } = command;
   if (flags.has("all")) {
     await restoreAll(command, ask, print);
@@ -223,7 +230,7 @@ async function restore(command: Command, ask: Ask, { print }: CommandOutput): Pr
 }
 
 /** A stream that fails does not stop the others, and one that is restored already is skipped, so the command can be repeated. */
-async function restoreAll({ flags }: Command, ask: Ask, print: Print): Promise<void> {
+async function restoreAll({ flags }: Task, ask: Ask, print: Print): Promise<void> {
   const { byName, url } = await listCopies(ask);
   if (byName.size === 0) {
     throw new Error(`${url} has no streams of this account`);
@@ -248,7 +255,7 @@ async function restoreAll({ flags }: Command, ask: Ask, print: Print): Promise<v
 }
 
 async function restoreMissing(
-  command: Command,
+  command: Task,
   copies: readonly Fields[],
   ask: Ask,
   print: Print,
@@ -286,7 +293,7 @@ function latestOf(copies: readonly Fields[]): string | undefined {
 }
 
 async function restoreOne(
-  { stream, flags }: Command,
+  { stream, flags }: Task,
   copy: string | undefined,
   ask: Ask,
   print: Print,
@@ -330,11 +337,7 @@ async function restoreOne(
   }
 }
 
-async function release(
-  { stream, flags }: Command,
-  ask: Ask,
-  { print }: CommandOutput,
-): Promise<void> {
+async function release({ stream, flags }: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
   await ask(`STREAM.TIER.RELEASE.${stream}`, {
     copy: flags.get("copy"),
     force: flags.has("force"),

@@ -12,29 +12,36 @@ import {
   writeRecord,
 } from "../client/stream-record.ts";
 import type { Host } from "../ports/host.ts";
+import { logIn } from "./client-login.ts";
 import {
-  type ClientArguments,
-  type CommandOutput,
-  logIn,
-  loginUsage,
-  parseClientArguments,
+  type Command,
+  type CommandDeps,
+  type CommandLine,
+  type FlagValues,
+  flagValues,
+  operands,
   printable,
-} from "./client-login.ts";
+} from "./command.ts";
+import { loginFlags } from "./login-settings.ts";
 
-const usage = `Usage: PROGRAM verify record FILE [flags]   record every stream, message and consumer of a running server
-       PROGRAM verify compare FILE [flags]  report how a running server differs from the record
-
+export const verifyCommand: Command = {
+  name: "verify",
+  summary: "record the streams of a running server, or compare them with a record",
+  forms: ["record|compare FILE [flags]"],
+  description: `record notes every stream, message and consumer of a running server. compare reports how a server differs from the record.
 Both only read, and work with nats-server and Midge. Stop the clients first. The exit code is 1 if there is a difference.
 
-Give one login for each account by repeating a flag, such as --server or --creds. A flag that is given once applies to
-every login. With a login of the system account, the command also lists the servers and finds accounts without a login.
-
-${loginUsage}`;
+Give one login for each account by repeating a flag, such as --context or --creds. A flag that is given once applies to
+every login. With a login of the system account, the command also lists the servers and finds accounts without a login.`,
+  flags: loginFlags,
+  actions: { record: [], compare: [] },
+  run,
+};
 
 /** Names an account by the position of its login, if the server does not report the name. */
 const unnamedPrefix = "login #";
 
-type Logins = readonly ReadonlyMap<string, string>[];
+type Logins = readonly FlagValues[];
 
 interface Reached {
   readonly accounts: SurveyedAccount[];
@@ -42,18 +49,9 @@ interface Reached {
 }
 
 /** Returns the exit code. Rejects with ServerError if the server or the file cannot be read. */
-export async function verifyCommand(
-  args: readonly string[],
-  host: Host,
-  { program, print }: CommandOutput,
-): Promise<number> {
-  const parsed = parseClientArguments(args, [], []);
-  const [action, path, ...others] = parsed?.words ?? [];
-  const isAction = action === "record" || action === "compare";
-  if (parsed === null || !isAction || path === undefined || others.length > 0) {
-    print(usage.replaceAll("PROGRAM", program));
-    return args.includes("-h") || args.includes("--help") ? 0 : 1;
-  }
+async function run(line: CommandLine, { host, print }: CommandDeps): Promise<number> {
+  const { action } = line;
+  const [path = ""] = operands(line, "FILE");
   const problem = action === "record" ? "error" : "difference";
   const counts = { info: 0, expected: 0, problem: 0 };
   const report: RecordDeps["report"] = (kind, text) => {
@@ -68,7 +66,7 @@ export async function verifyCommand(
   if (record === null && host.disk.exists(path)) {
     throw new ServerError("verify", `${path} exists already: delete it to record again`);
   }
-  const reached = await reach(host, loginsOf(parsed), record?.accounts ?? [], resources);
+  const reached = await reach(host, loginsOf(line), record?.accounts ?? [], resources);
   reportUnreached(reached, report);
   let totals: RecordTotals;
   if (record === null) {
@@ -87,8 +85,8 @@ export async function verifyCommand(
 }
 
 /** The nth login has the nth value of each repeated flag. */
-function loginsOf({ flags }: ClientArguments): Logins {
-  const groups = [...Map.groupBy(flags, ([name]) => name)];
+function loginsOf(line: CommandLine): Logins {
+  const groups = [...Map.groupBy(line.given, ({ flag }) => flag.names.at(-1))];
   const count = groups.reduce((most, [, given]) => Math.max(most, given.length), 1);
   for (const [name, { length }] of groups) {
     if (length !== 1 && length !== count) {
@@ -98,9 +96,8 @@ function loginsOf({ flags }: ClientArguments): Logins {
       );
     }
   }
-  return Array.from(
-    { length: count },
-    (_, at) => new Map(groups.flatMap(([, given]) => given.slice(at % given.length).slice(0, 1))),
+  return Array.from({ length: count }, (_, at) =>
+    flagValues(groups.flatMap(([, given]) => given.slice(at % given.length).slice(0, 1))),
   );
 }
 

@@ -70,7 +70,9 @@ export interface Flags extends ClusterFlags {
 /** Defines one command-line flag. A flag that sets no field is handled by the CLI itself. */
 export interface FlagDefinition {
   readonly names: readonly string[];
-  readonly kind: "string" | "integer" | "port" | "boolean";
+  /** Stands for the value in the help. PORT and NUMBER are integers, and a flag without a value is boolean. */
+  readonly value?: string;
+  readonly help: string;
   /** A word that a boolean flag accepts besides true and false. */
   readonly word?: string;
   /** The fields of Flags that the value sets. */
@@ -87,54 +89,118 @@ interface ClusterFlags {
   readonly connectRetries?: number;
 }
 
-export const flagDefinitions: readonly FlagDefinition[] = [
-  option("string", ["a", "addr", "net"], "host"),
-  option("port", ["p", "port"], "port"),
-  option("string", ["n", "name", "server_name"], "serverName"),
-  option("string", ["P", "pid"], "pidFile"),
-  option("port", ["m", "http_port"], "httpPort"),
-  option("port", ["ms", "https_port"], "httpsPort"),
-  option("string", ["c", "config"], "config"),
-  option("string", ["client_advertise"], "clientAdvertise"),
-  option("string", ["ports_file_dir"], "portsFileDir"),
-  option("string", ["l", "log"], "logFile"),
-  option("string", ["log_format"], "logFormat"),
-  option("boolean", ["s", "syslog"], "syslog"),
-  option("string", ["r", "remote_syslog"], "remoteSyslog"),
-  option("boolean", ["T", "logtime"], "logTime"),
-  option("boolean", ["logtime_utc"], "logTimeUtc"),
-  option("boolean", ["D", "debug"], "debug"),
-  option("boolean", ["V", "trace"], "trace"),
-  option("boolean", ["VV"], "trace", "traceVerbose"),
-  option("boolean", ["DV"], "debug", "trace"),
-  option("boolean", ["DVV"], "debug", "trace", "traceVerbose"),
-  option("integer", ["log_size_limit"], "logSizeLimit"),
-  option("integer", ["max_traced_msg_len"], "maxTracedMessageLength"),
-  option("string", ["user"], "user"),
-  option("string", ["pass"], "password"),
-  option("string", ["auth"], "token"),
-  option("string", ["cluster_name"], "clusterName"),
-  option("string", ["cluster", "cluster_listen"], "clusterListen"),
-  option("string", ["routes"], "routes"),
-  option("string", ["cluster_advertise"], "clusterAdvertise"),
-  option("boolean", ["no_advertise"], "noAdvertise"),
-  option("integer", ["connect_retries"], "connectRetries"),
-  option("boolean", ["tls"], "tls"),
-  { ...option("boolean", ["tlsverify"], "tlsVerify"), word: "optional" },
-  option("string", ["tlscert"], "tlsCertificate"),
-  option("string", ["tlskey"], "tlsKey"),
-  option("string", ["tlscacert"], "tlsAuthority"),
-  option("boolean", ["js", "jetstream"], "jetStream"),
-  option("string", ["sd", "store_dir"], "storeDir"),
-  option("string", ["default_store_dir"], "defaultStoreDir"),
-  option("integer", ["profile"], "profilePort"),
-  option("boolean", ["t"]),
-  option("string", ["test_reload"]),
-  option("string", ["sl", "signal"]),
-  option("boolean", ["h", "help"]),
-  option("boolean", ["v", "version"]),
-  option("boolean", ["help_tls"]),
-];
+/** The flags of the server, under the headings of the help. */
+export const flagSections: Readonly<Record<string, readonly FlagDefinition[]>> = {
+  Server: [
+    option("a,addr,net HOST", "address to listen on (default: 0.0.0.0)", "host"),
+    option("p,port PORT", "client port (default: 4222; -1 picks a free port)", "port"),
+    option("n,name,server_name NAME", "server name (default: the server ID)", "serverName"),
+    option("c,config FILE", "configuration file; flags override its settings", "config"),
+    option("t", "check the configuration file, then exit"),
+    option(
+      "test_reload FILE",
+      "with -t, check that a reload can switch to this file (exit code 3 if not)",
+    ),
+    option("m,http_port PORT", "HTTP monitoring port", "httpPort"),
+    option("ms,https_port PORT", "HTTPS monitoring port", "httpsPort"),
+    option("P,pid FILE", "write the process ID to this file", "pidFile"),
+    option(
+      "ports_file_dir DIR",
+      "write <executable>_<pid>.ports to this directory",
+      "portsFileDir",
+    ),
+    option("client_advertise HOST:PORT", "address to advertise to clients", "clientAdvertise"),
+    option(
+      "sl,signal COMMAND[=PID]",
+      "send ldm, stop, quit, term, reopen or reload to a PID, PID* or PID file",
+    ),
+    option(
+      "profile NUMBER",
+      "accepted for compatibility with nats-server, without effect",
+      "profilePort",
+    ),
+    option("h,help", "show this help"),
+    option("v,version", "show the version"),
+  ],
+  Cluster: [
+    option(
+      "cluster,cluster_listen URL",
+      "listen URL for routes: nats://user:password@host:port",
+      "clusterListen",
+    ),
+    option("routes URL,...", "URLs of the other servers in the cluster", "routes"),
+    option("cluster_name NAME", "cluster name; must be the same on every server", "clusterName"),
+    option(
+      "cluster_advertise HOST:PORT",
+      "address to advertise to the other servers",
+      "clusterAdvertise",
+    ),
+    option("no_advertise", "do not advertise the other servers to clients", "noAdvertise"),
+    option("connect_retries NUMBER", "connection retries for discovered routes", "connectRetries"),
+  ],
+  JetStream: [
+    option(
+      "js,jetstream",
+      "enable JetStream; messages are synced before they are acknowledged",
+      "jetStream",
+    ),
+    option("sd,store_dir DIR", "storage directory for streams", "storeDir"),
+    option(
+      "default_store_dir DIR",
+      "storage directory if neither -sd nor the configuration sets one",
+      "defaultStoreDir",
+    ),
+  ],
+  Logging: [
+    option("l,log FILE", "log to a file", "logFile"),
+    option("s,syslog", "log to the local syslog", "syslog"),
+    option(
+      "r,remote_syslog ADDRESS",
+      "log to a remote syslog: udp://host:514, tcp://..., unix:///path",
+      "remoteSyslog",
+    ),
+    option("log_format FORMAT", "text, or json for one object per line", "logFormat"),
+    option("T,logtime", "timestamp log lines (default: true)", "logTime"),
+    option("logtime_utc", "use UTC for timestamps", "logTimeUtc"),
+    option("D,debug", "enable debug logging", "debug"),
+    option("V,trace", "trace the protocol", "trace"),
+    option("VV", "trace the protocol, including the system account", "trace", "traceVerbose"),
+    option("DV", "-D with -V", "debug", "trace"),
+    option("DVV", "-D with -VV", "debug", "trace", "traceVerbose"),
+    option("log_size_limit NUMBER", "rotate the log file above this many bytes", "logSizeLimit"),
+    option(
+      "max_traced_msg_len NUMBER",
+      "maximum message length printed by -V",
+      "maxTracedMessageLength",
+    ),
+  ],
+  Authorization: [
+    option("user NAME", "user name that clients must present", "user"),
+    option("pass PASSWORD", "password that clients must present", "password"),
+    option("auth TOKEN", "token that clients must present", "token"),
+  ],
+  TLS: [
+    option("tlscert FILE", "server certificate; enables TLS for clients", "tlsCertificate"),
+    option("tlskey FILE", "its private key", "tlsKey"),
+    {
+      ...option(
+        "tlsverify",
+        "require and verify client certificates; optional: verify those that are given",
+        "tlsVerify",
+      ),
+      word: "optional",
+    },
+    option("tlscacert FILE", "CA certificate for verifying clients", "tlsAuthority"),
+    option(
+      "tls",
+      "enable TLS (implied by the files); --tls=false overrides the configuration",
+      "tls",
+    ),
+    option("help_tls", "show help for the tls block, cipher suites and curves"),
+  ],
+};
+
+export const flagDefinitions: readonly FlagDefinition[] = Object.values(flagSections).flat();
 
 /** Overrides the file's options with the flags. Throws ConfigError for an invalid flag. */
 export function applyFlags(options: Options, flags: Flags): Options {
@@ -273,12 +339,10 @@ function pagesListen(
   return port === 0 ? null : { host, port: port === -1 ? 0 : port };
 }
 
-function option(
-  kind: FlagDefinition["kind"],
-  names: readonly string[],
-  ...fields: FlagDefinition["fields"][number][]
-): FlagDefinition {
-  return { names, kind, fields };
+/** `form` is the names, separated by commas, and the value's placeholder. */
+function option(form: string, help: string, ...fields: (keyof Flags)[]): FlagDefinition {
+  const [names = "", value] = form.split(" ");
+  return { names: names.split(","), help, fields, ...(value && { value }) };
 }
 
 /**

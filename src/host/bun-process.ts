@@ -5,6 +5,7 @@ import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
 import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/host.ts";
+import { buildCommit } from "./build-commit.ts";
 import { ownCgroup } from "./cgroup.ts";
 
 /** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
@@ -34,6 +35,7 @@ function nameOfExecutable(nameFromSource: string | undefined): string {
 export class BunProcess implements ProcessInfo {
   readonly pid: number = process.pid;
   readonly executableName: string;
+  readonly commit: string = buildCommit();
   readonly hostName: string = hostname();
   readonly cores: number = availableParallelism();
   readonly memoryBytes: number = memoryBytes();

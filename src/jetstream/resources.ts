@@ -266,7 +266,7 @@ export class StreamBudget implements StorageBudget, Disposable {
 
 /** Checks that the accounts' storage limits, or the streams' reservations if those are larger, fit within the server's limits. */
 export function reservationError(
-  { reserved, max }: ServerResources,
+  { reserved, max }: Pick<ServerResources, "reserved" | "max">,
   accounts: readonly AccountUsageLimits[],
 ): ApiError | null {
   const granted: Amounts = { memory: 0, file: 0 };

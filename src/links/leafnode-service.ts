@@ -409,7 +409,7 @@ export class LeafnodeService {
       serverName: name,
       version: serverVersion,
       protocol: linkProtocol,
-      gitCommit,
+      gitCommit: gitCommit(this.#server.host.process),
       go: runtime,
       host,
       port,

@@ -34,6 +34,8 @@ export interface MqttStatus {
 }
 
 export interface BuildInfo {
+  /** With the commit, if that is known. */
+  readonly midgeVersion: string;
   readonly gitCommit: string;
   /** The runtime and its version. */
   readonly runtime: string;

@@ -1,34 +1,38 @@
-// Runs the child process for `startServer` of midge/node. It reads lines from stdin: first the options, then "reload" for each
-// reload. It responds to each with one line of JSON. The server stops when stdin closes, which also happens if the parent is
-// killed.
+// Runs the child process of midge/node. It reads lines from stdin: first what to start, then requests such as "reload" or "stop 1".
+// It responds to each with one line of JSON. The servers stop when stdin closes, which also happens if the parent is killed.
 
 import { createInterface } from "node:readline";
-import { createServer, type EmbeddedServer, ServerError } from "../index.ts";
+import {
+  createCluster,
+  createServer,
+  type EmbeddedServer,
+  type LocalCluster,
+  ServerError,
+} from "../index.ts";
 
-function sendReply(value: object): void {
-  process.stdout.write(`${JSON.stringify(value)}\n`);
+type Started = EmbeddedServer | LocalCluster;
+
+/** JSON keeps the data of `status` and drops its methods. */
+function sendReply(status: Started | null, failure: ServerError | null): void {
+  const refusal = failure === null ? undefined : { code: failure.code, message: failure.message };
+  process.stdout.write(`${JSON.stringify({ status, refusal })}\n`);
 }
 
-/** Runs `work` and writes its result, or its ServerError, as the response. Returns null after a ServerError. */
-async function answered<T extends object>(
-  work: () => T | Promise<T>,
-  describe: (value: T) => object,
-): Promise<T | null> {
-  try {
-    const value = await work();
-    sendReply(describe(value));
-    return value;
-  } catch (failure) {
-    if (!(failure instanceof ServerError)) {
-      throw failure;
-    }
-    sendReply({ refusal: { code: failure.code, message: failure.message } });
-    return null;
+function serverErrorOf(failure: unknown): ServerError {
+  if (!(failure instanceof ServerError)) {
+    throw failure;
   }
+  return failure;
 }
 
-function statusOf({ url, host, port, monitorUrl, id, name }: EmbeddedServer): object {
-  return { url, host, port, monitorUrl, id, name };
+async function perform(started: Started, request: string): Promise<null> {
+  const [verb, at] = request.split(" ");
+  if (!("servers" in started)) {
+    await started.reloadGradually();
+  } else if (verb === "stop" || verb === "start" || verb === "restart") {
+    await started.servers[Number(at)]?.[verb]();
+  }
+  return null;
 }
 
 async function serve(): Promise<void> {
@@ -37,21 +41,20 @@ async function serve(): Promise<void> {
   if (first.done === true) {
     return;
   }
-  const server = await answered(() => createServer(JSON.parse(first.value)), statusOf);
-  if (server === null) {
+  const { kind, options } = JSON.parse(first.value);
+  const started = await (kind === "cluster" ? createCluster : createServer)(options).catch(
+    serverErrorOf,
+  );
+  if (started instanceof ServerError) {
+    sendReply(null, started);
     return;
   }
-  process.on("SIGTERM", () => void server.stop().then(() => process.exit(0)));
-  while ((await lines.next()).done !== true) {
-    await answered(
-      async () => {
-        await server.reloadGradually();
-        return server;
-      },
-      () => ({}),
-    );
+  sendReply(started, null);
+  process.on("SIGTERM", () => void started.stop().then(() => process.exit(0)));
+  for await (const request of lines) {
+    sendReply(started, await perform(started, request).catch(serverErrorOf));
   }
-  await server.stop();
+  await started.stop();
 }
 
 // A terminal sends SIGINT to the parent and all its children. Ignore it and let the parent decide.

@@ -1,4 +1,4 @@
-// Implements midge/node, which runs a server for a Node.js program in a child process that exits with the program. This is plain
+// Implements midge/node, which runs servers for a Node.js program in a child process that exits with the program. This is plain
 // CommonJS because both import and require accept it, and Node.js does not load TypeScript from node_modules.
 "use strict";
 
@@ -20,6 +20,8 @@ class ServerError extends Error {
 
 /** A request/response channel to the child process. It keeps the program alive only while a request or a stop is pending. */
 class Child {
+  /** What the child last reported about its server or cluster; null once it has exited. */
+  status = null;
   #process;
   #waiting = [];
   #ended;
@@ -28,11 +30,14 @@ class Child {
   constructor(child) {
     this.#process = child;
     createInterface({ input: child.stdout }).on("line", (line) => {
-      this.#waiting.shift()?.(JSON.parse(line));
+      const answer = JSON.parse(line);
+      this.status = answer.status ?? null;
+      this.#waiting.shift()?.(answer);
     });
     // Writes fail once the child has exited. The close handler below fails the pending requests.
     child.stdin.on("error", () => undefined);
     this.#ended = once(child, "close").then(([code, signal]) => {
+      this.status = null;
       const message = `the server's process ended with ${signal ?? `exit code ${code}`}`;
       for (const resolve of this.#waiting.splice(0)) {
         resolve({ refusal: { code: "ended", message } });
@@ -41,7 +46,7 @@ class Child {
     });
   }
 
-  /** Sends a line and returns the response. Throws ServerError if the request fails. */
+  /** Sends a line and returns the new status. Throws ServerError if the request fails. */
   async ask(line) {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) {
       throw new ServerError({ code: "ended", message: await this.#ended });
@@ -55,7 +60,7 @@ class Child {
     if (answer.refusal !== undefined) {
       throw new ServerError(answer.refusal);
     }
-    return answer;
+    return answer.status;
   }
 
   stop() {
@@ -82,25 +87,54 @@ class Child {
   }
 }
 
-/** Described in types/node.d.cts. */
-async function startServer(options = {}) {
+/** Returns the child, and the public object of the server or cluster that it runs. */
+async function launch(kind, options) {
+  const request = JSON.stringify({ kind, options });
   const program = spawn("/bin/sh", [join(__dirname, "bun.sh"), "child"], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   await once(program, "spawn");
   const child = new Child(program);
-  const status = await child.ask(JSON.stringify(options));
   const stop = () => child.stop();
+  // Older versions of Node.js have neither this symbol nor `await using`.
+  const disposal = Symbol.asyncDispose === undefined ? {} : { [Symbol.asyncDispose]: stop };
+  return { child, started: { ...(await child.ask(request)), stop, ...disposal } };
+}
+
+/** Described in types/node.d.cts. */
+async function startServer(options = {}) {
+  const { child, started } = await launch("server", options);
   return {
-    ...status,
+    ...started,
     reload: async () => {
       await child.ask("reload");
     },
-    stop,
-    // Older versions of Node.js have neither this symbol nor `await using`.
-    ...(Symbol.asyncDispose === undefined ? {} : { [Symbol.asyncDispose]: stop }),
   };
 }
 
+/** Described in types/node.d.cts. */
+async function startCluster(options = {}) {
+  const { child, started } = await launch("cluster", options);
+  const servers = started.servers.map((member, at) => ({
+    ...member,
+    get isRunning() {
+      return child.status?.servers[at].isRunning ?? false;
+    },
+    stop: async () => {
+      if (child.status !== null) {
+        await child.ask(`stop ${at}`);
+      }
+    },
+    start: async () => {
+      await child.ask(`start ${at}`);
+    },
+    restart: async () => {
+      await child.ask(`restart ${at}`);
+    },
+  }));
+  return { ...started, servers };
+}
+
 exports.ServerError = ServerError;
+exports.startCluster = startCluster;
 exports.startServer = startServer;

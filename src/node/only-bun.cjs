@@ -2,6 +2,7 @@
 // imports resolve and the error is reached.
 "use strict";
 
+exports.createCluster = undefined;
 exports.createServer = undefined;
 exports.ServerError = undefined;
 

@@ -55,6 +55,8 @@ export interface Host {
 export interface ProcessInfo {
   readonly pid: number;
   readonly executableName: string;
+  /** The abbreviated commit of the running code; "" or absent if it is unknown. */
+  readonly commit?: string;
   readonly hostName: string;
   readonly cores: number;
   /** The machine's memory in bytes, or the process's memory limit if that is lower. */

@@ -7,9 +7,19 @@ export const serverVersion = "2.15.0";
 /** Midge's own version. It is defined only in package.json. */
 export const productVersion: string = version;
 export const protocolVersion = 1;
-/** Reported where nats-server reports its commit, so that operators can recognize a Midge server. */
-export const gitCommit: string = `midge-${productVersion}`;
 /** Reported where nats-server reports its Go version. */
 export const runtime = "bun1.4.5";
-/** Printed by --version after the program name. */
-export const product: string = `v${serverVersion} (midge ${productVersion})`;
+
+interface Build {
+  readonly commit?: string;
+}
+
+/** Midge's version with the commit, if that is known: 1.1.0+635b3c41. */
+export function buildVersion({ commit }: Build): string {
+  return commit ? `${productVersion}+${commit}` : productVersion;
+}
+
+/** Reported where nats-server reports its commit, so that operators can recognize a Midge server. */
+export function gitCommit(build: Build): string {
+  return `midge-${buildVersion(build)}`;
+}

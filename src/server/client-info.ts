@@ -40,7 +40,7 @@ export class ClientInfoService implements Service {
       serverName: name,
       version: serverVersion,
       protocol: protocolVersion,
-      gitCommit,
+      gitCommit: gitCommit(this.#deps.host.process),
       go: runtime,
       host: advertised?.host ?? client.host,
       port: advertised?.port ?? this.#deps.clientPort,

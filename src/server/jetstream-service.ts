@@ -45,6 +45,7 @@ import {
   maxStoreOf,
   ownDirectoryOf,
   storeDirectoryOf,
+  systemAccountProblem,
 } from "./jetstream-settings.ts";
 import {
   clusterSealer,
@@ -357,9 +358,9 @@ export class JetStreamService implements Service {
 
   #makeEngine(): Engine {
     const { host, broker, serverName, serverId, accounts } = this.#deps;
-    if (accounts.system !== null && accounts.system.options.jetStream !== null) {
-      const text = "Not allowed to enable JetStream on the system account";
-      throw new JetStreamError("accounts", text);
+    const problem = systemAccountProblem(accounts);
+    if (problem !== null) {
+      throw new JetStreamError("accounts", problem);
     }
     try {
       const settings = this.#prepare();

@@ -61,6 +61,10 @@ export function hasReplicas(
   return isEnabled && !isInMemory && system !== null && (listensForPeers(options) || requiresHub);
 }
 
+export function systemAccountProblem({ system }: Pick<AccountRegistry, "system">): string | null {
+  return system?.options.jetStream ? "Not allowed to enable JetStream on the system account" : null;
+}
+
 /** Like `hasReplicas`, but without the accounts, which decide whether a leaf node joins the meta group of its hub. */
 export function mayBeClustered(options: Options): boolean {
   return listensForPeers(options) || options.jetStream.extensionHint === "will_extend";

@@ -38,7 +38,13 @@ import type {
   ServerView,
   TlsListener,
 } from "../monitor/server-view.ts";
-import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
+import {
+  buildVersion,
+  gitCommit,
+  protocolVersion,
+  runtime,
+  serverVersion,
+} from "../protocol/version.ts";
 import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type {
   AccountTraffic,
@@ -98,7 +104,8 @@ export class ServerStatus implements ServerView {
     this.#from = from;
     this.startNanos = from.host.clock.wallNanos();
     this.software = {
-      gitCommit,
+      midgeVersion: buildVersion(from.host.process),
+      gitCommit: gitCommit(from.host.process),
       runtime,
       protocol: protocolVersion,
       executableName: from.host.process.executableName,

@@ -235,7 +235,7 @@ export class Server implements RunningState {
     const { configFile, configDigest, featureFlags } = this.#options;
     log.notice(`Starting ${this.host.process.executableName}`);
     log.notice(`  Version:  ${serverVersion}`);
-    log.notice(`  Git:      [${gitCommit}]`);
+    log.notice(`  Git:      [${gitCommit(this.host.process)}]`);
     log.debug(`  Runtime:  ${runtime}`);
     if (this.clusterName.text !== "" && clusterOfLeafnode(this.#options, this.name) === null) {
       log.notice(`  Cluster:  ${this.clusterName.text}`);

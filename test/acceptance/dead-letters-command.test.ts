@@ -7,20 +7,15 @@ import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { createUser } from "@nats-io/nkeys";
 import { connect, headers } from "@nats-io/transport-node";
-import { deadLettersCommand } from "../../src/cli/dead-letters-command.ts";
 import { BunHost } from "../../src/host/bun-host.ts";
 import { createServer } from "../../src/index.ts";
+import { commandResult } from "../support/run-command.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const host: BunHost = new BunHost("midge");
 
 async function run(...args: readonly string[]): Promise<string> {
-  let text = "";
-  const print = (more: string): void => {
-    text += more;
-  };
-  const output = { program: "midge", print, fail: (error: string) => print(`error: ${error}\n`) };
-  const code = await deadLettersCommand(args, host, output);
+  const { text, code } = await commandResult(host, ["dead-letters", ...args]);
   return `${text}exit ${code}`;
 }
 

@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { rebalanceCommand } from "../../src/cli/rebalance-command.ts";
 import { BunHost } from "../../src/host/bun-host.ts";
+import { commandResult } from "../support/run-command.ts";
 import { ServerMesh } from "../support/server-mesh.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
@@ -16,12 +16,7 @@ const accounts = `accounts {
 jetstream { store_dir: js }`;
 
 async function run(...args: readonly string[]): Promise<string> {
-  let text = "";
-  const print = (more: string): void => {
-    text += more;
-  };
-  const output = { program: "midge", print, fail: (error: string) => print(`error: ${error}\n`) };
-  const code = await rebalanceCommand(args, host, output);
+  const { text, code } = await commandResult(host, ["rebalance", ...args]);
   return `${text.replace(/^.*still copying.*\n/gm, "")}exit ${code}`;
 }
 

@@ -3,11 +3,10 @@
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { messageOf } from "../../src/base/server-error.ts";
-import { verifyCommand } from "../../src/cli/verify-command.ts";
 import { BunHost } from "../../src/host/bun-host.ts";
 import { ApiSession } from "../support/nats-stores/api-session.ts";
 import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
+import { commandResult } from "../support/run-command.ts";
 import { ServerProcess } from "../support/server-process.ts";
 
 const host: BunHost = new BunHost("midge");
@@ -34,13 +33,8 @@ async function setUp(domain = ""): Promise<Setup> {
   const { url } = resources.use(await ServerProcess.start({ config }));
   const file = join(root.path, "record");
   const verify = async (action: string, ...users: readonly string[]): Promise<string> => {
-    let text = "";
-    const print = (more: string): void => {
-      text += more;
-    };
     const logins = users.flatMap((user) => ["-s", user.includes("@") ? user : loginOf(url, user)]);
-    const output = { program: "midge", print, fail: print };
-    const code = await verifyCommand([action, file, ...logins], host, output).catch(messageOf);
+    const { text, code } = await commandResult(host, ["verify", action, file, ...logins]);
     return `${text}exit ${code}`;
   };
   const session = resources.use(await ApiSession.open(url, "a"));
@@ -137,16 +131,12 @@ test("a missing message is an expected change only if its time to live is over",
     [1.5, "2 messages are missing: sequences 1, 3"],
     [3, "1 message is missing: sequence 3"],
   ] as const) {
-    let text = "";
-    const print = (more: string): void => {
-      text += more;
-    };
     const clock = Object.create(host.clock, {
       wallMillis: { value: () => Date.now() + hours * 3_600_000 },
     });
     const later = Object.create(host, { clock: { value: clock } });
     const args = ["compare", file, "-s", setup.url, "--user", "a", "--password", "a"];
-    await verifyCommand(args, later, { program: "midge", print, fail: print });
+    const { text } = await commandResult(later, ["verify", ...args]);
     expect(text).toContain(`${missing}\n`);
   }
 });

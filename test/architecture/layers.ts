@@ -260,6 +260,11 @@ export const layers: readonly Layer[] = [
     packages: outside,
   },
   {
+    name: "embedded",
+    mayImport: ["base", "ports", "formats", "config", "server", "host"],
+    holds: "servers and local clusters inside a program",
+  },
+  {
     name: "cli",
     mayImport: [
       "base",
@@ -273,12 +278,14 @@ export const layers: readonly Layer[] = [
       "server",
       "doctor",
       "host",
+      "embedded",
     ],
     holds: "arguments, signals and exit codes",
+    packages: ["node:readline", "node:util"],
   },
   {
     name: "index.ts",
-    mayImport: ["base", "formats", "config", "server", "host"],
+    mayImport: ["base", "embedded"],
     holds: "the embedding API",
   },
   {
@@ -296,6 +303,7 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
     `wasm/${name}.wasm`,
     `wasm/${name}.scalar.wasm`,
   ]),
+  embedded: ["types/index.d.ts"],
   "index.ts": ["types/index.d.ts"],
   protocol: ["package.json"],
 };

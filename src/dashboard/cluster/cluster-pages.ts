@@ -3,7 +3,7 @@
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { productVersion, serverVersion } from "../../protocol/version.ts";
+import { serverVersion } from "../../protocol/version.ts";
 import { type ClusterQueries, entriesIn, noReport, type Reply } from "./cluster-queries.ts";
 import { clusterStatus, concerns } from "./cluster-status.ts";
 import {
@@ -56,7 +56,7 @@ export class ClusterPages implements Disposable {
     const { servers, findings } = clusterStatus([own, ...this.#queries.roster.others()], replies);
     return {
       server: name,
-      version: productVersion,
+      version: this.#view.software.midgeVersion,
       protocol_version: serverVersion,
       servers,
       findings: findings.filter((finding) => account === "" || concerns(account, finding)),

@@ -16,7 +16,6 @@ import type { Finding } from "../../monitor/diagnosis/diagnostic.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
-import { productVersion } from "../../protocol/version.ts";
 import { AssetHistory } from "./asset-history.ts";
 import { connectionIndex, connectionRows } from "./connection-reports.ts";
 import { type IndexEntry, streamDetail, streamIndex, streamRows } from "./stream-reports.ts";
@@ -274,7 +273,7 @@ function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<obj
   const { residentBytes, cpuPercent } = view.process();
   const stored = view.jetStreamStats();
   const stats = {
-    version: productVersion,
+    version: view.software.midgeVersion,
     start: Number(view.startNanos / bigNanosPerMilli),
     is_meta_leader: view.jetStream()?.context.cluster?.status.isLeading ?? false,
     connections,

@@ -45,6 +45,7 @@ export function clusterStatus(
       reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)],
     ),
     ...mergedFindings(reports, new Set(roster.map(({ name }) => `server '${name}'`))),
+    ...mixedVersions(replies),
     ...omissions(reports),
   ];
   const servers = entries.map(({ name, cluster, state, lastSeenMillis }) => {
@@ -66,6 +67,38 @@ function withEarliestContact(entry: RosterEntry, reports: readonly Fields[]): Ro
     .map((other) => other.number("lastSeenMillis", 0))
     .filter((time) => time > 0);
   return { ...entry, lastSeenMillis: Math.min(entry.lastSeenMillis, ...times) };
+}
+
+/** A build may know only a shorter hash of its commit, or none. */
+function abbreviates(version: string, other: string): boolean {
+  return other !== version && other.startsWith(version.includes("+") ? version : `${version}+`);
+}
+
+function* mixedVersions(replies: ReadonlyMap<string, Reply>): Iterable<Finding> {
+  const servers = [...replies].flatMap(([name, reply]) =>
+    reply.ok
+      ? [{ name, version: inside(new Fields(reply.value), "stats").string("version", "") }]
+      : [],
+  );
+  const byVersion = Map.groupBy(servers, ({ version }) => version);
+  const versions = [...byVersion.keys()].sort();
+  if (
+    versions.filter((one) => one !== "" && !versions.some((other) => abbreviates(one, other)))
+      .length > 1
+  ) {
+    const namesOf = (version: string): string =>
+      (byVersion.get(version) ?? [])
+        .map(({ name }) => name)
+        .sort()
+        .join(", ");
+    yield {
+      check: "mixed_versions",
+      severity: "warning",
+      subject: "cluster",
+      problem: `its servers run different versions: ${versions.map((one) => `${one} on ${namesOf(one)}`).join("; ")}`,
+      advice: "finish the upgrade, and use new features only after that",
+    };
+  }
 }
 
 function unchecked(server: string, reason: string): Finding {

@@ -17,6 +17,7 @@ export interface Diagnostic {
 export const checkNames = [
   "server_down",
   "server_unchecked",
+  "mixed_versions",
   "missing_link",
   "health",
   "certificate",

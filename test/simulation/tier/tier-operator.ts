@@ -1,10 +1,10 @@
 // Does what an operator of simulated servers with tiered storage does: runs the `tier` and `doctor` commands, asks for a server's
 // health, and replaces disks.
 
-import { tierCommand } from "../../../src/cli/tier-command.ts";
 import { examineServer } from "../../../src/doctor/server-examination.ts";
 import type { Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import type { HttpClient } from "../../../src/ports/http-client.ts";
+import { commandResult } from "../../support/run-command.ts";
 import type { TierWorld } from "./tier-world.ts";
 
 const monitorPort = 8222;
@@ -12,12 +12,8 @@ const monitorPort = 8222;
 /** Runs the command against a server, and returns its exit code and output. */
 export async function tier({ cluster }: TierWorld, words: string, at = 0): Promise<string> {
   const host = cluster.simulation.machine("10.0.9.9").begin();
-  let text = "";
-  const print = (line: string): void => {
-    text += line;
-  };
   const args = [...words.split(" "), "-s", cluster.machine(at).address];
-  const code = await tierCommand(args, host, { program: "midge", print, fail: print });
+  const { text, code } = await commandResult(host, ["tier", ...args], { errorPrefix: "" });
   return `${code} ${text}`;
 }
 

@@ -37,7 +37,7 @@ describe("the program", () => {
     for (const flag of ["-v", "--version", "version"]) {
       const { code, out, err } = run(flag);
       expect({ code, err }).toEqual({ code: 0, err: "" });
-      expect(out).toMatch(/^midge: v\d+\.\d+\.\d+ \(midge \d+\.\d+\.\d+\)\n$/);
+      expect(out).toMatch(/^midge: v\d+\.\d+\.\d+ \(midge \d+\.\d+\.\d+(?:\+[0-9a-f]{8})?\)\n$/);
     }
     expect(run("-h")).toMatchObject({ code: 0, err: "" });
     const { out: help } = run("-h");

@@ -77,6 +77,7 @@ export class FakeView implements ServerView {
 
   readonly startNanos: bigint = started;
   readonly software: BuildInfo = {
+    midgeVersion: "1.1.0",
     gitCommit: "midge",
     runtime: "bun1.4.5",
     protocol: 1,

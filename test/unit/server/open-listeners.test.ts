@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { Authenticator } from "../../../src/auth/authenticator.ts";
-import { configCommand } from "../../../src/cli/config-command.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
 import { openListeners } from "../../../src/server/open-listeners.ts";
 import { Simulation } from "../../simulation/host/simulation.ts";
+import { commandResult } from "../../support/run-command.ts";
 import { TestOperator } from "../../support/tokens.ts";
 import { fileName, memoryPorts } from "../config/loading.ts";
 
@@ -15,9 +15,9 @@ const websocket = "websocket { port: 8080, no_tls: true }\n";
 const users = `accounts { A { users: [{ user: a, password: ${hash} }] } }\n`;
 const host = new Simulation(1).machine("10.0.0.1").begin();
 
-function check(text: string): { readonly text: string; readonly code: number } {
+function check(text: string): ReturnType<typeof commandResult> {
   const ports = memoryPorts({ [fileName]: text });
-  return configCommand(["check", "--strict", fileName], { ports, host });
+  return commandResult(host, ["config", "check", "--strict", fileName], { ports });
 }
 
 describe("config check --strict", () => {
@@ -43,8 +43,8 @@ describe("config check --strict", () => {
     ],
     [`${secured}cluster { name: c, port: 6222 }`, "port 6222 can join the cluster"],
     [`${secured}gateway { name: c, port: 7222 }`, "port 7222 can join the supercluster"],
-  ])("fails for %j", (config, warning) => {
-    const { text, code } = check(config);
+  ])("fails for %j", async (config, warning) => {
+    const { text, code } = await check(config);
     expect(text).toContain(warning);
     expect(text).toEndWith("no errors, 1 warning\n");
     expect(code).toBe(1);
@@ -56,21 +56,21 @@ describe("config check --strict", () => {
     users + mqtt + websocket,
     `${local}leafnodes { port: 7422, authorization { user: l, password: ${hash} } }`,
     `${local}gateway { name: c, port: 7222, authorization { user: g, password: ${hash} } }`,
-  ])("passes %j", (config) => {
-    expect(check(config)).toEqual({ text: `${fileName}: no errors, no warnings\n`, code: 0 });
+  ])("passes %j", async (config) => {
+    expect(await check(config)).toEqual({ text: `${fileName}: no errors, no warnings\n`, code: 0 });
   });
 
-  test("locates the warning at the listener", () => {
-    expect(check(local + websocket).text).toStartWith(`${fileName}:2:1: warning: `);
+  test("locates the warning at the listener", async () => {
+    expect((await check(local + websocket)).text).toStartWith(`${fileName}:2:1: warning: `);
   });
 
-  test("fails in operator mode only if a default sentinel admits everyone", () => {
+  test("fails in operator mode only if a default sentinel admits everyone", async () => {
     const operator = new TestOperator();
     const account = operator.account("shop");
     const config = operator.config({ [account.id]: account.token() });
-    expect(check(config).code).toBe(0);
+    expect((await check(config)).code).toBe(0);
     const bearer = new TextDecoder().decode(account.credentials({ bearer_token: true }));
-    const open = check(`${config}\ndefault_sentinel: "${bearer.split("\n")[1]}"`);
+    const open = await check(`${config}\ndefault_sentinel: "${bearer.split("\n")[1]}"`);
     expect(open.text).toContain(`port 4222 can use account "${account.id}"`);
   });
 });

@@ -1,0 +1,245 @@
+// Runs a complete server inside a Bun program. Servers are independent of each other, and a program may run several.
+
+import type {
+  CreateServerOptions,
+  EmbeddedServer,
+  JetStreamSettings,
+  TlsFiles,
+} from "../../types/index.d.ts";
+import { atOnce, type Gradual } from "../base/gradual.ts";
+import { nearestWord } from "../base/nearest-word.ts";
+import { ServerError } from "../base/server-error.ts";
+import { applyFlags, type Flags } from "../config/flags.ts";
+import { type ConfigPorts, configureGradually, loadOptionsFromText } from "../config/load.ts";
+import { defaultOptions, type Options } from "../config/options/options.ts";
+import { parseDuration } from "../config/syntax/quantity.ts";
+import { validateOptions } from "../config/validate.ts";
+import { addressOf, hostAndPort } from "../formats/address.ts";
+import { BunHost } from "../host/bun-host.ts";
+import { connectInProcess } from "../host/in-process-connection.ts";
+import { SilentLog } from "../host/silent-log.ts";
+import { mayBeClustered } from "../server/jetstream-settings.ts";
+import { Server } from "../server/server.ts";
+import { temporaryStore } from "./temporary-store.ts";
+
+export interface StartedServer {
+  readonly embedded: EmbeddedServer;
+  readonly server: Server;
+}
+
+/**
+ * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid.
+ */
+export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
+  return (await startEmbedded(wanted, (options) => options)).embedded;
+}
+
+/** `adjust` changes the options whenever they have been read. */
+export async function startEmbedded(
+  wanted: CreateServerOptions,
+  adjust: (options: Options) => Options,
+): Promise<StartedServer> {
+  const host = new BunHost("midge");
+  const store = temporaryStore(host);
+  const read = (): Gradual<Options> =>
+    readOptions(wanted, host, (given) => withStore(adjust(given), store.path));
+  const options = atOnce(read());
+  // The log still writes to stderr here, so the warnings also reach the author of a program with a silent server.
+  for (const warning of warningsAbout(wanted, options)) {
+    host.log.warn(warning);
+  }
+  const isLogged = wanted.log === undefined ? options.log.file !== null : wanted.log === "stderr";
+  const log = isLogged ? host.log : new SilentLog();
+  const server = new Server(options, withLog(host, log), read);
+  const cleanUp = (): void => {
+    log.configure(defaultOptions.log);
+    store[Symbol.dispose]();
+  };
+  log.configure(options.log);
+  const stopped = server.whenStopped.then(cleanUp);
+  const stop = (): Promise<void> => server.stop().then(() => stopped);
+  try {
+    await server.start();
+  } catch (failure) {
+    cleanUp();
+    throw failure;
+  }
+  const address = { host: options.client.host, port: server.clientPort };
+  const embedded: EmbeddedServer = {
+    ...address,
+    url: `${server.tls.info.tlsRequired ? "tls" : "nats"}://${hostAndPort(address)}`,
+    monitorUrl: monitorUrlOf(options, server.monitorPort),
+    id: server.id,
+    name: server.name,
+    connect: () => connectInProcess(host.timers, (socket) => server.accept(socket)),
+    reload: () => server.reloads.now(),
+    reloadGradually: () => server.reloads.add(),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+  return { embedded, server };
+}
+
+/** A server that replicates cannot keep everything in memory. */
+function withStore(options: Options, temporaryPath: string): Options {
+  const { jetStream } = options;
+  const storeDir = jetStream.storeDir ?? temporaryPath;
+  return jetStream.isInMemory && mayBeClustered(options)
+    ? { ...options, jetStream: { ...jetStream, isInMemory: false, storeDir } }
+    : options;
+}
+
+function monitorUrlOf({ http, https }: Options, port: number): string | null {
+  const listen = http ?? https;
+  return listen && `${https === null ? "http" : "https"}://${addressOf(listen.host, port)}`;
+}
+
+/** The types require these tables to list every option. */
+const serverKeys: Record<keyof CreateServerOptions, true> = {
+  host: true,
+  port: true,
+  httpPort: true,
+  name: true,
+  config: true,
+  configFile: true,
+  jetStream: true,
+  tls: true,
+  user: true,
+  password: true,
+  token: true,
+  log: true,
+};
+const tlsKeys: Record<keyof TlsFiles, true> = {
+  certFile: true,
+  keyFile: true,
+  caFile: true,
+  verify: true,
+};
+const jetStreamKeys: Record<keyof JetStreamSettings, true> = {
+  storeDir: true,
+  syncInterval: true,
+  maxMemory: true,
+  maxStore: true,
+  domain: true,
+};
+
+/** Finds the mistakes that would otherwise go unnoticed in a program without type checks. */
+function* warningsAbout(wanted: CreateServerOptions, { authorization }: Options): Iterable<string> {
+  for (const [prefix, given, keys] of [
+    ["", wanted, serverKeys],
+    ["tls.", wanted.tls, tlsKeys],
+    ["jetStream.", wanted.jetStream, jetStreamKeys],
+  ] as const) {
+    const known = Object.keys(keys);
+    for (const key of Object.keys(given ?? {}).filter((one) => !known.includes(one))) {
+      const meant =
+        known.find((one) => one.toLowerCase() === key.toLowerCase()) ?? nearestWord(key, known);
+      const hint = meant === null ? "" : ` (did you mean "${prefix}${meant}"?)`;
+      yield `The unknown option "${prefix}${key}" is ignored${hint}`;
+    }
+  }
+  if (wanted.password && !authorization.user) {
+    yield 'The option "password" is ignored without "user", so clients do not have to send it: set "user" too, or use "token"';
+  }
+}
+
+/**
+ * Address space reserved for each embedded fabric. A process has space for about 60 of these. A server in its own process
+ * reserves four times as much.
+ */
+const embeddedFabricBytes = 2 ** 30;
+
+type ServerHost = ConstructorParameters<typeof Server>[1];
+
+function withLog(host: BunHost, log: ServerHost["log"]): ServerHost {
+  const { fabricModule, checksumModule } = host;
+  return {
+    ...host,
+    log,
+    fabricModule,
+    checksumModule,
+    fabricBytes: Math.min(embeddedFabricBytes, host.fabricBytes / 2),
+  };
+}
+
+function* readOptions(
+  wanted: CreateServerOptions,
+  host: BunHost,
+  adjust: (options: Options) => Options,
+): Gradual<Options> {
+  const configured = yield* configuredOptions(wanted, {
+    disk: host.disk,
+    environment: (name) => host.process.environment(name),
+    crypto: host.crypto,
+  });
+  const jetStream = jetStreamOf(wanted.jetStream, configured.jetStream);
+  const options = adjust({ ...configured, jetStream });
+  validateOptions(options);
+  return options;
+}
+
+function jetStreamOf(
+  wanted: CreateServerOptions["jetStream"],
+  configured: Options["jetStream"],
+): Options["jetStream"] {
+  if (wanted === undefined) {
+    return configured;
+  }
+  if (wanted === false) {
+    return { ...configured, isEnabled: false };
+  }
+  const { storeDir, syncInterval, maxMemory, maxStore, domain } = wanted === true ? {} : wanted;
+  const directory = storeDir ?? configured.storeDir;
+  return {
+    ...configured,
+    isEnabled: true,
+    storeDir: directory,
+    isInMemory: directory === null,
+    syncIntervalMillis:
+      syncInterval === undefined ? configured.syncIntervalMillis : syncMillis(syncInterval),
+    maxMemory: maxMemory ?? configured.maxMemory,
+    maxStore: maxStore ?? configured.maxStore,
+    domain: domain ?? configured.domain,
+  };
+}
+
+function syncMillis(text: string): number {
+  if (text === "always") {
+    return 0;
+  }
+  const parsed = parseDuration(text);
+  if (!parsed.ok) {
+    throw new ServerError("config", `error parsing sync_interval: ${parsed.refusal}`);
+  }
+  return parsed.value;
+}
+
+function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gradual<Options> {
+  const { config, configFile } = wanted;
+  if (config !== undefined) {
+    const { options, namesClientAddress } = loadOptionsFromText(config, "midge.conf", ports);
+    return applyFlags({ ...options, configFile: null }, flagsOf(wanted, namesClientAddress));
+  }
+  const file = configFile === undefined ? {} : { config: configFile };
+  const fromFile = yield* configureGradually(file, ports);
+  return applyFlags(fromFile.options, flagsOf(wanted, fromFile.namesClientAddress));
+}
+
+/** In the embedding API port 0 selects a free port. The equivalent on the command line is -1. */
+function flagsOf(wanted: CreateServerOptions, isAddressConfigured: boolean): Flags {
+  const { name, user, password, token, httpPort, tls } = wanted;
+  const port = wanted.port ?? (isAddressConfigured ? undefined : 0);
+  const host = wanted.host ?? (isAddressConfigured ? undefined : "127.0.0.1");
+  return {
+    ...(host === undefined ? {} : { host }),
+    ...(port === undefined ? {} : { port: port === 0 ? -1 : port }),
+    ...(httpPort === undefined ? {} : { httpPort: httpPort === 0 ? -1 : httpPort }),
+    ...(name === undefined ? {} : { serverName: name }),
+    ...(user === undefined ? {} : { user }),
+    ...(password === undefined ? {} : { password }),
+    ...(token === undefined ? {} : { token }),
+    ...(tls === undefined ? {} : { tlsCertificate: tls.certFile, tlsKey: tls.keyFile }),
+    ...(tls?.caFile === undefined ? {} : { tlsAuthority: tls.caFile }),
+    ...(tls?.verify === undefined ? {} : { tlsVerify: tls.verify }),
+  };
+}

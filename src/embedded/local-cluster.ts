@@ -1,0 +1,215 @@
+// Runs a cluster of embedded servers. Each member keeps its ports and its store when it is stopped and started again.
+
+import type {
+  ClusterMember,
+  CreateClusterOptions,
+  CreateServerOptions,
+  LocalCluster,
+} from "../../types/index.d.ts";
+import { required } from "../base/assert.ts";
+import { atOnce } from "../base/gradual.ts";
+import { ServerError } from "../base/server-error.ts";
+import { applyFlags } from "../config/flags.ts";
+import type { Options } from "../config/options/options.ts";
+import { BunHost } from "../host/bun-host.ts";
+import type { Host } from "../ports/host.ts";
+import { type StartedServer, startEmbedded } from "./embedded-server.ts";
+import { temporaryStore } from "./temporary-store.ts";
+
+export const maxClusterSize = 9;
+const defaultSize = 3;
+const loopback = "127.0.0.1";
+const maxPort = 65_535;
+const maxSettleMillis = 30_000;
+const pollMillis = 10;
+const secretBytes = 16;
+
+interface MemberPorts {
+  readonly port: number;
+  readonly httpPort: number;
+  readonly routePort: number;
+}
+
+/** Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing running. */
+export async function createCluster(wanted: CreateClusterOptions = {}): Promise<LocalCluster> {
+  const { size = defaultSize, ...shared } = wanted;
+  if (!Number.isInteger(size) || size < 2 || size > maxClusterSize) {
+    throw new ServerError("config", `the size of a cluster must be from 2 to ${maxClusterSize}`);
+  }
+  const members = new Members(size, shared);
+  const stop = (): Promise<void> => members.stop();
+  try {
+    const servers = await members.start();
+    const dashboardUrl = servers[0]?.monitorUrl ?? "";
+    return {
+      servers,
+      urls: servers.map(({ url }) => url),
+      dashboardUrl,
+      stop,
+      [Symbol.asyncDispose]: stop,
+    };
+  } catch (failure) {
+    await stop();
+    throw failure;
+  }
+}
+
+class Members {
+  readonly #host: Host = new BunHost("midge");
+  readonly #store: ReturnType<typeof temporaryStore> = temporaryStore(this.#host);
+  /** The password of the routes. It keeps two clusters apart if one takes over a stopped member's port. */
+  readonly #secret: string = this.#host.random.bytes(secretBytes).toHex();
+  readonly #shared: CreateServerOptions;
+  readonly #ports: readonly MemberPorts[];
+  /** By the member's index. */
+  readonly #running: Map<number, StartedServer> = new Map();
+  #lastChange: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+
+  constructor(size: number, shared: CreateServerOptions) {
+    this.#shared = {
+      ...shared,
+      host: shared.host ?? loopback,
+      jetStream: shared.jetStream ?? true,
+    };
+    this.#ports = choosePorts(this.#host, size, shared);
+  }
+
+  async start(): Promise<readonly ClusterMember[]> {
+    for (const at of this.#ports.keys()) {
+      await this.#startMember(at);
+    }
+    await this.#settle();
+    return Array.from(this.#running, ([at, started]) => this.#memberOf(at, started));
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    return this.#change(async () => {
+      await Promise.all(this.#ports.map((_, at) => this.#stopMember(at)));
+      this.#store[Symbol.dispose]();
+    });
+  }
+
+  #memberOf(
+    at: number,
+    { embedded: { name, url, host, port, monitorUrl } }: StartedServer,
+  ): ClusterMember {
+    const running = this.#running;
+    return {
+      name,
+      url,
+      host,
+      port,
+      monitorUrl: required(monitorUrl, "the monitoring URL of a member"),
+      get isRunning(): boolean {
+        return running.has(at);
+      },
+      stop: () => this.#change(() => this.#stopMember(at)),
+      start: () => this.#change(() => this.#startMember(at)),
+      restart: () => this.#change(() => this.#stopMember(at).then(() => this.#startMember(at))),
+    };
+  }
+
+  /** Changes run one at a time, and each waits until the cluster has adjusted to it. */
+  #change(work: () => Promise<void>): Promise<void> {
+    const done = this.#lastChange.then(work).then(() => this.#settle());
+    this.#lastChange = done.catch(() => undefined);
+    return done;
+  }
+
+  async #startMember(at: number): Promise<void> {
+    if (this.#isStopped) {
+      throw new ServerError("ended", "the cluster has been stopped");
+    }
+    if (!this.#running.has(at)) {
+      const { routePort, ...ports } = required(this.#ports[at], "the ports of a member");
+      const wanted = { ...this.#shared, ...ports, name: `n${at + 1}` };
+      this.#running.set(
+        at,
+        await startEmbedded(wanted, (options) => this.#clustered(options, routePort)),
+      );
+    }
+  }
+
+  async #stopMember(at: number): Promise<void> {
+    await this.#running.get(at)?.embedded.stop();
+    this.#running.delete(at);
+  }
+
+  #clustered(options: Options, routePort: number): Options {
+    const urlOf = (port: number): string => `nats://route:${this.#secret}@${loopback}:${port}`;
+    const others = this.#ports.map((ports) => ports.routePort).filter((port) => port !== routePort);
+    return applyFlags(options, {
+      clusterName: this.#shared.name ?? options.clusterName ?? "local",
+      clusterListen: urlOf(routePort),
+      routes: others.map(urlOf).join(","),
+      storeDir: `${options.jetStream.storeDir ?? this.#store.path}/${options.serverName}`,
+    });
+  }
+
+  async #settle(): Promise<void> {
+    const { clock, timers } = this.#host;
+    const deadline = clock.monotonicMillis() + maxSettleMillis;
+    while (!this.#isStopped) {
+      const problems = [...this.#running.values()].flatMap((one) => {
+        const problem = this.#problemOf(one);
+        return problem === null ? [] : [`${one.server.name}: ${problem}`];
+      });
+      if (problems.length === 0) {
+        return;
+      }
+      if (clock.monotonicMillis() > deadline) {
+        throw new ServerError("timeout", `the cluster is not ready: ${problems.join("; ")}`);
+      }
+      await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
+    }
+  }
+
+  /** Expects only what the running members can achieve: a meta leader needs a quorum, and a stream may need any member. */
+  #problemOf({ server }: StartedServer): string | null {
+    const [running, size] = [this.#running.size, this.#ports.length];
+    if ([...server.cluster.mesh.servers].length !== running - 1) {
+      return "its routes do not match the running members";
+    }
+    const status = server.jetStream.engine?.context.cluster?.status;
+    if (status === undefined || running <= size / 2) {
+      return null;
+    }
+    const problem = status.problem();
+    if (problem !== null || running < size) {
+      return problem;
+    }
+    if (status.members().filter(({ silentMillis }) => silentMillis === null).length < size) {
+      return "not all members have joined the meta group";
+    }
+    const [lagging] = atOnce(status.lagging());
+    return lagging === undefined
+      ? null
+      : `stream '${lagging.stream}' is not current: ${lagging.reason}`;
+  }
+}
+
+/** All ports are bound at once, so that they differ, and so that a port in use is reported before any server starts. */
+function choosePorts(
+  { network }: Host,
+  size: number,
+  { host = loopback, port, httpPort }: CreateServerOptions,
+): readonly MemberPorts[] {
+  using listeners = new DisposableStack();
+  const ignore = (): void => undefined;
+  const bind = (address: string, at: number, first = 0): number => {
+    if (!Number.isInteger(first) || first + at > maxPort) {
+      throw new ServerError("config", `invalid port ${first + at}`);
+    }
+    const wanted = { host: address, port: first > 0 ? first + at : 0 };
+    return listeners.use(
+      network.listen(wanted, () => ({ data: ignore, drain: ignore, close: ignore })),
+    ).port;
+  };
+  return Array.from({ length: size }, (_, at) => ({
+    port: bind(host, at, port),
+    httpPort: bind(host, at, httpPort),
+    routePort: bind(loopback, at),
+  }));
+}

@@ -1,0 +1,83 @@
+import { expect, test } from "bun:test";
+import { existsSync } from "node:fs";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import { createServer } from "../../../src/embedded/embedded-server.ts";
+import { createCluster } from "../../../src/embedded/local-cluster.ts";
+import { temporaryDirectory } from "../../support/nats-stores/kept-stores.ts";
+import { waitUntil } from "../../support/wait-until.ts";
+
+interface Varz {
+  readonly cluster: { readonly cluster_port: number };
+  readonly jetstream: { readonly config: { readonly store_dir: string } };
+}
+
+async function varzOf(url: string | null): Promise<Varz> {
+  return (await (await fetch(`${url}/varz`)).json()) as Varz;
+}
+
+async function clientOf(servers: string | string[]) {
+  const connection = await connect({ servers });
+  const { streams } = await jetstreamManager(connection, { checkAPI: false });
+  const publish = async (): Promise<number> => (await jetstream(connection).publish("S")).seq;
+  return { streams, publish, [Symbol.asyncDispose]: () => connection.close() };
+}
+
+test("a replicated stream works at once and while any member is down, and leaves no files", async () => {
+  await using cluster = await createCluster();
+  {
+    await using client = await clientOf(cluster.urls);
+    await client.streams.add({ name: "S", num_replicas: 3 });
+  }
+  for (const [at, member] of cluster.servers.entries()) {
+    await member.stop();
+    expect(member.isRunning).toBeFalse();
+    await using client = await clientOf(cluster.urls);
+    expect(await client.publish()).toBe(at + 1);
+    await member.start();
+  }
+  const directory = (await varzOf(cluster.dashboardUrl)).jetstream.config.store_dir;
+  expect(existsSync(directory)).toBeTrue();
+  await cluster.stop();
+  expect(existsSync(directory)).toBeFalse();
+  await expect(cluster.servers[0]?.start()).rejects.toThrow("the cluster has been stopped");
+});
+
+test("a cluster with a store directory keeps its streams for the next one", async () => {
+  using store = temporaryDirectory();
+  for (const sequence of [1, 2]) {
+    await using cluster = await createCluster({ size: 2, jetStream: { storeDir: store.path } });
+    await using client = await clientOf(cluster.urls);
+    await client.streams.add({ name: "S", num_replicas: 2 });
+    expect(await client.publish()).toBe(sequence);
+  }
+});
+
+test("a cluster that cannot start gives the reason", async () => {
+  await using server = await createServer();
+  await expect(createCluster({ port: server.port })).rejects.toMatchObject({ code: "EADDRINUSE" });
+  await expect(createCluster({ size: 0 })).rejects.toThrow("from 2 to 9");
+  await expect(createCluster({ config: "nonsense: 1" })).rejects.toThrow("unknown field");
+});
+
+test("servers with their own cluster blocks replicate without a store directory", async () => {
+  const start = (name: string, routes: string) =>
+    createServer({
+      name,
+      httpPort: 0,
+      jetStream: true,
+      config: `cluster { name: c, listen: "127.0.0.1:-1", routes: [${routes}] }`,
+    });
+  await using first = await start("a", "");
+  const varz = await varzOf(first.monitorUrl);
+  await using second = await start("b", `"nats://127.0.0.1:${varz.cluster.cluster_port}"`);
+  await using client = await clientOf(second.url);
+  const info = await waitUntil(
+    "a stream",
+    () => client.streams.add({ name: "S", num_replicas: 2 }).catch(() => null),
+    20_000,
+  );
+  expect(info.cluster?.replicas).toHaveLength(1);
+  await first.stop();
+  expect(existsSync(varz.jetstream.config.store_dir)).toBeFalse();
+});
