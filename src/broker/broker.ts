@@ -163,7 +163,8 @@ export class Broker {
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
-    this.internalDelivery = { fabric, ...inside, internalReceivers: new Map() };
+    const linkBacklogMillis = (slot: SlotIndex): number => this.connections.backlogMillisAt(slot);
+    this.internalDelivery = { fabric, ...inside, linkBacklogMillis, internalReceivers: new Map() };
     this.#opener = new ConnectionOpener({
       shared: this.#connectionDeps(),
       connections: this.connections,

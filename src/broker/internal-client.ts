@@ -45,6 +45,8 @@ export interface InternalDelivery {
   readonly internalReceivers?: Map<SubscriptionRef, Subscriber>;
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
+  /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
+  readonly linkBacklogMillis?: (slot: SlotIndex) => number;
 }
 
 export interface InternalPublishOptions {
@@ -127,6 +129,11 @@ export class InternalClient implements SubscriptionHome, Disposable {
 
   get linkReads(): number {
     return this.#delivery.router.linkReads.countFor(this.account);
+  }
+
+  /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
+  linkBacklogMillis(origin: SlotIndex): number {
+    return this.#delivery.linkBacklogMillis?.(origin) ?? 0;
   }
 
   /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */

@@ -5,7 +5,7 @@ import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import { hostAndPort } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
-import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
+import type { DialAddress, Network, Socket, SocketHandlers } from "../ports/network.ts";
 import { tlsError } from "../tls/dial-security.ts";
 
 export const firstRetryMillis = 25;
@@ -17,6 +17,8 @@ export const slowRetryMillis = 30_000;
 export const fastRounds: number = Math.ceil(Math.log2(steadyRetryMillis / firstRetryMillis));
 /** Only a connection that lasted this long resets the back-off, so a flapping link cannot cause a busy loop. */
 export const stableMillis = 1000;
+/** The timeout of the extra attempt that follows a timed-out one, for a line whose round trip exceeds the usual timeout. */
+const longDialTimeoutMillis = 10_000;
 /** Each wait is shortened at random by up to this share, so that servers do not retry in step. */
 const jitterShare = 0.25;
 
@@ -58,6 +60,9 @@ export class Dialler implements Disposable {
   #state: "idle" | "waiting" | "dialling" | "disposed" = "idle";
   /** The timer or the connection attempt in progress. */
   #pending: Disposable | null = null;
+  /** The attempt with the long timeout. It runs beside the rounds, so that it does not delay the discovery of a healed network. */
+  #longAttempt: Disposable | null = null;
+  #longAttempts = 0;
   #rounds = 0;
   /** The exponent of the back-off. Unlike `#rounds`, it is also reset by `dialNow`. */
   #backOff = 0;
@@ -78,7 +83,8 @@ export class Dialler implements Disposable {
     if (this.#state === "disposed") {
       return;
     }
-    this.stop();
+    this.#pending?.[Symbol.dispose]();
+    this.#pending = null;
     const start = (): void => this.#attempt(0, this.#deps.clock.monotonicMillis());
     if (afterMillis > 0) {
       this.#state = "waiting";
@@ -120,6 +126,8 @@ export class Dialler implements Disposable {
   stop(): void {
     this.#pending?.[Symbol.dispose]();
     this.#pending = null;
+    this.#longAttempt?.[Symbol.dispose]();
+    this.#longAttempt = null;
     if (this.#state !== "disposed") {
       this.#state = "idle";
     }
@@ -142,10 +150,8 @@ export class Dialler implements Disposable {
     }
     this.#state = "dialling";
     this.#plan.trying?.(to, this.#rounds + 1);
-    const { host, port, ip } = to;
-    const timeoutMillis = this.#plan.dialTimeoutMillis;
     this.#pending = network.dial(
-      { host, port, timeoutMillis, ...(ip === undefined ? {} : { ip }) },
+      dialAddress(to, this.#plan.dialTimeoutMillis),
       (socket) => {
         this.#pending = null;
         return this.adopt(socket, to);
@@ -155,7 +161,29 @@ export class Dialler implements Disposable {
         this.#plan.failed(to, error, this.#rounds + 1);
         if (this.#state === "dialling" && this.#pending === null) {
           this.#attempt(index + 1, roundStartMillis);
+          if (error.code === "ETIMEDOUT") {
+            this.#attemptLong();
+          }
         }
+      },
+    );
+  }
+
+  #attemptLong(): void {
+    const addresses = this.#plan.addresses();
+    const to = addresses[this.#longAttempts % addresses.length];
+    if (to === undefined || this.#longAttempt !== null || this.#rounds === 0 || !this.isActive) {
+      return;
+    }
+    this.#longAttempts += 1;
+    this.#longAttempt = this.#deps.network.dial(
+      dialAddress(to, longDialTimeoutMillis),
+      (socket) => {
+        this.#longAttempt = null;
+        return this.adopt(socket, to);
+      },
+      () => {
+        this.#longAttempt = null;
       },
     );
   }
@@ -167,6 +195,10 @@ export class Dialler implements Disposable {
     this.#backOff += 1;
     return Math.max(1, wait - this.#deps.random.below(Math.max(1, Math.floor(wait * jitterShare))));
   }
+}
+
+function dialAddress({ host, port, ip }: DialUrl, timeoutMillis: number): DialAddress {
+  return { host, port, timeoutMillis, ...(ip === undefined ? {} : { ip }) };
 }
 
 /** Formats a failure to dial another server with the wording found in nats-server logs. */

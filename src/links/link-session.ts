@@ -29,6 +29,7 @@ import {
   type SlotIndex,
   type SlotOptions,
 } from "../wasm/fabric.ts";
+import { AwaitedPongs, type OnPong } from "./awaited-pongs.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { type LinkInfo, linkInfoLine, readLinkInfo } from "./link-info.ts";
@@ -40,9 +41,10 @@ const spreadShare = 0.2;
 /** A link is probed this long after the last PING or PONG sent on it. The accepting side waits longer, so normally only one side probes. */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
-const maxAwaitedPongs = 1024;
-/** Probes leave the rest of `maxAwaitedPongs` to flushes. */
-const maxAwaitedProbes = 256;
+/** Input counts as flowing for this long after its last byte, which covers a few retransmissions. */
+const maxInputGapMillis = 3000;
+/** A link that this server holds keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
+const maxHeldProbingMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
@@ -98,12 +100,11 @@ export abstract class LinkSession implements Link {
   #nextPingMillis = 0;
   /** When the last probe was due, or the last PING or PONG was sent. */
   #probedMillis = 0;
-  /** When the oldest unanswered PING was sent. */
+  /** Since when PINGs have been unanswered without interruption. */
   #askedMillis = 0;
   /** Null until the peer is identified. */
   #liveness: PeerLiveness | null = null;
-  /** One entry for each unanswered PING, in order: what its PONG triggers. Null marks a keepalive PING. */
-  readonly #awaitedPongs: ((() => void) | null)[] = [];
+  readonly #awaitedPongs: AwaitedPongs = new AwaitedPongs();
 
   constructor(deps: LinkDeps, connection: Connection, isDialled: boolean, timing: LinkTiming) {
     this.deps = deps;
@@ -278,6 +279,7 @@ export abstract class LinkSession implements Link {
       case "PING":
         this.#probedMillis = this.deps.clock.monotonicMillis();
         this.connection.write(pongLine);
+        this.deps.broker.slowConsumers.onPeerReading(this.connection);
         return;
       case "PONG":
         this.#onPong();
@@ -328,17 +330,28 @@ export abstract class LinkSession implements Link {
     const { connection, deps } = this;
     connection.pingsOut = 0;
     this.#liveness?.onPong(deps.clock.monotonicMillis());
-    const onFlushed = this.#awaitedPongs.shift();
-    if (onFlushed) {
-      // Probes do not measure the round trip: gateway order and compression level would change too often.
-      onFlushed();
-      return;
-    }
-    if (connection.pingedAtMillis > 0) {
-      connection.roundTripMillis = deps.clock.monotonicMillis() - connection.pingedAtMillis;
-    }
+    deps.broker.slowConsumers.onPeerReading(connection);
+    this.#awaitedPongs.answer();
+  }
+
+  /** Probes do not measure the round trip: gateway order and compression level would change too often. */
+  readonly #measure: OnPong = (sentMillis) => {
+    this.connection.roundTripMillis = this.deps.clock.monotonicMillis() - sentMillis;
     this.compression?.measured();
     this.onRoundTrip();
+  };
+
+  get backlogMillis(): number {
+    const { isHeld, lastInMillis } = this.connection;
+    const now = this.deps.clock.monotonicMillis();
+    const isFlowing = isHeld || now - lastInMillis <= maxInputGapMillis;
+    return isFlowing ? now - (this.#awaitedPongs.oldestMillis ?? now) : 0;
+  }
+
+  /** Whether the PONG of the last keepalive PING may be queued after input that is arriving, or that this server is not reading. */
+  protected get hasInputSincePing(): boolean {
+    const { isHeld, lastInMillis, pingedAtMillis } = this.connection;
+    return isHeld || lastInMillis > pingedAtMillis;
   }
 
   /**
@@ -357,6 +370,9 @@ export abstract class LinkSession implements Link {
     if (!agreed.ok) {
       this.log("error", agreed.refusal);
       this.endWith(agreed.refusal, closedReason.protocolViolation);
+    } else if (agreed.value) {
+      // The negotiation takes a round trip of its own, once per connection.
+      this.awaitPeer();
     }
     return !agreed.ok || agreed.value;
   }
@@ -373,21 +389,21 @@ export abstract class LinkSession implements Link {
   ping(): void {
     this.connection.pingedAtMillis = this.deps.clock.monotonicMillis();
     this.connection.pingsOut += 1;
-    this.#sendPing(null);
+    this.#sendPing(this.#measure);
   }
 
-  #sendPing(onPong: (() => void) | null): void {
+  #sendPing(onPong: OnPong | null): void {
     this.#probedMillis = this.deps.clock.monotonicMillis();
-    if (this.#awaitedPongs.length === 0) {
+    if (this.#awaitedPongs.oldestMillis === null) {
       this.#askedMillis = this.#probedMillis;
     }
-    this.#awaitedPongs.push(onPong);
+    this.#awaitedPongs.add(this.#probedMillis, onPong);
     this.connection.write(pingLine);
   }
 
   /** Calls back when the peer has processed everything written so far; at once if too many PINGs are unanswered. */
   flush(onFlushed: () => void): void {
-    if (this.#awaitedPongs.length >= maxAwaitedPongs) {
+    if (this.#awaitedPongs.isFull) {
       onFlushed();
       return;
     }
@@ -403,10 +419,12 @@ export abstract class LinkSession implements Link {
    * More are sent while input arrives, to show that this server is alive to a peer whose own PINGs wait behind a backlog.
    */
   probe(): void {
-    const maxAwaited = this.connection.lastInMillis > this.#probedMillis ? maxAwaitedProbes : 1;
-    this.#probedMillis = this.deps.clock.monotonicMillis();
-    if (this.#awaitedPongs.length < maxAwaited) {
-      this.flush(() => undefined);
+    const { isHeld, lastInMillis } = this.connection;
+    const now = this.deps.clock.monotonicMillis();
+    const isReading = lastInMillis > (isHeld ? now - maxHeldProbingMillis : this.#probedMillis);
+    this.#probedMillis = now;
+    if (isReading || this.#awaitedPongs.oldestMillis === null) {
+      this.#sendPing(null);
     }
   }
 
@@ -418,16 +436,21 @@ export abstract class LinkSession implements Link {
       return;
     }
     if (nowMillis >= this.#nextPingMillis) {
+      if (this.hasInputSincePing) {
+        connection.pingsOut = 0;
+      }
       if (connection.pingsOut + 1 > pingMax) {
         this.log("debug", "Stale Client Connection - Closing");
         this.end(violation.staleConnection);
         return;
       }
-      this.ping();
+      if (!connection.isHeld) {
+        this.ping();
+      }
       this.#nextPingMillis = nowMillis + pingIntervalMillis;
     }
     let dueMillis = Math.min(this.#nextPingMillis, this.#probeIfDue(nowMillis));
-    if (this.#liveness !== null && this.#awaitedPongs.length > 0) {
+    if (this.#liveness !== null && this.#awaitedPongs.oldestMillis !== null) {
       dueMillis = Math.min(
         dueMillis,
         this.#liveness.check(connection, this.#askedMillis, nowMillis),
@@ -445,7 +468,7 @@ export abstract class LinkSession implements Link {
     if (nowMillis < dueMillis) {
       return dueMillis;
     }
-    const isUsed = this.connection.lastActiveMillis > this.#probedMillis;
+    const isUsed = this.connection.isHeld || this.connection.lastActiveMillis > this.#probedMillis;
     if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
       this.probe();
     }

@@ -13,7 +13,9 @@ import type { LinkSession } from "./link-session.ts";
 
 /** A silent server gets this much more time, because closing its link loses the messages that wait in it. */
 const graceMillis = 1500;
+/** The round-trip time of the old link is added, up to `maxRoundTripMillis`. */
 const dialTimeoutMillis = 1000;
+const maxRoundTripMillis = 2000;
 
 export interface SilentFailoverDeps extends Pick<DiallerDeps, "timers" | "network"> {
   readonly silentPeers: SilentPeers;
@@ -76,7 +78,8 @@ export class SilentFailover implements Disposable {
       connection.socket.terminate();
       return open(socket, to);
     };
-    const address = { host: to.host, port: to.port, timeoutMillis: dialTimeoutMillis };
+    const timeoutMillis = dialTimeoutMillis + Math.min(Math.round(connection.roundTripMillis), maxRoundTripMillis);
+    const address = { host: to.host, port: to.port, timeoutMillis };
     this.#pending = network.dial(address, opened, again);
   }
 

@@ -101,6 +101,12 @@ export class ConnectionRegistry {
     return this.#links;
   }
 
+  /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
+  backlogMillisAt(slot: SlotIndex): number {
+    const session = this.#bySlot[slot]?.session;
+    return session !== undefined && "backlogMillis" in session ? session.backlogMillis : 0;
+  }
+
   // --- clients
 
   findClient(cid: number): OpenClient | undefined {

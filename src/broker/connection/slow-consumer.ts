@@ -62,6 +62,8 @@ const resumeShare = 0.5;
 export interface BlockedState {
   /** When the socket last accepted a byte. */
   progressAt: number;
+  /** When the server at the other end of a link last showed that it is reading. */
+  peerReadAt: number;
   /** How long the receiver may go without progress before it is declared stuck. */
   graceMillis: number;
   /** When a route or gateway was first stalled by this leaf node link. */
@@ -254,6 +256,7 @@ export class SlowConsumers {
     const now = this.#clock.monotonicMillis();
     receiver.blockedState = {
       progressAt: now,
+      peerReadAt: now,
       graceMillis: stuckGraceMillis,
       meshStalledAt: null,
       longestGapMillis: 0,
@@ -315,6 +318,13 @@ export class SlowConsumers {
         blockedState.longestGapMillis,
       );
       this.#release(blockedState);
+    }
+  }
+
+  /** Restarts the write deadline of a link. On a thin line, the buffers on the way can take longer than that to make space. */
+  onPeerReading({ blockedState }: Receiver): void {
+    if (blockedState !== null) {
+      blockedState.peerReadAt = this.#clock.monotonicMillis();
     }
   }
 
@@ -517,7 +527,7 @@ export class SlowConsumers {
     const now = this.#clock.monotonicMillis();
     const idle = now - blockedState.progressAt;
     const { writeDeadlineMillis, writeTimeout } = this.#writeLimits(receiver);
-    if (idle >= writeDeadlineMillis) {
+    if (Math.min(idle, now - blockedState.peerReadAt) >= writeDeadlineMillis) {
       receiver.missedDeadline();
       return;
     }

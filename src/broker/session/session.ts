@@ -18,6 +18,8 @@ export interface Link extends ConnectionSession {
   readonly takesTraces: boolean;
   /** For a leaf node link, the requester reported to services. It is the same object as long as nothing changes. */
   readonly requester: Requester | null;
+  /** While input keeps arriving, for how long the peer's output has been queued after that input. 0 if the link is silent. */
+  readonly backlogMillis: number;
   /** Must be called while the slot is open. */
   record(): ConnectionRecord;
   /** Whether the peer may publish to this subject only in response to a request. */

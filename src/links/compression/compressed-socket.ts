@@ -20,6 +20,8 @@ const identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0, ...new TextEncoder()
 export interface CompressedSocketDeps {
   readonly chunks: S2Chunks;
   readonly timers: Timers;
+  /** Called for input that completes no chunk. On a thin line, one chunk can take many seconds to arrive. */
+  readonly onPartialInput?: () => void;
 }
 
 export class CompressedSocket implements Socket, SocketHandlers {
@@ -37,6 +39,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
   #isIdentified = false;
   #isPaused = false;
   #isGiving = false;
+  #deliveredChunks = 0;
   /** The timer that delivers the remaining input in a later turn. */
   #later: Disposable | null = null;
   /** Set by `shutdown`. Null while writes are allowed. */
@@ -142,8 +145,12 @@ export class CompressedSocket implements Socket, SocketHandlers {
   // --- input
 
   data(chunk: Uint8Array): void {
+    const before = this.#deliveredChunks;
     this.#reader.push(chunk);
     this.#deliver();
+    if (this.#deliveredChunks === before) {
+      this.#deps.onPartialInput?.();
+    }
   }
 
   #deliver(): void {
@@ -158,6 +165,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
         break;
       }
       given += plain.length;
+      this.#deliveredChunks += 1;
       this.#handlers.data(plain);
     }
     this.#isGiving = false;

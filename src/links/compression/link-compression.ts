@@ -76,10 +76,14 @@ export class LinkCompression {
   }
 
   #begin(mode: WritingMode): void {
-    const { compression, timers } = this.#host;
+    const { compression, timers, clock } = this.#host;
     const connection = this.#connection;
+    const onPartialInput = (): void => {
+      connection.lastInMillis = clock.monotonicMillis();
+      connection.lastActiveMillis = connection.lastInMillis;
+    };
     this.#socket = new CompressedSocket(
-      { chunks: S2Chunks.shared(compression.s2Module), timers },
+      { chunks: S2Chunks.shared(compression.s2Module), timers, onPartialInput },
       connection.socket,
       connection,
       this.#fabric.pendingBytes(connection.slot),

@@ -34,7 +34,9 @@ import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
 const defaultDialMillis = 1000;
+/** The default time allowed for the hub's first INFO. It doubles after each round of the addresses in which INFO was late. */
 const defaultInfoMillis = 1000;
+const maxInfoMillis = 8000;
 /** Failed attempts are logged as errors at first, and then only occasionally. */
 const errorsAtFirst = 1;
 const errorsEvery = 3600;
@@ -88,6 +90,8 @@ export class ConfiguredHub implements Disposable {
   #isBarred = false;
   /** The monotonic time at which the link was last up, or first dialled. */
   #lostMillis: number;
+  /** The connections that timed out waiting for INFO since the link was last up. */
+  #lateInfos = 0;
   #isDisposed = false;
 
   constructor(deps: HubDeps, remote: LeafnodeRemote) {
@@ -203,7 +207,8 @@ export class ConfiguredHub implements Disposable {
       this.#reconnect(0, false);
       return ignoringHandlers;
     }
-    const infoMillis = Math.max(this.#remote.firstInfoTimeoutMillis, 0) || defaultInfoMillis;
+    const lateRounds = Math.floor(this.#lateInfos / this.#urls.length);
+    const infoMillis = Math.max(this.#remote.firstInfoTimeoutMillis, 0) || Math.min(defaultInfoMillis * 2 ** lateRounds, maxInfoMillis);
     const handlers = sessions.broker.open(socket, {
       open: (connection) => {
         const parts = this.#partsFor(account, to);
@@ -233,7 +238,11 @@ export class ConfiguredHub implements Disposable {
       barred: () => {
         this.#isBarred = true;
       },
+      onInfoLate: () => {
+        this.#lateInfos += 1;
+      },
       ended: (pauseMillis, isOutdated) => {
+        this.#lateInfos = this.isJoined ? 0 : this.#lateInfos;
         this.#lostMillis = this.isJoined
           ? this.#deps.sessions.clock.monotonicMillis()
           : this.#lostMillis;

@@ -23,7 +23,7 @@ import {
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** The time allowed from CONNECT to the INFO that confirms it. */
+/** The time allowed from CONNECT to the INFO that confirms it, in addition to the time that the handshake has taken so far. */
 const answerMillis = 2000;
 /** The extra delay before reconnecting to a hub that rejected this server's version. */
 const versionPauseMillis = 5000;
@@ -47,6 +47,8 @@ export interface DialledContext {
   extension(): Extension;
   /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
   barred(): void;
+  /** Called before the link is closed because the hub's INFO has not arrived in time. */
+  onInfoLate(): void;
   /**
    * `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. `isOutdated` means that this side
    * closed the link in order to send a new CONNECT.
@@ -224,7 +226,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.#extendedGroup = streamGroup;
     this.connection.write(linkConnectLine({ ...connect, compression, streamGroup }, true));
     this.log("debug", "Remote leafnode connect msg sent");
-    this.connection.dueAfter(answerMillis);
+    const spentMillis = this.deps.clock.monotonicMillis() - this.connection.startMillis;
+    this.connection.dueAfter(answerMillis + spentMillis);
     if (!info.infoOnConnect) {
       this.#join(info);
     }
@@ -304,6 +307,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   protected override onLate(): void {
     if (this.#hub === null) {
       this.log("debug", "timed out waiting for INFO");
+      this.#context.onInfoLate();
       this.connection.closeFor(closedReason.readError);
     } else {
       this.log("debug", "Stale Leaf Node Connection - Closing");

@@ -191,19 +191,21 @@ export class RouteSession extends LinkSession {
     this.connection.closeFor(closedReason.parseError);
   }
 
-  /** Used when the peer acts as if this connection were gone. Closes it unless a PONG arrives soon. */
+  /** Used when the peer acts as if this connection were gone. Closes it unless a PONG or other input arrives soon. */
   checkLiveness(): void {
     if (!this.#isCheckingLiveness && !this.connection.isHeld) {
       this.#isCheckingLiveness = true;
       this.ping();
-      this.connection.dueAfter(livenessTimeoutMillis);
+      const { connection } = this;
+      connection.dueAfter(livenessTimeoutMillis + Math.min(connection.roundTripMillis, livenessTimeoutMillis));
     }
   }
 
   override onDue(nowMillis: number): void {
-    if (this.#isCheckingLiveness && !this.connection.isHeld) {
+    if (this.#isCheckingLiveness && !this.hasInputSincePing) {
       this.end(violation.staleConnection);
     } else {
+      this.#isCheckingLiveness = false;
       super.onDue(nowMillis);
     }
   }
