@@ -115,6 +115,7 @@ export {
   takeStall,
 } from "./delivery/internal";
 export {
+  divertAccount,
   followMessage,
   leaveMessage,
   makeLink,

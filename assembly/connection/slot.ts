@@ -124,6 +124,9 @@ export class Slot {
   /** With FLAG_METERED: what the slot may still publish. */
   allowedMessages: f64;
   allowedBytes: f64;
+  /** If not 0, the link that carries this link's messages of `divertedAccount`. */
+  divertedTo: u32;
+  divertedAccount: Account | null;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {
@@ -135,6 +138,11 @@ let freeSlots: u32 = 0;
 
 export function slotAt(index: u32): Slot {
   return changetype<Slot>(slotsBase + <usize>index * SLOT_BYTES);
+}
+
+/** Returns the link on which a message of this account is written, if it is meant for `link`. */
+export function carrierOf(link: Slot, account: Account): Slot {
+  return link.divertedTo != 0 && link.divertedAccount == account ? slotAt(link.divertedTo) : link;
 }
 
 /** Returns a zeroed slot, or null if all slots are in use. */

@@ -3,6 +3,7 @@
 
 import { isOverMaxPending } from "../connection/outbox";
 import {
+  carrierOf,
   FLAG_OPEN,
   FLAG_STUCK,
   LINK_IS_ISOLATED,
@@ -616,8 +617,11 @@ function sendToChosen(): u32 {
     }
     if (subscription.flags & SUB_SHADOW) {
       sent += sendImported(subscription, slot, index) ? 1 : 0;
-    } else if (sendOneTo(slot, index)) {
-      countSent(subscription, slot, message.account);
+      continue;
+    }
+    const carrier = carrierOf(slot, message.account);
+    if (sendOneTo(carrier, index)) {
+      countSent(subscription, carrier, message.account);
       sent++;
     }
   }

@@ -6,7 +6,7 @@
 // The responder's server delivers the bare reply subject, and remembers the prefix for a while. A leaf node has no gateways
 // itself: it sends the wrapped response to the link that advertises `_GR_.>`.
 
-import { FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
+import { carrierOf, FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
@@ -258,11 +258,12 @@ export function takePassedTo(): u32 {
 
 /** Sends the message to one link under this wrapped subject. Returns false if the link cannot accept it. */
 function sendWrapped(
-  slot: Slot,
+  to: Slot,
   subject: usize,
   length: usize,
   origin: QueueName | null = null,
 ): bool {
+  const slot = carrierOf(to, message.account);
   advertisePending();
   const bare = message.subject;
   const bareLength = message.subjectLength;

@@ -106,6 +106,13 @@ export function setDistance(index: u32, microseconds: u32): void {
   slotAt(index).distance = microseconds;
 }
 
+/** Writes the link's messages of one account on the link `to` instead, or again on the link itself if `to` is 0. */
+export function divertAccount(index: u32, account: Account, to: u32): void {
+  const slot = slotAt(index);
+  slot.divertedAccount = account;
+  slot.divertedTo = to;
+}
+
 /** Clears the link state of a slot that is about to be closed or to become another kind of link. */
 export function leaveLinks(slot: Slot): void {
   endAdvertising(slot);

@@ -385,6 +385,9 @@ export class Broker {
 
   #isSystemRoute(slot: SlotIndex): boolean {
     const session = this.connections.at(slot)?.session;
+    if (session?.isSystemGateway === true) {
+      return true;
+    }
     return (
       session?.kind === "route" &&
       session.account !== null &&

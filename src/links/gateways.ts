@@ -20,6 +20,7 @@ import type { Cluster, GatewayGossip } from "./cluster.ts";
 import { dialTlsOf, GatewayMesh, gatewayHash } from "./gateway/gateway-mesh.ts";
 import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-session.ts";
 import type { RemoteCluster } from "./gateway/remote-cluster.ts";
+import { SystemGateway } from "./gateway/system-gateway.ts";
 import { emptyLinkInfo, type JetStreamInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
@@ -72,6 +73,7 @@ export class Gateways implements GatewayGossip, Disposable {
       isWelcome: ({ connection }, connect) =>
         authenticateServer(connect, connection.tls?.peerCertificate ?? null, this.#loginRules),
       isOwnName: (name) => this.#isOwnName(name),
+      dialSystem: (gateway, cluster) => this.#dialSystem(gateway, cluster),
       interest: new UndecidedInterest({
         fabric: broker.fabric,
         accounts,
@@ -179,6 +181,26 @@ export class Gateways implements GatewayGossip, Disposable {
     return handlers;
   }
 
+  #dialSystem(gateway: GatewaySession, { network }: RemoteCluster): SystemGateway | null {
+    const { host, broker, accounts } = this.#server;
+    if (accounts.system === null || gateway.dialTarget === null) {
+      return null;
+    }
+    // Without a hash, the fabric does not choose this connection for the responses of other accounts.
+    const target = { ...gateway.dialTarget, hash: "", isSystemGateway: true };
+    return new SystemGateway(
+      {
+        ...host,
+        network,
+        broker,
+        account: accounts.system.index,
+        url: target.url,
+        open: (socket, onOpened) => this.#open(socket, null, target, onOpened),
+      },
+      gateway,
+    );
+  }
+
   #open(
     socket: Socket,
     tls: TlsSession | null,
@@ -232,6 +254,7 @@ export class Gateways implements GatewayGossip, Disposable {
       gatewayUrls: this.#urls,
       gatewayNewReply: true,
       gatewayInterestOnly: true,
+      takesSystemGateway: true,
     };
   }
 

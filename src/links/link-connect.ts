@@ -20,6 +20,8 @@ export interface LinkConnect
   readonly takesLeafOrigin: boolean;
   readonly takesLeafOriginBack: boolean;
   readonly gateway: string;
+  /** Midge only: this is a gateway's second connection, for the system account. */
+  readonly isSystemGateway: boolean;
   readonly serverId: string;
   readonly domain: string;
   /** The dialling side is the hub. */
@@ -55,6 +57,7 @@ const table: WireTable<LinkConnect> = {
   takesLeafOrigin: ["lnoc", false],
   takesLeafOriginBack: ["lnocu", false],
   gateway: ["gateway", ""],
+  isSystemGateway: ["midge_system_gateway", false],
   serverId: ["server_id", ""],
   domain: ["domain", ""],
   isHub: ["is_hub", false],

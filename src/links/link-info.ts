@@ -55,6 +55,8 @@ export interface LinkInfo extends SharedInfo {
   readonly gatewayCommandPayload: string;
   readonly gatewayNewReply: boolean;
   readonly gatewayInterestOnly: boolean;
+  /** Midge only: the server accepts a second gateway connection for the system account. */
+  readonly takesSystemGateway: boolean;
   /** The hub confirms a leaf node's CONNECT with an INFO. */
   readonly infoOnConnect: boolean;
   /** A Midge hub that understands `IMPORT` lines and import groups. */
@@ -112,6 +114,7 @@ const table: WireTable<LinkInfo> = {
   gatewayCommandPayload: ["gateway_cmd_payload", ""],
   gatewayNewReply: ["gateway_nrp", false],
   gatewayInterestOnly: ["gateway_iom", false],
+  takesSystemGateway: ["midge_system_gateway", false],
   infoOnConnect: ["info_on_connect", false],
   negotiatesImports: ["midge_imports", false],
   connectInfo: ["connect_info", false],

@@ -78,7 +78,8 @@ export class SilentFailover implements Disposable {
       connection.socket.terminate();
       return open(socket, to);
     };
-    const timeoutMillis = dialTimeoutMillis + Math.min(Math.round(connection.roundTripMillis), maxRoundTripMillis);
+    const timeoutMillis =
+      dialTimeoutMillis + Math.min(Math.round(connection.roundTripMillis), maxRoundTripMillis);
     const address = { host: to.host, port: to.port, timeoutMillis };
     this.#pending = network.dial(address, opened, again);
   }

@@ -390,6 +390,8 @@ export interface Links {
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void;
   /** Sets a gateway's round-trip time. If several clusters have members of a queue group, the nearest one gets the message. */
   setDistance(slot: SlotIndex, microseconds: number): void;
+  /** Writes a gateway's messages of one account on the link `to` instead. Undo it with `noSlot` when that link closes. */
+  divert(slot: SlotIndex, account: AccountIndex, to: SlotIndex): void;
   /** Sets the account's name in link protocol lines. */
   nameAccount(account: AccountIndex, name: string): void;
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */

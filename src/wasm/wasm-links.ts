@@ -76,6 +76,10 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
+  divert(slot: SlotIndex, account: AccountIndex, to: SlotIndex): void {
+    this.#exports.divertAccount(slot, this.#handleOf(account) | 0, to);
+  }
+
   setDistance(slot: SlotIndex, microseconds: number): void {
     this.#exports.setDistance(slot, microseconds);
   }

@@ -355,8 +355,7 @@ export class LinkDelivery {
     const frames = Map.groupBy(this.#chosen, ({ slot, importNumber }) => `${slot} ${importNumber}`);
     for (const [first, ...others] of frames.values()) {
       assert(first !== undefined, "a frame has a subscription");
-      const index = first.slot;
-      const slot = this.#state.slot(index);
+      const slot = this.#carrierOf(this.#state.slot(first.slot));
       const headers = this.#headersFor(slot);
       if (headers !== null && !this.#state.refusesFrames(slot)) {
         const queues = [first, ...others].map(({ queue }) => queue).filter((queue) => queue !== "");
@@ -365,12 +364,17 @@ export class LinkDelivery {
         this.#count(slot, first);
         sent += 1;
         if (slot.outbox.pending > this.#state.stallBytes && !slot.isStuck) {
-          full.push(index);
+          full.push(slot.index);
         }
         this.#noteFullLink(slot);
       }
     }
     return sent;
+  }
+
+  #carrierOf(link: PlainSlot): PlainSlot {
+    const { diverted } = link;
+    return diverted?.account === this.#message.account ? this.#state.slot(diverted.to) : link;
   }
 
   #noteFullLink(slot: PlainSlot): void {
@@ -383,7 +387,8 @@ export class LinkDelivery {
   }
 
   /** Sends the message to this slot, regardless of interest. */
-  sendTo(slot: PlainSlot): void {
+  sendTo(to: PlainSlot): void {
+    const slot = this.#carrierOf(to);
     this.#state.interest.feed.advertisePending();
     const headers = this.#headersFor(slot);
     if (headers !== null && !this.#state.refusesFrames(slot)) {
@@ -548,6 +553,10 @@ export class PlainLinks implements Links {
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
     this.#state.gatewayReplies.name = [clusterHash, serverHash];
     this.advertising.introduction = accountIntroduction(cluster);
+  }
+
+  divert(slot: SlotIndex, account: LinkMessage["account"], to: SlotIndex): void {
+    this.#state.slot(slot).diverted = to === 0 ? null : { account, to };
   }
 
   setDistance(slot: SlotIndex, microseconds: number): void {

@@ -100,6 +100,7 @@ export class PlainSlot {
   link: LinkOptions | null = null;
   /** The round-trip time of a gateway, in microseconds. */
   distance = 0;
+  diverted: { readonly account: AccountIndex; readonly to: SlotIndex } | null = null;
 
   constructor(index: SlotIndex, options: SlotOptions) {
     this.index = index;

@@ -24,6 +24,8 @@ export interface ConnectionSession {
   readonly account: Account | null;
   /** Whether Raft frames may share the connection with the messages of other accounts. */
   readonly sharesReplication?: boolean;
+  /** Whether this is a gateway's second connection, which carries only the system account. */
+  readonly isSystemGateway?: boolean;
   /** The text that follows the address in log messages. It is "" or starts with a space. */
   readonly logSuffix: string;
   /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */

@@ -11,7 +11,7 @@ import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import { closedReason } from "../../protocol/closed-reason.ts";
+import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
@@ -21,6 +21,7 @@ import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
+import type { SystemGateway } from "./system-gateway.ts";
 
 /** Further discovered clusters are ignored. */
 const maxClusters = 1024;
@@ -44,6 +45,8 @@ export interface GatewayMeshDeps {
   readonly isWelcome: (gateway: GatewaySession, connect: LinkConnect) => boolean | Promise<boolean>;
   /** Whether a server of this cluster has the name. Server names must be unique across all clusters. */
   readonly isOwnName: (serverName: string) => boolean;
+  /** Starts dialling the second connection of an outbound gateway. Returns null if there is no system account. */
+  readonly dialSystem: (gateway: GatewaySession, cluster: RemoteCluster) => SystemGateway | null;
   readonly interest: UndecidedInterest;
   /** Receives the other clusters, ordered by round-trip time. */
   readonly onNearest: (clusters: readonly string[]) => void;
@@ -57,6 +60,9 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   readonly #deps: GatewayMeshDeps;
   readonly #clusters: Map<string, RemoteCluster> = new Map();
   readonly #inbound: Set<GatewaySession> = new Set();
+  /** The second connections of the inbound gateways, and those of the outbound ones by cluster. */
+  readonly #systemInbound: Set<GatewaySession> = new Set();
+  readonly #systemOutbound: Map<string, SystemGateway> = new Map();
   readonly #missingLog: MissingLinkLog;
   #isStopped = false;
   #nearest = "";
@@ -195,16 +201,34 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       gateway.reject(conflict, conflict, closedReason.protocolViolation);
     } else if (dialTarget === null) {
       this.#receive(gateway, info);
+    } else if (gateway.isSystemGateway) {
+      this.#systemOutbound.get(dialTarget.name)?.join(gateway, info, this.#connectTo(dialTarget));
     } else if (cluster?.session === gateway) {
       gateway.enter(info, this.#connectTo(dialTarget));
       cluster.connected();
       this.measured();
       this.#learnServers(cluster, info);
       this.#announce(cluster);
+      this.#dialSystem(gateway)?.holdGateway();
     } else {
       gateway.connection.closeFor(closedReason.wrongGateway);
     }
     this.#missingLog.update();
+  }
+
+  /** Gives a gateway that may carry Raft frames its second connection. Returns null if nothing was dialled. */
+  #dialSystem(gateway: GatewaySession): SystemGateway | null {
+    const { takesSystemGateway, hasReplicas } = gateway.info;
+    const cluster = this.#clusters.get(gateway.cluster);
+    const isWanted = takesSystemGateway && (hasReplicas || this.#deps.ownInfo().hasReplicas);
+    if (!isWanted || !cluster || this.#systemOutbound.has(cluster.name) || this.#isStopped) {
+      return null;
+    }
+    const system = this.#deps.dialSystem(gateway, cluster);
+    if (system !== null) {
+      this.#systemOutbound.set(cluster.name, system);
+    }
+    return system;
   }
 
   /** Checks that the peer belongs to the cluster that was dialled, and rejects it otherwise. */
@@ -227,6 +251,16 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   #receive(gateway: GatewaySession, info: LinkInfo): void {
     if (this.#isUnknownCluster(info.gateway)) {
       this.#turnAway(gateway, info.gateway);
+      return;
+    }
+    const partners = gateway.isSystemGateway ? this.#inbound : this.#systemInbound;
+    const partner = [...partners].findLast((other) => other.info.serverId === info.serverId);
+    if (partner !== undefined) {
+      gateway.pairWith(partner);
+    }
+    if (gateway.isSystemGateway) {
+      this.#systemInbound.add(gateway);
+      gateway.receive(info);
       return;
     }
     this.#inbound.add(gateway);
@@ -374,6 +408,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
 
   /**
    * JetStream may have been enabled here. Closes the gateways whose peers now conflict; they are rejected when they reconnect.
+   * The others may now need their second connection.
    */
   checkStoreConflicts(): void {
     const own = this.#deps.ownInfo();
@@ -381,6 +416,9 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       if (gatewayStoreConflict(info, own) !== null) {
         connection.closeFor(closedReason.protocolViolation);
       }
+    }
+    for (const gateway of this.outbound) {
+      this.#dialSystem(gateway);
     }
   }
 
@@ -405,8 +443,12 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#clusters.delete(cluster.name);
   }
 
-  left(gateway: GatewaySession): void {
+  left(gateway: GatewaySession, reason: ClosedReason): void {
     this.#deps.interest.forget(gateway);
+    this.#systemInbound.delete(gateway);
+    if (gateway.isDialled && gateway.isSystemGateway) {
+      this.#systemOutbound.get(gateway.cluster)?.left(gateway, reason);
+    }
     if (this.#inbound.delete(gateway)) {
       // If the machine at the other end has rebooted, the outbound connection may be dead too.
       this.outbound.find((other) => other.cluster === gateway.cluster)?.probe();
@@ -414,6 +456,8 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     const cluster = this.#clusters.get(gateway.dialTarget?.name ?? "");
     if (cluster?.session === gateway) {
       cluster.session = null;
+      this.#systemOutbound.get(cluster.name)?.left(gateway, reason);
+      this.#systemOutbound.delete(cluster.name);
       this.measured();
       if (!this.#isStopped) {
         cluster.dialAgain(gateway.isIncompatible);
@@ -426,8 +470,8 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   [Symbol.dispose](): void {
     this.#isStopped = true;
     this.#missingLog[Symbol.dispose]();
-    for (const cluster of this.#clusters.values()) {
-      cluster[Symbol.dispose]();
+    for (const dialling of [...this.#clusters.values(), ...this.#systemOutbound.values()]) {
+      dialling[Symbol.dispose]();
     }
   }
 }

@@ -2,6 +2,7 @@
 // to it. The GatewayManager decides which connections exist.
 
 import type { Connection } from "../../broker/connection/connection.ts";
+import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -10,6 +11,7 @@ import { linkKind } from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
+import type { PeerLiveness } from "../peer-liveness.ts";
 
 /** Manages the gateways of this server. */
 export interface GatewayManager {
@@ -23,7 +25,7 @@ export interface GatewayManager {
   onInfo(gateway: GatewaySession, info: LinkInfo): void;
   /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
   interest(gateway: GatewaySession, line: string): boolean;
-  left(gateway: GatewaySession): void;
+  left(gateway: GatewaySession, reason: ClosedReason): void;
   /** Called when the round-trip time to the other cluster has been measured. */
   measured(): void;
 }
@@ -34,11 +36,12 @@ export interface GatewayDialTarget {
   /** The cluster's hash in reply subjects. */
   readonly hash: string;
   readonly url: LinkUrl;
+  /** Set for the second connection of a gateway. */
+  readonly isSystemGateway?: boolean;
 }
 
 export class GatewaySession extends LinkSession {
   readonly kind = "gateway" as const;
-  readonly sharesReplication = true;
   /** Always null: gateways are not pooled, and every line names its account. */
   readonly poolSlot: null = null;
   /** Null for an inbound connection. */
@@ -50,6 +53,9 @@ export class GatewaySession extends LinkSession {
   /** The CONNECT of an accepted connection, kept to authenticate it again after a reload. */
   connect: LinkConnect | null = null;
   readonly #manager: GatewayManager;
+  /** The other of the two connections of a gateway: see system-gateway.ts. */
+  #partner: GatewaySession | null = null;
+  #liveness: PeerLiveness | null = null;
 
   constructor(
     deps: LinkDeps,
@@ -70,6 +76,41 @@ export class GatewaySession extends LinkSession {
   /** The other cluster's name, "" while it is not known. */
   get cluster(): string {
     return this.dialTarget?.name ?? this.info.gateway;
+  }
+
+  get isSystemGateway(): boolean {
+    return (this.dialTarget ?? this.connect)?.isSystemGateway === true;
+  }
+
+  get sharesReplication(): boolean {
+    return this.isSystemGateway || this.#partner?.connection.isClosed !== false;
+  }
+
+  /** Call this before this connection is registered. */
+  pairWith(registered: GatewaySession): void {
+    this.#partner = registered;
+    registered.#partner = this;
+    this.#liveness = registered.#liveness;
+  }
+
+  protected override livenessOfPeer(): PeerLiveness {
+    this.#liveness ??= super.livenessOfPeer();
+    return this.#liveness;
+  }
+
+  /** Monitoring shows the two connections as one gateway. */
+  override record(): ConnectionRecord {
+    const own = super.record();
+    if (this.#partner === null || this.sharesReplication) {
+      return own;
+    }
+    const { received, sent, pendingBytes } = this.#partner.record();
+    return {
+      ...own,
+      received: sumOf(own.received, received),
+      sent: sumOf(own.sent, sent),
+      pendingBytes: own.pendingBytes + pendingBytes,
+    };
   }
 
   #open(): void {
@@ -112,7 +153,9 @@ export class GatewaySession extends LinkSession {
   /** Registers an inbound connection and starts advertising this server's interest on it. */
   receive(info: LinkInfo): void {
     this.#admit(info);
-    this.deps.broker.interests.advertiseToLink(this.connection.slot);
+    if (!this.isSystemGateway) {
+      this.deps.broker.interests.advertiseToLink(this.connection.slot);
+    }
     this.log(
       "notice",
       `Inbound gateway connection from ${goQuote(info.gateway)} (${info.serverId}) registered`,
@@ -189,12 +232,16 @@ export class GatewaySession extends LinkSession {
     this.#manager.measured();
   }
 
-  onClosed(): void {
-    this.#manager.left(this);
+  onClosed(reason: ClosedReason): void {
+    this.#manager.left(this, reason);
   }
 
   /** Public so that the manager can use it. */
   override log(level: "error" | "warn" | "notice" | "debug", text: string): void {
-    super.log(level, text);
+    super.log(level === "notice" && this.isSystemGateway ? "debug" : level, text);
   }
+}
+
+function sumOf(one: MessageCount, other: MessageCount): MessageCount {
+  return { messages: one.messages + other.messages, bytes: one.bytes + other.bytes };
 }

@@ -49,6 +49,8 @@ export class RemoteCluster implements Disposable {
   readonly configured: readonly LinkUrl[];
   /** The outbound connection, which may still be in its handshake. */
   session: GatewaySession | null = null;
+  /** Dials with the TLS settings for this cluster. */
+  readonly network: DiallerDeps["network"];
   readonly #deps: ClusterDialDeps;
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
@@ -73,6 +75,7 @@ export class RemoteCluster implements Disposable {
     this.#urls = configured;
     this.#aliveMillis = deps.clock.monotonicMillis();
     const network = deps.networkFor(name, configured);
+    this.network = network;
     this.#dialler = new Dialler(
       { ...deps, network },
       {

@@ -208,7 +208,9 @@ export class ConfiguredHub implements Disposable {
       return ignoringHandlers;
     }
     const lateRounds = Math.floor(this.#lateInfos / this.#urls.length);
-    const infoMillis = Math.max(this.#remote.firstInfoTimeoutMillis, 0) || Math.min(defaultInfoMillis * 2 ** lateRounds, maxInfoMillis);
+    const infoMillis =
+      Math.max(this.#remote.firstInfoTimeoutMillis, 0) ||
+      Math.min(defaultInfoMillis * 2 ** lateRounds, maxInfoMillis);
     const handlers = sessions.broker.open(socket, {
       open: (connection) => {
         const parts = this.#partsFor(account, to);

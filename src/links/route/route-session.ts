@@ -197,7 +197,9 @@ export class RouteSession extends LinkSession {
       this.#isCheckingLiveness = true;
       this.ping();
       const { connection } = this;
-      connection.dueAfter(livenessTimeoutMillis + Math.min(connection.roundTripMillis, livenessTimeoutMillis));
+      connection.dueAfter(
+        livenessTimeoutMillis + Math.min(connection.roundTripMillis, livenessTimeoutMillis),
+      );
     }
   }
 

@@ -140,6 +140,23 @@ describeFabrics("responses across gateways", ({ create }) => {
     );
   });
 
+  test("a diverted account's messages and responses use the other link until that is undone", () => {
+    const second = link(gateway);
+    far.send("RS+ A w\r\n");
+    here.fabric.links.divert(far.slot, here.account, second.slot);
+    const client = here.client();
+    client.send("SUB q 1\r\n");
+    link(gateway).send("RMSG A q _GR_.farclu.farsrv.in 0\r\n\r\n");
+    client.send("PUB w 1\r\nx\r\nPUB in 1\r\ny\r\n");
+    expect([far.received(), second.received()]).toEqual([
+      "",
+      "RMSG A w 1\r\nx\r\nRMSG A _GR_.farclu.farsrv.in 1\r\ny\r\n",
+    ]);
+    here.fabric.links.divert(far.slot, here.account, noSlot);
+    here.publish("w", "z");
+    expect([far.received(), second.received()]).toEqual(["RMSG A w 1\r\nz\r\n", ""]);
+  });
+
   test("a queue message goes to the nearest of several clusters", () => {
     const nearer = link(gateway, "nearer");
     far.send("RS+ A w crew 1\r\n");
