@@ -6,8 +6,6 @@ import { isQuorum, type MemberId, noMember } from "./members.ts";
 import type { PreVoteRequest, VoteRequest } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 
-const turnTicks = 2;
-
 interface Candidacy {
   readonly isPre: boolean;
   readonly agreeing: Set<MemberId>;
@@ -72,7 +70,7 @@ export class Election {
    * campaign in the order of the voter list to avoid a split vote. A pre-vote request that arrived just before the loss was
    * noticed is handled again.
    */
-  leaderLost(silent: ReadonlySet<MemberId>): number {
+  leaderLost(silent: ReadonlySet<MemberId>, turnTicks: number): number {
     if (this.#early !== null) {
       this.handlePreVote(this.#early.from, this.#early.message, false);
     }

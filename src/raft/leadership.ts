@@ -17,6 +17,7 @@ import {
 } from "./members.ts";
 import type { Appended } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
+import type { Paths } from "./paths.ts";
 import { Progress } from "./progress.ts";
 
 /** Limits the entry bytes in one message. A single entry may exceed it. */
@@ -32,8 +33,12 @@ const maxQuietBytes = 4 * 1024;
 const maxDeferredUncommitted = 4;
 /** A learner can be promoted to voter if it is at most this many entries behind. */
 const maxLag = 1000;
-/** A leadership transfer, during which proposals are rejected, times out after this many ticks. */
+/** The committed entries that it lacks must also fit in two windows of its path, or in this size. */
+const maxLagBytes = 1024 * 1024;
+/** A leadership transfer, during which proposals are rejected, times out after this many ticks and three round trips. */
 const maxTransferTicks = 10;
+/** Transferees whose distances differ by less than this are equally near. */
+const nearTicks = 0.2;
 
 export type ProposalRefusal = "notLeading" | "transferring" | "full";
 export type MembersRefusal = "notLeading" | "inFlight" | "notCaughtUp" | "noVoters" | "tooMany";
@@ -42,6 +47,7 @@ export interface LeaderDeps {
   readonly self: MemberId;
   readonly store: MemberStore;
   readonly outbox: Outbox;
+  readonly paths: Paths;
   /** Members whose servers have missed their heartbeats. */
   readonly silent: ReadonlySet<MemberId>;
 }
@@ -62,6 +68,7 @@ export class Leadership {
   readonly #self: MemberId;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
+  readonly #paths: Paths;
   readonly #silent: ReadonlySet<MemberId>;
   #followers: readonly Progress[] = [];
   /** Counts the responses that advanced a follower's match index. */
@@ -75,10 +82,12 @@ export class Leadership {
   readonly #groups: { readonly first: number; last: number }[] = [];
   /** The target of a leadership transfer, or `noMember` if none is in progress. */
   #transferee: MemberId = noMember;
+  /** The ticks until the transfer times out. */
   #transferTicks = 0;
   #hasAskedTransferee = false;
 
-  constructor({ self, store, outbox, silent }: LeaderDeps) {
+  constructor({ self, store, outbox, silent, paths }: LeaderDeps) {
+    this.#paths = paths;
     this.#self = self;
     this.#store = store;
     this.#outbox = outbox;
@@ -99,6 +108,24 @@ export class Leadership {
     const progress = this.#progressOf(id);
     const allowed = progress?.isDeferred === true ? 2 * maxDeferredEntries : 0;
     return this.#store.committed - (progress?.match ?? 0) <= allowed;
+  }
+
+  /** The reachable followers that are not stalled need the entries after this index. Infinity if there are none. */
+  get neededIndex(): number {
+    let index = Number.POSITIVE_INFINITY;
+    for (const { id, neededIndex, stalledTicks } of this.#followers) {
+      index = this.#silent.has(id) || stalledTicks > 0 ? index : Math.min(index, neededIndex);
+    }
+    return index;
+  }
+
+  stalledTicksOf(id: MemberId): number {
+    return this.#progressOf(id)?.stalledTicks ?? 0;
+  }
+
+  /** Reports that the follower was sent another part of the snapshot at this index. */
+  snapshotAdvanced(id: MemberId, index: number): void {
+    this.#progressOf(id)?.snapshotAdvanced(index);
   }
 
   /** Whether every reachable follower has applied the log up to `index`. */
@@ -126,8 +153,7 @@ export class Leadership {
         progress.tick();
       }
     }
-    this.#transferTicks++;
-    if (this.#transferTicks >= maxTransferTicks) {
+    if (--this.#transferTicks <= 0) {
       this.#transferee = noMember;
     }
   }
@@ -175,7 +201,7 @@ export class Leadership {
     const isNear = (id: MemberId): boolean =>
       !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - maxLag);
     const counted = countedMembers({ ...noMembers, voters }, log.deadMembers);
-    if (!added.every(isNear) || !isQuorum(counted, isNear)) {
+    if (!added.every((id) => isNear(id) && this.#lacksLittle(id)) || !isQuorum(counted, isNear)) {
       return "notCaughtUp";
     }
     const isSame = added.length === 0 && voters.length === old.length;
@@ -200,7 +226,7 @@ export class Leadership {
     const transferee = this.transfereeOf(to);
     if (transferee !== noMember) {
       this.#transferee = transferee;
-      this.#transferTicks = 0;
+      this.#transferTicks = maxTransferTicks + Math.floor(3 * this.#paths.delayTicks(transferee));
       this.#hasAskedTransferee = false;
     }
     return transferee !== noMember;
@@ -220,7 +246,6 @@ export class Leadership {
   replicate(maxSendableIndex: number, holdsCommit: boolean, mayDefer: boolean): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
-    const { round } = this.#reads;
     const last = Math.min(log.lastIndex, maxSendableIndex);
     const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
     const isSteady = mayDefer && this.#isSteady;
@@ -233,9 +258,7 @@ export class Leadership {
       const isDeferred = isSteady && this.#mayWait(progress) && this.#isOutsideQuorum(progress);
       this.isDeferring ||= isDeferred;
       progress.isDeferred = isDeferred || (progress.isDeferred && progress.match < log.lastIndex);
-      while (progress.isDue(isDeferred ? 0 : last, sent, round)) {
-        this.#sendNext(progress, round, isSteady ? sent : committed);
-      }
+      this.#sendDue(progress, isDeferred ? 0 : last, sent, isSteady ? sent : committed);
     }
     // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
     const isTransfereeReady =
@@ -282,8 +305,19 @@ export class Leadership {
     );
   }
 
-  /** The message carries a commit index of at least `minCommitted`. */
-  #sendNext(progress: Progress, round: number, minCommitted: number): void {
+  #sendDue(progress: Progress, last: number, dueCommitted: number, minCommitted: number): void {
+    const { round } = this.#reads;
+    let bytes = 0;
+    while (
+      progress.isDue(last, dueCommitted, round) &&
+      bytes < this.#paths.freeBytes(progress.id)
+    ) {
+      bytes += this.#sendNext(progress, round, minCommitted);
+    }
+  }
+
+  /** The message carries a commit index of at least `minCommitted`. Returns the size of its entries. */
+  #sendNext(progress: Progress, round: number, minCommitted: number): number {
     const { id: to, sentCommitted } = progress;
     const { log } = this.#store;
     const { term } = this;
@@ -296,9 +330,11 @@ export class Leadership {
       );
       this.#outbox.send(to, { kind: "installSnapshot", term, marker: log.marker });
       progress.snapshotSent();
-      return;
+      return 0;
     }
-    const entries = progress.hasRoom ? log.from(progress.next, maxMessageBytes) : [];
+    // On a thin line, smaller messages let the first entries commit while the later ones are being sent.
+    const maxBytes = Math.min(maxMessageBytes, this.#paths.windowBytes(to));
+    const entries = progress.hasRoom ? log.from(progress.next, maxBytes) : [];
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
     const isStepDue =
       progress.mode !== "replicating" ||
@@ -318,6 +354,7 @@ export class Leadership {
     if (progress.next > log.lastIndex) {
       progress.sentUpToBytes = this.#appendedBytes;
     }
+    return bytes;
   }
 
   // --- responses
@@ -425,7 +462,7 @@ export class Leadership {
     const next = this.#store.log.lastIndex + 1;
     this.#followers = allOf(members)
       .filter((id) => id !== this.#self)
-      .map((id) => this.#progressOf(id) ?? new Progress(id, next));
+      .map((id) => this.#progressOf(id) ?? new Progress(id, next, this.#paths));
   }
 
   #progressOf(id: MemberId): Progress | undefined {
@@ -437,6 +474,13 @@ export class Leadership {
     return undefined;
   }
 
+  #lacksLittle(id: MemberId): boolean {
+    const { log, committed } = this.#store;
+    const match = this.matchOf(id);
+    const maxBytes = Math.max(maxLagBytes, 2 * this.#paths.windowBytes(id));
+    return match >= log.marker.index && match + log.from(match + 1, maxBytes).length >= committed;
+  }
+
   #isUnfinished(progress: Progress): boolean {
     const { log, committed } = this.#store;
     return (
@@ -445,13 +489,17 @@ export class Leadership {
     );
   }
 
-  /** Picks the most up-to-date reachable voter. Ties go to the next voter in the list, so that leadership rotates. */
+  /** Picks the most up-to-date reachable voter. Ties go to the nearest, and then to the next voter in the list, so that leadership rotates. */
   #bestTransferee(): MemberId {
     const { voters } = this.#store.log.members;
     const at = voters.indexOf(this.#self) + 1;
     const others = [...voters.slice(at), ...voters.slice(0, at)];
     const transferees = others.filter((id) => id !== this.#self && !this.#silent.has(id));
-    return transferees.sort((one, other) => this.matchOf(other) - this.matchOf(one))[0] ?? noMember;
+    const paths = this.#paths;
+    const compare = (one: MemberId, other: MemberId): number =>
+      this.matchOf(other) - this.matchOf(one) ||
+      Math.trunc((paths.distanceTicks(one) - paths.distanceTicks(other)) / nearTicks);
+    return transferees.sort(compare)[0] ?? noMember;
   }
 }
 

@@ -4,12 +4,18 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "./members.ts";
 import type { Appended } from "./message.ts";
+import { localPaths, type Paths } from "./paths.ts";
 
-/** Limits on the unacknowledged entries in flight to one follower. */
+/** Limits on the unacknowledged entries in flight to a follower on the local network. */
 const maxWindowBytes = 4 * 1024 * 1024;
 const maxWindowMessages = 128;
-/** Messages count as lost after this many ticks without a response. */
+/** Each tick of distance adds this many messages to the window, and this many bytes if the path carries them. */
+const messagesPerTick = 512;
+const bytesPerTick = 32 * 1024 * 1024;
+/** Messages count as lost after this many ticks and two round trips without a response. */
 const responseTimeoutTicks = 5;
+/** A follower counts as stalled after this many ticks and two round trips in which it needed data and took none. */
+const stallTicks = 50;
 
 interface Sent {
   readonly index: number;
@@ -40,15 +46,37 @@ export class Progress {
   readonly #sent: Sent[] = [];
   #sentBytes = 0;
   #ticks = 0;
+  #idleTicks = 0;
+  /** The index of the last snapshot that the follower was sent a part of. */
+  #snapshotIndex = 0;
+  readonly #paths: Paths;
 
-  constructor(id: MemberId, next: number) {
+  constructor(id: MemberId, next: number, paths: Paths = localPaths) {
     this.id = id;
+    this.#paths = paths;
     this.next = next;
   }
 
   /** The follower's applied index, as far as its responses show. */
   get applied(): number {
     return Math.min(this.match, this.#knownCommitted);
+  }
+
+  /** The follower will need the entries after this index. */
+  get neededIndex(): number {
+    return Math.max(this.match, this.#snapshotIndex);
+  }
+
+  /** For how long the follower has been stalled, or 0 if it is not. */
+  get stalledTicks(): number {
+    return this.#idleTicks >= stallTicks + 2 * this.#paths.delayTicks(this.id)
+      ? this.#idleTicks
+      : 0;
+  }
+
+  snapshotAdvanced(index: number): void {
+    this.#snapshotIndex = index;
+    this.#idleTicks = 0;
   }
 
   assertWithin(lastIndex: number): void {
@@ -62,7 +90,16 @@ export class Progress {
 
   /** True if the window allows more entries in flight. */
   get hasRoom(): boolean {
-    return this.#sentBytes < maxWindowBytes && this.#sent.length < maxWindowMessages;
+    const excessBytes = this.#sentBytes - maxWindowBytes;
+    const excessMessages = this.#sent.length - maxWindowMessages;
+    if (excessBytes < 0 && excessMessages < 0) {
+      return true;
+    }
+    const ticks = this.#paths.distanceTicks(this.id);
+    return (
+      excessBytes < Math.min(ticks * bytesPerTick, this.#paths.windowBytes(this.id)) &&
+      excessMessages < ticks * messagesPerTick
+    );
   }
 
   /** True if a message should be sent now: a probe, entries up to `last`, a new commit index or a new read round. */
@@ -104,6 +141,7 @@ export class Progress {
       return;
     }
     this.#ticks = 0;
+    this.#idleTicks = index > this.match || index >= this.next - 1 ? 0 : this.#idleTicks;
     this.#forget(index);
     if (index >= this.match) {
       this.match = index;
@@ -145,8 +183,14 @@ export class Progress {
 
   /** Called on each tick while `isDone` is false. */
   tick(): void {
+    if (this.#paths.freeBytes(this.id) === 0) {
+      // The last message is still being sent.
+      this.#ticks = 0;
+      return;
+    }
     this.#ticks++;
-    if (this.#ticks >= responseTimeoutTicks) {
+    this.#idleTicks++;
+    if (this.#ticks >= responseTimeoutTicks + Math.floor(2 * this.#paths.delayTicks(this.id))) {
       this.probe();
     }
   }

@@ -21,11 +21,14 @@ import type {
   Vote,
 } from "./message.ts";
 import { type Action, Outbox } from "./outbox.ts";
+import { localPaths, type Paths } from "./paths.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
-/** The election timeout: a minimum number of ticks without a leader, plus a random jitter. */
+/** The election timeout: a minimum number of ticks without a leader, plus a random jitter. Both grow by two round trips to a quorum. */
 const minElectionTicks = 5;
 const electionJitterTicks = 10;
+/** The delay between the campaigns of successive voters, in addition to two round trips. */
+const minTurnTicks = 2;
 
 const noHint: EntryPosition = { index: 0, term: 0 };
 
@@ -36,6 +39,7 @@ export class RaftNode {
   readonly #election: Election;
   readonly #repair: Repair;
   readonly #draw: IntegerSource;
+  readonly #paths: Paths;
   readonly #silent: Set<MemberId> = new Set();
   #leader: MemberId = noMember;
   /** It belongs to the current term, in which this member voted for itself. */
@@ -47,6 +51,8 @@ export class RaftNode {
   #catchUpIndex: number | null = null;
   /** The term of that leader. Its commit index may be out of date until it has committed an entry of its own term. */
   #catchUpTerm = 0;
+  /** The leader may have committed much while a snapshot was sent. Its next append shows how much. */
+  #isAfterSnapshot = false;
   /** The term for which the `lead` action was emitted, or 0. */
   #announcedTerm = 0;
   #error: string | null = null;
@@ -58,7 +64,9 @@ export class RaftNode {
     saved: SavedMember,
     draw: IntegerSource,
     stateIndex: number = saved.log.marker.index,
+    paths: Paths = localPaths,
   ) {
+    this.#paths = paths;
     this.id = id;
     this.#store = new MemberStore(saved);
     this.#outbox = new Outbox(this.#store);
@@ -148,9 +156,22 @@ export class RaftNode {
   /** The leader's view of its followers, or null if this node is not the leader. */
   get followers(): Pick<
     Leadership,
-    "matchOf" | "isCurrent" | "isDeferring" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
+    | "matchOf"
+    | "isCurrent"
+    | "isDeferring"
+    | "isAppliedByAll"
+    | "transfereeOf"
+    | "commitTogether"
+    | "neededIndex"
+    | "stalledTicksOf"
+    | "snapshotAdvanced"
   > | null {
     return this.#leadership;
+  }
+
+  /** The delay between the campaigns of successive voters. */
+  get turnTicks(): number {
+    return minTurnTicks + this.#campaignTicks;
   }
 
   /** While this is false, `tick` need not be called. */
@@ -230,6 +251,7 @@ export class RaftNode {
       this.#follow(noMember);
     }
     this.#store.compactTo(marker);
+    this.#isAfterSnapshot = true;
     this.#applied = marker.index;
     if (this.#leadership !== null) {
       // The snapshot was requested before the election. Step down, since the leadership waits for entries that will now never be
@@ -260,7 +282,10 @@ export class RaftNode {
       return;
     }
     if (message.kind === "fetch") {
-      this.#outbox.sendStored(from, answerFetch(this.#store, message));
+      // The request is repeated while the previous response is still being sent.
+      if (this.#paths.freeBytes(from) > 0) {
+        this.#outbox.sendStored(from, answerFetch(this.#store, message));
+      }
     } else if (message.kind === "fetched") {
       this.#repair.take(message, from);
       if (message.marker !== null && this.log.damaged > 0) {
@@ -495,6 +520,7 @@ export class RaftNode {
       store: this.#store,
       outbox: this.#outbox,
       silent: this.#silent,
+      paths: this.#paths,
     });
   }
 
@@ -507,11 +533,23 @@ export class RaftNode {
 
   #loseLeader(): void {
     this.#leader = noMember;
-    this.#electionTimeout = this.#election.leaderLost(this.#silent);
+    this.#electionTimeout = this.#election.leaderLost(this.#silent, this.turnTicks);
   }
 
   #randomElectionTimeout(min: number): number {
-    return min + this.#draw.below(electionJitterTicks);
+    const ticks = this.#campaignTicks;
+    return min + ticks + this.#draw.below(electionJitterTicks + ticks);
+  }
+
+  /** Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for little, so as not to delay a failover. */
+  get #campaignTicks(): number {
+    const { voters } = this.log.members;
+    const paths = this.#paths;
+    const delays = voters
+      .filter((id) => id !== this.id && !this.#silent.has(id))
+      .map((id) => Math.min(paths.delayTicks(id), 4 * paths.distanceTicks(id)))
+      .sort((one, other) => one - other);
+    return Math.floor(2 * (delays[(voters.length >> 1) - 1] ?? 0));
   }
 
   #takeFromLeader(from: MemberId, message: Append | InstallSnapshot): void {
@@ -533,7 +571,8 @@ export class RaftNode {
       this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
       return;
     }
-    if (this.#catchUpIndex === null || !acceptance.isAccepted) {
+    if (this.#catchUpIndex === null || !acceptance.isAccepted || this.#isAfterSnapshot) {
+      this.#isAfterSnapshot = false;
       this.#catchUpTo(message.committed);
     }
     const { isAccepted, index, hint } = acceptance;
@@ -554,7 +593,8 @@ export class RaftNode {
     const peers = [...known].filter(
       (id) => id !== this.id && id !== noMember && !this.#silent.has(id),
     );
-    const peer = this.#repair.tick(peers);
+    const delayTicks = peers.reduce((max, id) => Math.max(max, this.#paths.delayTicks(id)), 0);
+    const peer = this.#repair.tick(peers, delayTicks);
     if (peer !== null && this.lacksState) {
       this.#outbox.requestSnapshot(peer, this.log.marker);
     } else if (peer !== null) {

@@ -21,12 +21,13 @@ export class Repair {
     this.#store = store;
   }
 
-  /** Returns the next peer to ask, in rotation, once every `askedTicks` ticks; otherwise null. */
-  tick(peers: readonly MemberId[]): MemberId | null {
+  /** Returns the next peer to ask, in rotation, once every `askedTicks` ticks and one round trip; otherwise null. */
+  tick(peers: readonly MemberId[], delayTicks: number): MemberId | null {
     this.#ticks++;
-    if (this.#ticks % askedTicks !== 0) {
+    if (this.#ticks < askedTicks + Math.floor(delayTicks)) {
       return null;
     }
+    this.#ticks = 0;
     this.#turn++;
     return peers[this.#turn % peers.length] ?? null;
   }

@@ -23,13 +23,18 @@ const itemKind = {
   response: 6,
   askReadIndex: 7,
   readIndex: 8,
+  ping: 9,
+  pong: 10,
+  fragment: 11,
+  snapshotRequest: 12,
+  snapshotStatus: 13,
 } as const;
 
 /**
  * A server ignores the rest of a frame after an unknown item, so newer items go only to peers of a sufficient level. Heartbeats
  * carry the level as an entry for a group without a name, which servers of level 0 skip.
  */
-export const protocolLevel = 4;
+export const protocolLevel = 5;
 export const readIndexLevel = 1;
 /** From this level on, servers honour the metadata keys `midge.order.*` and `midge.reads`. Older ones ignore them. */
 export const guaranteesLevel = 2;
@@ -37,6 +42,8 @@ export const guaranteesLevel = 2;
 export const mqttLimitsLevel = 3;
 /** From this level on, servers can apply the log entries of tiered storage. */
 export const tierLevel = 4;
+/** From this level on, servers answer pings, join fragments, and pipeline and resume snapshots. */
+export const pacingLevel = 5;
 
 /** Identifies the group and the sending and receiving replicas of an item. */
 export interface Address {
@@ -60,9 +67,51 @@ export interface Heartbeat {
   readonly notLeading: readonly NotLeading[];
 }
 
+/** Measures the round trip, and shows how much of the sender's data has arrived. */
+export interface Ping {
+  readonly kind: "ping";
+  readonly id: number;
+  /** If false, the pong may wait for the next heartbeat. */
+  readonly isUrgent: boolean;
+}
+
+export interface Pong {
+  readonly kind: "pong";
+  readonly id: number;
+  /** The time between the arrival of the ping and this response. */
+  readonly heldMillis: number;
+}
+
+/** A part of a frame that holds one item. */
+export interface Fragment {
+  readonly kind: "fragment";
+  /** Consecutive for each receiver, which thus notices a loss. */
+  readonly serial: number;
+  /** The serial number of that frame's first fragment. */
+  readonly first: number;
+  readonly isLast: boolean;
+  readonly bytes: Uint8Array;
+}
+
 export interface RaftItem extends Address {
   readonly kind: "message";
   readonly message: Message;
+}
+
+/** Opens a pipelined snapshot transfer. */
+export interface SnapshotRequest extends Address {
+  readonly kind: "snapshotRequest";
+  readonly snapshotId: number;
+  /** The requester's `ReplicatedState.snapshotPosition`. */
+  readonly position: number;
+}
+
+/** Tells a waiting receiver that its pipelined transfer is still open. */
+export interface SnapshotStatus extends Address {
+  readonly kind: "snapshotStatus";
+  readonly snapshotId: number;
+  /** At least this many chunks were sent before this item. */
+  readonly position: number;
 }
 
 /** Requests the next chunk of a snapshot, or the previous one again. */
@@ -110,8 +159,13 @@ export interface ReadIndexItem extends Address {
   readonly index: number;
 }
 
-export type FrameItem =
-  | Heartbeat
+export type FrameItem = PeerItem | GroupItem;
+
+type PeerItem = Heartbeat | Ping | Pong | Fragment;
+
+export type GroupItem =
+  | SnapshotRequest
+  | SnapshotStatus
   | RaftItem
   | ChunkRequest
   | SnapshotChunk
@@ -150,8 +204,8 @@ export class FrameWriter {
       writer.byte(frameVersion);
     }
     writer.byte(itemKind[item.kind]);
-    if (item.kind === "heartbeat") {
-      this.#heartbeat(item);
+    if (!("group" in item)) {
+      this.#peerItem(item);
       return;
     }
     writer.text(item.group);
@@ -174,12 +228,27 @@ export class FrameWriter {
       return;
     }
     writer.number(item.snapshotId);
-    writer.number(item.chunk);
+    writer.number("chunk" in item ? item.chunk : item.position);
     if (item.kind === "chunk") {
       const { marker, bytes } = item;
       writer.byte(item.isLast ? 1 : 0);
       writeMarker(writer, marker);
       writer.range(bytes, 0, bytes.length);
+    }
+  }
+
+  #peerItem(item: PeerItem): void {
+    const writer = this.#writer;
+    if (item.kind === "heartbeat") {
+      this.#heartbeat(item);
+    } else if (item.kind === "fragment") {
+      writer.number(item.serial);
+      writer.number(item.first);
+      writer.byte(item.isLast ? 1 : 0);
+      writer.range(item.bytes, 0, item.bytes.length);
+    } else {
+      writer.number(item.id);
+      writer.number(item.kind === "ping" ? Number(item.isUrgent) : item.heldMillis);
     }
   }
 
@@ -220,9 +289,27 @@ function readName(reader: VarintReader, bytes: Uint8Array): string {
 
 function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
   const kind = reader.byte();
-  if (kind === itemKind.heartbeat) {
-    return readHeartbeat(reader);
+  switch (kind) {
+    case itemKind.heartbeat:
+      return readHeartbeat(reader);
+    case itemKind.ping:
+      return { kind: "ping", id: reader.number(), isUrgent: reader.number() === 1 };
+    case itemKind.pong:
+      return { kind: "pong", id: reader.number(), heldMillis: reader.number() };
+    case itemKind.fragment:
+      return {
+        kind: "fragment",
+        serial: reader.number(),
+        first: reader.number(),
+        isLast: reader.byte() === 1,
+        bytes: reader.range(),
+      };
+    default:
+      return readGroupItem(kind, reader, bytes);
   }
+}
+
+function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): GroupItem | null {
   const group = readName(reader, bytes);
   const from = readName(reader, bytes) as MemberId;
   const to = readName(reader, bytes) as MemberId;
@@ -232,6 +319,14 @@ function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
   }
   const address = { group, from, to };
   switch (kind) {
+    case itemKind.snapshotRequest:
+    case itemKind.snapshotStatus:
+      return {
+        kind: kind === itemKind.snapshotStatus ? "snapshotStatus" : "snapshotRequest",
+        ...address,
+        snapshotId: reader.number(),
+        position: reader.number(),
+      };
     case itemKind.chunkRequest:
       return {
         kind: "chunkRequest",

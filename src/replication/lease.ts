@@ -8,10 +8,11 @@ import type { ProposalRefusal } from "../raft/leadership.ts";
  * releases, keep a leader whose connection has closed (`nearGoneMillis` in jetstream/meta-group/system-transport.ts).
  */
 const leaseMillis = 40;
-/** If a commit takes longer, this process may have been frozen while the responses waited, so they prove nothing about the present. */
+/** If a commit takes this much longer than a round trip, this process may have been frozen while the responses waited, so they prove nothing about the present. */
 const slowCommitMillis = 250;
 
 export interface LeaseGroup {
+  readonly paths: { readonly maxRoundTripMillis: number };
   readonly refusal: ProposalRefusal | null;
   read(onReady: (isGood: boolean) => void): void;
 }
@@ -80,7 +81,8 @@ export class Lease {
       newest = appended.shift();
     }
     if (newest !== undefined) {
-      const isSlow = this.nowMillis - newest.millis > slowCommitMillis;
+      const excessMillis = this.nowMillis - newest.millis - slowCommitMillis;
+      const isSlow = excessMillis > 0 && excessMillis > this.#group.paths.maxRoundTripMillis;
       this.#endMillis = isSlow ? Number.NEGATIVE_INFINITY : this.#extendedFrom(newest.millis);
     }
   }

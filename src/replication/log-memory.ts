@@ -49,9 +49,9 @@ export class LogMemory {
     if (raftLogBytes + writeBufferBytes > this.#budget.share("writes") * compactedShare) {
       const keptBytes = this.retainedBytes(groups.size);
       for (const group of groups) {
-        group.shorten(keptBytes, keptBytes);
+        group.retention.shorten(keptBytes, keptBytes);
         if (tick % laggingTicks === 0 && group.memoryBytes > this.#budget.maxUnheldBacklogBytes) {
-          group.trim(0, groups.size, keptBytes);
+          group.retention.trim(0, groups.size, keptBytes);
         }
       }
     }

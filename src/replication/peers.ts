@@ -1,30 +1,23 @@
-// Tracks the liveness of peer servers and batches the items sent to each. Heartbeats are exchanged per server, not per group.
+// Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per server, not per group.
 
-import {
-  type FrameItem,
-  FrameWriter,
-  type Heartbeat,
-  type NotLeading,
-  protocolLevel,
-} from "./frame.ts";
+import type { MemoryBudget } from "../base/memory-budget.ts";
+import { type Heartbeat, type NotLeading, pacingLevel, protocolLevel } from "./frame.ts";
+import { PeerChannel } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
-/** A frame is sent as soon as it reaches this size. Items are never split. */
-const maxFrameBytes = 256 * 1024;
-/** The largest frame buffer that is kept after a heartbeat. It holds a full frame and the item that filled it. */
-const maxIdleBytes = 1024 * 1024;
-/** The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than copying data into them. */
-const maxBusyBytes = 16 * 1024 * 1024;
+/** The most bulk data in flight to one peer, and its largest share of the memory for outboxes. */
+const maxWindowBytes = 32 * 1024 * 1024;
+const windowShare = 1 / 8;
 /** The heartbeat interval. */
 export const heartbeatTicks = 4;
-/** A peer is considered down after this long without a frame. */
+/** A peer is considered down after this long without a frame, plus two round trips, in which TCP repairs a loss. */
 const silentMillis = 1500;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
 
 interface Peer {
-  readonly frame: FrameWriter;
+  readonly channel: PeerChannel;
   incarnation: number;
   level: number | null;
   /** False from the time the peer was down until its next heartbeat, because it may have come back with another release. */
@@ -40,6 +33,9 @@ export interface Silence {
 }
 
 export interface PeersOwner {
+  readonly monotonicMillis: number;
+  /** The group may post more data to a peer. */
+  onDrained(group: string): void;
   /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
   silent(peer: PeerId): void;
@@ -53,30 +49,60 @@ export class Peers {
   readonly #owner: PeersOwner;
   readonly #incarnation: number;
   readonly #peers: Map<PeerId, Peer> = new Map();
+  readonly #maxWindowBytes: number;
   #ticks = 0;
   #tickMillis: number;
 
-  constructor(transport: PeerTransport, owner: PeersOwner, incarnation: number, nowMillis: number) {
+  constructor(
+    transport: PeerTransport,
+    owner: PeersOwner,
+    incarnation: number,
+    budget: MemoryBudget,
+  ) {
     this.#transport = transport;
     this.#owner = owner;
     this.#incarnation = incarnation;
-    this.#tickMillis = nowMillis;
+    this.#tickMillis = owner.monotonicMillis;
+    this.#maxWindowBytes = Math.floor(
+      Math.min(maxWindowBytes, budget.fullShare("outboxes") * windowShare),
+    );
   }
 
   /** Starts tracking a peer. It counts as alive until it has been silent for `silentMillis`. */
-  know(id: PeerId): void {
-    if (!this.#peers.has(id)) {
-      const lastSeenMillis = this.#tickMillis;
-      const frame = new FrameWriter();
-      this.#peers.set(id, {
-        frame,
-        incarnation: 0,
-        level: null,
-        isLevelCurrent: false,
-        lastSeenMillis,
-        isSilent: false,
-      });
+  know(id: PeerId): PeerChannel {
+    return this.#peers.get(id)?.channel ?? this.#add(id);
+  }
+
+  #add(id: PeerId): PeerChannel {
+    const channel = new PeerChannel({
+      clock: this.#owner,
+      maxWindowBytes: this.#maxWindowBytes,
+      incarnation: this.#incarnation,
+      send: (parts) => this.#transport.send(id, parts),
+      onDrained: (group) => this.#owner.onDrained(group),
+    });
+    this.#peers.set(id, {
+      channel,
+      incarnation: 0,
+      level: null,
+      isLevelCurrent: false,
+      lastSeenMillis: this.#tickMillis,
+      isSilent: false,
+    });
+    return channel;
+  }
+
+  /** The shortest recent round trip, or 0 if none was measured. */
+  roundTripMillis(id: PeerId): number {
+    return this.#peers.get(id)?.channel.roundTripMillis ?? 0;
+  }
+
+  get maxDelayMillis(): number {
+    let max = 0;
+    for (const { channel, isSilent } of this.#peers.values()) {
+      max = Math.max(max, isSilent ? 0 : channel.delayMillis);
     }
+    return max;
   }
 
   isSilent(id: PeerId): boolean {
@@ -98,20 +124,10 @@ export class Peers {
     return { millis: this.#tickMillis - lastSeenMillis, isSilent };
   }
 
-  post(to: PeerId, item: FrameItem): void {
-    const peer = this.#peers.get(to);
-    if (peer !== undefined) {
-      peer.frame.add(item);
-      if (peer.frame.hasBorrowed || peer.frame.length >= maxFrameBytes) {
-        this.#send(to, peer);
-      }
-    }
-  }
-
-  /** True if any item has been posted but not sent. */
+  /** True if any item is ready to be sent. */
   get hasPosts(): boolean {
-    for (const { frame } of this.#peers.values()) {
-      if (!frame.isEmpty) {
+    for (const { channel } of this.#peers.values()) {
+      if (channel.hasPosts) {
         return true;
       }
     }
@@ -120,10 +136,8 @@ export class Peers {
 
   /** Sends each peer one frame with all items posted to it. */
   flush(): void {
-    for (const [id, peer] of this.#peers) {
-      if (!peer.frame.isEmpty) {
-        this.#send(id, peer);
-      }
+    for (const { channel } of this.#peers.values()) {
+      channel.flush();
     }
   }
 
@@ -135,13 +149,12 @@ export class Peers {
       if (hasSlept) {
         peer.lastSeenMillis = nowMillis;
       }
-      if (nowMillis - peer.lastSeenMillis > silentMillis) {
+      const allowedMillis = silentMillis + 2 * Math.floor(peer.channel.roundTripMillis);
+      const lateMillis = nowMillis - peer.lastSeenMillis - allowedMillis;
+      if (lateMillis > 0 && lateMillis > (this.#transport.backlogMillis?.(id) ?? 0)) {
         this.lose(id);
       }
       if (this.#ticks % heartbeatTicks === 0) {
-        if (peer.frame.isEmpty) {
-          peer.frame.clear(maxIdleBytes);
-        }
         this.postHeartbeat(id);
       }
     }
@@ -149,7 +162,7 @@ export class Peers {
 
   postHeartbeat(id: PeerId): void {
     const notLeading = this.#owner.notLeadingAt(id);
-    this.post(id, {
+    this.#peers.get(id)?.channel.postHeartbeat({
       kind: "heartbeat",
       incarnation: this.#incarnation,
       level: protocolLevel,
@@ -157,11 +170,8 @@ export class Peers {
     });
   }
 
-  /**
-   * Records a frame from a peer. An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it yet.
-   */
+  /** Records a frame from a known peer. */
   markActive(id: PeerId): void {
-    this.know(id);
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
       peer.lastSeenMillis = this.#tickMillis;
@@ -194,6 +204,7 @@ export class Peers {
     peer.incarnation = incarnation;
     peer.level = level;
     peer.isLevelCurrent = true;
+    peer.channel.restart(level >= pacingLevel);
     this.levelChanges++;
     this.#owner.onPeerActive(id);
   }
@@ -203,12 +214,8 @@ export class Peers {
     if (peer !== undefined && !peer.isSilent) {
       peer.isSilent = true;
       peer.isLevelCurrent = false;
+      peer.channel.restart(false);
       this.#owner.silent(id);
     }
-  }
-
-  #send(id: PeerId, { frame }: Peer): void {
-    this.#transport.send(id, frame.parts);
-    frame.clear(maxBusyBytes);
   }
 }

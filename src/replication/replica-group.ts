@@ -11,39 +11,23 @@ import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts
 import type { Message } from "../raft/message.ts";
 import type { Action } from "../raft/outbox.ts";
 import { RaftNode } from "../raft/raft-node.ts";
-import type { FrameItem, ReplicaMessage } from "./frame.ts";
+import type { GroupItem, ReplicaMessage } from "./frame.ts";
+import { GroupPaths, type MemberPaths } from "./group-paths.ts";
 import { Lease } from "./lease.ts";
 import { Linger } from "./linger.ts";
+import { LogRetention } from "./log-retention.ts";
 import { MemberLevels, type PeerLevels } from "./member-levels.ts";
 import { ReadIndex } from "./read-index.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
+import { raftTickMillis } from "./ticker.ts";
 
-/**
- * The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. If many groups
- * are busy, they share `maxSharedBytes` instead, unless a member is down or lags.
- */
-const maxRetainedBytes = 1024 * 1024;
-const minRetainedBytes = 64 * 1024;
-const maxSharedBytes = 16 * 1024 * 1024;
-/**
- * A log of this size is compacted as soon as the state allows, without waiting for the periodic check. If it outgrew the journal's
- * segments, the journal would have to write it again.
- */
-const largeLogBytes = 8 * 1024 * 1024;
-/** The delay between the campaigns of successive voters after a peer connects. */
-const turnTicks = 2;
 /** A replica that lacks at most this many committed entries counts as up to date. */
 const maxLagEntries = 1000;
-/**
- * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not justify a sync of the state.
- */
-const idleTicks = 100;
-const maxIdleBytes = 16 * 1024;
 
 /** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
 const maxPurgeDelayTicks = 50;
 
-export interface GroupOwner extends PeerLevels {
+export interface GroupOwner extends PeerLevels, MemberPaths {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
   readonly monotonicMillis: number;
@@ -52,7 +36,7 @@ export interface GroupOwner extends PeerLevels {
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   requestSnapshot(group: ReplicaGroup, from: MemberId): void;
-  post(to: MemberId, item: FrameItem): void;
+  post(to: MemberId, item: GroupItem): void;
 }
 
 interface Held {
@@ -70,6 +54,8 @@ export class ReplicaGroup {
   readonly id: MemberId;
   readonly state: ReplicatedState;
   readonly readIndex: ReadIndex;
+  readonly paths: GroupPaths;
+  readonly retention: LogRetention;
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
   /** The lease of the current leadership, or null if this replica is not the leader. */
@@ -89,8 +75,6 @@ export class ReplicaGroup {
   #maxSendableIndex = 0;
   /** The state includes all entries up to this index. */
   #stateIndex: number;
-  #idleTicks = 0;
-  #appliedAtTrim = 0;
   #peersOf: Members | null = null;
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
@@ -118,9 +102,11 @@ export class ReplicaGroup {
     this.state = state;
     this.#owner = owner;
     this.#levels = new MemberLevels(this, owner);
+    this.paths = new GroupPaths(this, owner);
+    this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.marker.index : 0;
-    this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex);
+    this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex, this.paths);
   }
 
   // --- interface for the state machine
@@ -346,9 +332,19 @@ export class ReplicaGroup {
     this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
   }
 
+  /** Null unless this replica is the leader. */
+  get followers(): RaftNode["followers"] {
+    return this.#node.followers;
+  }
+
   /** A member's match index. Only meaningful on the leader. */
   matchOf(id: MemberId): number {
     return this.#node.followers?.matchOf(id) ?? 0;
+  }
+
+  /** For how long a follower has needed data and taken none, or 0 unless that is unusually long. Only the leader knows. */
+  stalledMillisOf(id: MemberId): number {
+    return (this.#node.followers?.stalledTicksOf(id) ?? 0) * raftTickMillis;
   }
 
   /** Whether a member keeps up with the leader. Only the leader knows of members that do not. */
@@ -382,11 +378,6 @@ export class ReplicaGroup {
     return this.#peers;
   }
 
-  /** True if no entry has been applied for a while. An idle group's log is checked for compaction less often. */
-  get isIdle(): boolean {
-    return this.#idleTicks > idleTicks;
-  }
-
   /** Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted after a journal failure. */
   restart(saved: SavedMember): void {
     this.#held = [];
@@ -394,7 +385,7 @@ export class ReplicaGroup {
     this.#compactedBytes = 0;
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
-    this.#node = new RaftNode(this.id, saved, this.#owner.draw, stateIndex);
+    this.#node = new RaftNode(this.id, saved, this.#owner.draw, stateIndex, this.paths);
     this.#owner.touch(this);
   }
 
@@ -410,7 +401,7 @@ export class ReplicaGroup {
   /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at staggered times. */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
-    this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * turnTicks;
+    this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * this.#node.turnTicks;
   }
 
   /** Passes an event to the Raft node and schedules the resulting work. An exception halts the replica, as in `guard`. */
@@ -494,6 +485,7 @@ export class ReplicaGroup {
     }
     if (this.isServed) {
       this.#leaderlessTicks = 0;
+      this.#turnTicks = 0;
       this.lastLeader = this.leader;
     }
   }
@@ -552,46 +544,6 @@ export class ReplicaGroup {
   /** True if entries are held back until the current journal write completes. */
   get isHeld(): boolean {
     return this.#node.isLeading && this.#maxSendableIndex < this.#node.log.lastIndex;
-  }
-
-  /** Compacts entries that the state has stored durably. Returns false if nothing is left to compact. */
-  trim(ticks: number, busyGroups: number, budgetBytes: number): boolean {
-    this.#idleTicks += ticks;
-    const { log, applied } = this.#node;
-    const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
-    const maxBytes = Math.min(maxRetainedBytes, budgetBytes);
-    const share = Math.min(Math.max(maxSharedBytes / busyGroups, minRetainedBytes), maxBytes);
-    const isLong = log.bytes > (isIdle ? maxIdleBytes : share);
-    if (this.state.durableIndex < applied && isLong) {
-      this.state.makeDurable();
-    }
-    const index = Math.min(
-      this.state.durableIndex,
-      isIdle ? log.lastIndex : this.#indexBeforeRetained(share, maxBytes),
-    );
-    if (index > log.marker.index) {
-      this.#compact(index);
-    }
-    this.#appliedAtTrim = applied;
-    return this.needsTrimming;
-  }
-
-  /** A reachable follower may lag by the entries that were applied since the previous `trim`, however large they are. */
-  #indexBeforeRetained(share: number, maxBytes: number): number {
-    const { log } = this;
-    const shared = log.indexBefore(share);
-    const isNeeded = (id: MemberId): boolean =>
-      this.isLeading ? this.matchOf(id) < shared : this.#owner.currentLevelOf(id) === null;
-    const index = this.peers.some(isNeeded) ? log.indexBefore(maxBytes) : shared;
-    return Math.min(index, Math.max(this.#lowestMatch, this.#appliedAtTrim));
-  }
-
-  /** The lowest match index among the reachable followers. Infinity if there is none or this replica is not the leader. */
-  get #lowestMatch(): number {
-    const reachable = this.isLeading
-      ? this.peers.filter((id) => this.#owner.currentLevelOf(id) !== null)
-      : [];
-    return Math.min(...reachable.map((id) => this.matchOf(id)));
   }
 
   /** True while a `purge` is unfinished. */
@@ -653,29 +605,6 @@ export class ReplicaGroup {
     this.#stateIndex = marker.index;
   }
 
-  get #areAllDone(): boolean {
-    const { lastIndex } = this.#node.log;
-    return !this.#node.isLeading || this.peers.every((id) => this.matchOf(id) === lastIndex);
-  }
-
-  /**
-   * Compacts the log to `keptBytes` between two calls of `trim`, but keeps all entries that a reachable follower still needs. Syncs the
-   * state if that keeps more than `maxBytes` in the log.
-   */
-  shorten(keptBytes: number, maxBytes: number): void {
-    const { log, state } = this;
-    const index = Math.min(state.durableIndex, log.indexBefore(keptBytes), this.#lowestMatch);
-    if (index > log.marker.index) {
-      this.#compact(index);
-    }
-    if (
-      log.bytes > maxBytes &&
-      state.durableIndex < Math.min(this.applied, log.indexBefore(maxBytes))
-    ) {
-      state.makeDurable();
-    }
-  }
-
   #compact(index: number): void {
     this.withNode((node) => {
       assert(index <= this.state.durableIndex, "entries are compacted before the state is durable");
@@ -714,9 +643,7 @@ export class ReplicaGroup {
         break;
       case "apply":
         this.#apply(action.entries);
-        if (this.log.bytes > largeLogBytes) {
-          this.shorten(maxRetainedBytes, largeLogBytes);
-        }
+        this.retention.applied();
         break;
       case "lead":
         this.#lead(action.term);
@@ -747,7 +674,6 @@ export class ReplicaGroup {
 
   #apply(entries: readonly Entry[]): void {
     const index = entries.at(-1)?.index ?? 0;
-    this.#idleTicks = 0;
     this.lease?.committed(index);
     if (this.leaderSinceNanos !== null && this.state.flush !== undefined) {
       this.linger.committed(this.#owner.monotonicMillis);

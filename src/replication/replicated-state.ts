@@ -66,8 +66,10 @@ export interface ReplicatedState {
   lead(term: number): void;
   /** Called when this replica loses the leadership. Proposals that are not yet applied may or may not be applied later. */
   stopLeading(): void;
-  /** Opens a snapshot of the current state, or returns null if that is not possible now. */
-  openSnapshot(): SnapshotSource | null;
+  /** Tells the sender of a snapshot how much this state already has, from the log or from an interrupted snapshot. 0 means nothing. */
+  readonly snapshotPosition?: number;
+  /** Opens a snapshot of the current state for a receiver at this `snapshotPosition`, or returns null if that is not possible now. */
+  openSnapshot(position: number): SnapshotSource | null;
   /** Starts receiving a snapshot of another replica's state at `index`. */
   receiveSnapshot(index: number): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.sendToReplica`. The bytes are valid only during the call. */

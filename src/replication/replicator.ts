@@ -12,18 +12,19 @@ import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
-import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
+import { type FrameItem, type GroupItem, type NotLeading, readFrame } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
 import { lingerMillis } from "./linger.ts";
 import { LogMemory } from "./log-memory.ts";
+import type { PeerPath } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
-import { Ticker } from "./ticker.ts";
+import { raftTickMillis, Ticker } from "./ticker.ts";
 
 export interface Beginning {
   readonly initialMembers: readonly MemberId[];
@@ -33,7 +34,6 @@ export interface Beginning {
   readonly lostTerm: number;
 }
 
-const tickMillis = 100;
 /** How often logs are checked for compaction. */
 const trimTicks = 10;
 /** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
@@ -99,15 +99,15 @@ export class Replicator {
     this.peer = this.#journal.owner as PeerId;
     this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
-    this.#peers = new Peers(transport, this, incarnation, storage.clock.monotonicMillis());
+    this.#peers = new Peers(transport, this, incarnation, storage.budget);
     this.#ticker = new Ticker({
       timers: storage.timers,
-      tickMillis,
+      tickMillis: raftTickMillis,
       restTicks: heartbeatTicks,
       isAtRest: () => this.isAtRest,
       onTick: () => this.#tick(),
     });
-    this.#snapshots = new SnapshotTransfers(storage.random, (item) => this.post(item.to, item));
+    this.#snapshots = new SnapshotTransfers(this, storage.timers);
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
       connected: (peer) => {
@@ -361,11 +361,18 @@ export class Replicator {
     this.#snapshots.want(group, from);
   }
 
-  post(to: MemberId, item: FrameItem): void {
-    const peer = this.#peerOf(to);
-    this.#peers.know(peer);
-    this.#peers.post(peer, item);
+  post(to: MemberId, item: GroupItem): void {
+    this.#peers.know(this.#peerOf(to)).post(item);
     this.#flushLater();
+  }
+
+  pathTo(id: MemberId): PeerPath {
+    return this.#peers.know(this.#peerOf(id));
+  }
+
+  onDrained(name: string): void {
+    this.#groups.get(name)?.wantFlush();
+    this.#snapshots.wake();
   }
 
   // --- peer liveness
@@ -386,6 +393,16 @@ export class Replicator {
     return this.#peers.silenceOf(peer);
   }
 
+  /** The distance to a server: the shortest recent round trip, or 0 if none was measured. */
+  roundTripMillis(peer: PeerId): number {
+    return this.#peers.roundTripMillis(peer);
+  }
+
+  /** The current round trip to the slowest live server. Timeouts add a multiple of it. */
+  get maxDelayMillis(): number {
+    return this.#peers.maxDelayMillis;
+  }
+
   /** Starts tracking the liveness of a server that may share no group with this one. */
   watch(peer: PeerId): void {
     if (peer !== this.peer) {
@@ -399,6 +416,7 @@ export class Replicator {
   }
 
   silent(peer: PeerId): void {
+    this.#snapshots.peerLost(peer);
     this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.silent(id)));
   }
 
@@ -458,31 +476,44 @@ export class Replicator {
   }
 
   #frame(from: PeerId, bytes: Uint8Array): void {
+    // An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it yet.
+    const channel = this.#peers.know(from);
     this.#peers.markActive(from);
     for (const item of this.#decode(bytes)) {
-      if (item.kind === "heartbeat") {
+      if ("group" in item) {
+        this.#deliver(from, item);
+      } else if (item.kind === "heartbeat") {
         this.#peers.takeHeartbeat(from, item);
         for (const { group, from: id, term } of item.notLeading) {
           this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
         }
-        continue;
-      }
-      const group = this.#groups.get(item.group);
-      if (group === undefined || group.id !== item.to || this.#peerOf(item.from) !== from) {
-        continue;
-      }
-      if (item.kind === "message") {
-        this.#receive(group, item.from, item.message);
-      } else if (item.kind === "chunkRequest") {
-        group.guard(() => this.#snapshots.give(group, item));
-      } else if (item.kind === "chunk") {
-        group.guard(() => this.#snapshots.take(group, item));
-      } else if ("id" in item) {
-        group.hurry();
-        group.readIndex.receive(item);
       } else {
-        group.receive(item);
+        const frame = channel.receive(item);
+        const joined = frame === null ? undefined : this.#decode(frame)[0];
+        if (joined !== undefined && "group" in joined) {
+          this.#deliver(from, joined);
+        }
       }
+    }
+    if (channel.hasPosts) {
+      this.#flushLater();
+    }
+  }
+
+  #deliver(from: PeerId, item: GroupItem): void {
+    const group = this.#groups.get(item.group);
+    if (group === undefined || group.id !== item.to || this.#peerOf(item.from) !== from) {
+      return;
+    }
+    if (item.kind === "message") {
+      this.#receive(group, item.from, item.message);
+    } else if ("snapshotId" in item) {
+      group.guard(() => this.#snapshots.receive(group, item));
+    } else if ("id" in item) {
+      group.hurry();
+      group.readIndex.receive(item);
+    } else {
+      group.receive(item);
     }
   }
 
@@ -528,13 +559,13 @@ export class Replicator {
     const isRare = this.#ticks % rareTicks === 0;
     let busy = 1;
     for (const group of this.#demand.untrimmed) {
-      busy += group.isIdle ? 0 : 1;
+      busy += group.retention.isIdle ? 0 : 1;
     }
     for (const group of this.#demand.untrimmed) {
-      if (
-        (isRare || !group.isIdle) &&
-        !group.trim(trimTicks, busy, this.#memory.retainedBytes(busy))
-      ) {
+      if (isRare || !group.retention.isIdle) {
+        group.retention.trim(trimTicks, busy, this.#memory.retainedBytes(busy));
+      }
+      if (!group.needsTrimming) {
         this.#demand.untrimmed.delete(group);
       }
     }

@@ -1,243 +1,226 @@
 // Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
 import type { IntegerSource } from "../base/ids.ts";
-import type { SnapshotPoint } from "../raft/entry.ts";
+import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
-import type { Address, ChunkRequest, FrameItem, SnapshotChunk } from "./frame.ts";
+import {
+  type ChunkRequest,
+  type GroupItem,
+  pacingLevel,
+  type SnapshotChunk,
+  type SnapshotRequest,
+  type SnapshotStatus,
+} from "./frame.ts";
+import { IncomingSnapshot } from "./incoming-snapshot.ts";
+import { OutgoingSnapshot } from "./outgoing-snapshot.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
-import type { ReplicatedState, SnapshotSource, SnapshotTarget } from "./replicated-state.ts";
+import { type PeerId, peerOf } from "./replica-id.ts";
 
-/** Limits on concurrent transfers. Requests beyond them are dropped, and the replica retries shortly. */
-const maxIncoming = 2;
-const maxOutgoing = 4;
+/**
+ * Limits on concurrent incoming transfers from a near and from a distant server, where small snapshots mostly wait for the round trip.
+ * Twice as many may go out. Requests beyond them are dropped, and the replica retries shortly.
+ */
+const maxNearTransfers = 2;
+const maxDistantTransfers = 16;
+/** One more transfer is allowed for each such part of the round trip. */
+const transferMillis = 10;
+/** The chunks that are built in one turn, for all transfers together. */
+const maxChunksPerTurn = 4;
 
-/** A missing chunk is requested again every `retryTicks`, and the transfer is abandoned after `incomingTimeoutTicks`. */
-const retryTicks = 10;
-const incomingTimeoutTicks = 50;
-
-/** An outgoing transfer is closed after this long without a request. */
-const outgoingTimeoutTicks = 100;
-/** How long the transfer stays open after the final chunk, which may have been lost. */
-const sentTicks = 15;
-const noBytes: Uint8Array = new Uint8Array(0);
+export interface SnapshotOwner {
+  readonly draw: IntegerSource;
+  levelOf(id: MemberId): number | null;
+  post(to: MemberId, item: GroupItem): void;
+}
 
 export class SnapshotTransfers {
-  readonly #draw: IntegerSource;
-  readonly #send: (item: FrameItem & { readonly to: MemberId }) => void;
+  readonly #owner: SnapshotOwner;
+  readonly #timers: Timers;
   readonly #incoming: Map<ReplicaGroup, IncomingSnapshot> = new Map();
-  readonly #outgoing: Map<string, OutgoingSnapshot> = new Map();
+  /** Groups whose complete snapshot is being synced. The leader still asks them to fetch one. */
+  readonly #installing: Set<ReplicaGroup> = new Set();
+  /** In the order of their next turns. */
+  readonly #outgoing: Map<OutgoingSnapshot, ReplicaGroup> = new Map();
+  #nextTurn: Disposable | null = null;
 
-  constructor(draw: IntegerSource, send: (item: FrameItem & { readonly to: MemberId }) => void) {
-    this.#draw = draw;
-    this.#send = send;
+  constructor(owner: SnapshotOwner, timers: Timers) {
+    this.#owner = owner;
+    this.#timers = timers;
   }
 
   want(group: ReplicaGroup, from: MemberId): void {
-    if (!this.#incoming.has(group) && this.#incoming.size < maxIncoming) {
-      const address = { group: group.name, from: group.id, to: from };
-      const snapshot = this.#draw.below(2 ** 32);
-      this.#incoming.set(group, new IncomingSnapshot(address, snapshot, group.state, this.#send));
+    const isBusy = this.#incoming.has(group) || this.#installing.has(group);
+    if (!isBusy && this.#incoming.size < maxTransfers(group, from)) {
+      const owner = this.#owner;
+      const snapshot = new IncomingSnapshot({
+        address: { group: group.name, from: group.id, to: from },
+        snapshotId: owner.draw.below(2 ** 32),
+        isPipelined: (owner.levelOf(from) ?? 0) >= pacingLevel,
+        state: group.state,
+        path: group.paths.to(from),
+        send: (request) => owner.post(from, request),
+      });
+      this.#incoming.set(group, snapshot);
     }
   }
 
-  give(group: ReplicaGroup, request: ChunkRequest): void {
-    const name = `${request.from} ${request.snapshotId}`;
-    const answer =
-      (this.#outgoing.get(name) ?? this.#open(group, request, name))?.answer(request) ?? null;
-    if (answer !== null) {
-      this.#send(answer);
+  receive(
+    group: ReplicaGroup,
+    item: ChunkRequest | SnapshotRequest | SnapshotChunk | SnapshotStatus,
+  ): void {
+    if (item.kind === "chunk") {
+      this.#take(group, item);
+    } else if (item.kind === "snapshotStatus") {
+      this.#incoming.get(group)?.takeStatus(item);
+    } else {
+      this.#give(group, item);
+    }
+    this.#sweep();
+  }
+
+  /** Continues the outgoing transfers in the next turn. Called when a path may accept more data. */
+  wake(): void {
+    if (this.#outgoing.size > 0) {
+      this.#nextTurn ??= this.#timers.after(0, () => {
+        this.#nextTurn = null;
+        this.#sendChunks();
+      });
     }
   }
 
-  take(group: ReplicaGroup, chunk: SnapshotChunk): void {
-    const snapshot = this.#incoming.get(group);
-    const target = snapshot?.take(chunk, ({ index }) => group.isBeyond(index)) ?? null;
-    if (snapshot?.isOver) {
-      this.#incoming.delete(group);
-    }
-    if (target !== null) {
-      group.replaced(chunk.marker);
-      target.finish((isDurable) => group.snapshotInstalled(chunk.marker, isDurable));
-    }
-  }
-
-  /** Abandons the incoming snapshot of a replica that was removed or is restarting. */
+  /** Ends the transfers of a replica that was removed or is restarting. */
   forget(group: ReplicaGroup): void {
     this.#incoming.get(group)?.abandon();
-    this.#incoming.delete(group);
+    this.#installing.delete(group);
+    for (const [snapshot, source] of this.#outgoing) {
+      if (source === group) {
+        snapshot.close();
+      }
+    }
+    this.#sweep();
+  }
+
+  /** Ends the transfers with a server that is down, if a later transfer can resume them. */
+  peerLost(peer: PeerId): void {
+    for (const snapshot of this.#incoming.values()) {
+      if (snapshot.deps.isPipelined && peerOf(snapshot.deps.address.to) === peer) {
+        snapshot.abandon();
+      }
+    }
+    for (const snapshot of this.#outgoing.keys()) {
+      if (snapshot.isPipelined && peerOf(snapshot.request.from) === peer) {
+        snapshot.close();
+      }
+    }
+    this.#sweep();
   }
 
   tick(): void {
-    for (const [group, snapshot] of this.#incoming) {
+    for (const snapshot of [...this.#incoming.values(), ...this.#outgoing.keys()]) {
       snapshot.tick();
-      if (snapshot.isOver) {
+    }
+    this.#sweep();
+  }
+
+  close(): void {
+    this.#nextTurn?.[Symbol.dispose]();
+    for (const group of [...this.#incoming.keys(), ...this.#outgoing.values()]) {
+      this.forget(group);
+    }
+  }
+
+  #sweep(): void {
+    for (const [group, { isOver }] of this.#incoming) {
+      if (isOver) {
         this.#incoming.delete(group);
       }
     }
-    for (const [name, snapshot] of this.#outgoing) {
-      snapshot.tick();
+    for (const snapshot of this.#outgoing.keys()) {
       if (snapshot.isOver) {
-        this.#outgoing.delete(name);
+        this.#outgoing.delete(snapshot);
       }
     }
   }
 
-  close(): void {
-    for (const snapshot of [...this.#incoming.values()]) {
-      snapshot.abandon();
-    }
-    for (const snapshot of [...this.#outgoing.values()]) {
-      snapshot.close();
+  #take(group: ReplicaGroup, chunk: SnapshotChunk): void {
+    const target = this.#incoming.get(group)?.take(chunk, ({ index }) => group.isBeyond(index));
+    if (target) {
+      this.#installing.add(group);
+      group.replaced(chunk.marker);
+      target.finish((isDurable) => {
+        this.#installing.delete(group);
+        group.snapshotInstalled(chunk.marker, isDurable);
+      });
     }
   }
 
-  #open(group: ReplicaGroup, request: ChunkRequest, name: string): OutgoingSnapshot | null {
+  #give(group: ReplicaGroup, request: ChunkRequest | SnapshotRequest): void {
+    const { from } = request;
+    const chunk = request.kind === "chunkRequest" ? request.chunk : 0;
+    let [snapshot] =
+      this.#outgoing.entries().find(([one, of]) => of === group && one.request.from === from) ?? [];
+    if (snapshot?.request.snapshotId !== request.snapshotId) {
+      if (chunk > 0) {
+        return;
+      }
+      snapshot?.close();
+      this.#sweep();
+      snapshot = this.#open(group, request);
+    }
+    const response = snapshot?.requested(chunk, group.paths.to(from));
+    if (response) {
+      this.#owner.post(from, response);
+    }
+    this.wake();
+  }
+
+  #open(
+    group: ReplicaGroup,
+    request: ChunkRequest | SnapshotRequest,
+  ): OutgoingSnapshot | undefined {
     const marker = group.markerNow();
-    if (request.chunk !== 0 || marker === null || this.#outgoing.size >= maxOutgoing) {
-      return null;
+    if (marker === null || this.#outgoing.size >= 2 * maxTransfers(group, request.from)) {
+      return undefined;
     }
-    const source = group.state.openSnapshot();
+    const source = group.state.openSnapshot("position" in request ? request.position : 0);
     if (source === null) {
-      return null;
+      return undefined;
     }
-    const snapshot = new OutgoingSnapshot(request.snapshotId, marker, source);
-    this.#outgoing.set(name, snapshot);
+    const snapshot = new OutgoingSnapshot(request, marker, source);
+    this.#outgoing.set(snapshot, group);
     return snapshot;
   }
-}
 
-/** Receives a snapshot from another replica, requesting each chunk after the previous one has arrived. */
-class IncomingSnapshot {
-  readonly #address: Address;
-  readonly #snapshot: number;
-  readonly #state: ReplicatedState;
-  readonly #send: (request: ChunkRequest) => void;
-  #target: SnapshotTarget | null = null;
-  #marker: SnapshotPoint | null = null;
-  #chunk = 0;
-  #ticks = 0;
-  isOver = false;
-
-  constructor(
-    address: Address,
-    snapshot: number,
-    state: ReplicatedState,
-    send: (request: ChunkRequest) => void,
-  ) {
-    this.#address = address;
-    this.#snapshot = snapshot;
-    this.#state = state;
-    this.#send = send;
-    this.#requestChunk();
-  }
-
-  tick(): void {
-    this.#ticks++;
-    if (this.#ticks >= incomingTimeoutTicks) {
-      this.abandon();
-    } else if (this.#ticks % retryTicks === 0) {
-      this.#requestChunk();
-    }
-  }
-
-  /**
-   * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
-   * snapshot.
-   */
-  take(chunk: SnapshotChunk, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
-    const isNext = chunk.snapshotId === this.#snapshot && chunk.chunk === this.#chunk;
-    if (this.isOver || !isNext) {
-      return null;
-    }
-    if (isOld(chunk.marker) || (this.#marker?.index ?? chunk.marker.index) !== chunk.marker.index) {
-      this.abandon();
-      return null;
-    }
-    this.#marker = chunk.marker;
-    this.#target ??= this.#state.receiveSnapshot(chunk.marker.index);
-    if (chunk.bytes.length > 0) {
-      this.#target.add(chunk.bytes.slice());
-    }
-    this.#chunk++;
-    this.#ticks = 0;
-    if (!chunk.isLast) {
-      this.#requestChunk();
-      return null;
-    }
-    this.isOver = true;
-    return this.#target;
-  }
-
-  abandon(): void {
-    if (!this.isOver) {
-      this.isOver = true;
-      this.#target?.abandon();
-    }
-  }
-
-  #requestChunk(): void {
-    this.#send({
-      kind: "chunkRequest",
-      ...this.#address,
-      snapshotId: this.#snapshot,
-      chunk: this.#chunk,
-    });
-  }
-}
-
-/** Serves a snapshot of the local state to another replica. The chunk that was sent last is kept in case it is requested again. */
-export class OutgoingSnapshot {
-  readonly snapshotId: number;
-  readonly #marker: SnapshotPoint;
-  readonly #source: SnapshotSource;
-  #chunk = -1;
-  #bytes: Uint8Array | null = null;
-  #ticks = 0;
-  isOver = false;
-
-  constructor(snapshot: number, marker: SnapshotPoint, source: SnapshotSource) {
-    this.snapshotId = snapshot;
-    this.#marker = marker;
-    this.#source = source;
-  }
-
-  answer({ group, from, to, chunk }: ChunkRequest): SnapshotChunk | null {
-    this.#ticks = 0;
-    if (chunk === this.#chunk + 1) {
-      this.#chunk = chunk;
-      this.#bytes = this.#source.next();
-      if (this.#source.isBroken === true) {
-        // The receiver times out and requests a new snapshot.
-        this.close();
+  #sendChunks(): void {
+    let left = maxChunksPerTurn;
+    // A transfer that has sent a chunk moves to the end of the map, where this loop reaches it again.
+    for (const [snapshot, group] of this.#outgoing) {
+      const { from: to } = snapshot.request;
+      if (group.error !== null) {
+        snapshot.close();
       }
+      if (!snapshot.hasNext(group.paths.to(to))) {
+        continue;
+      }
+      if (left-- === 0) {
+        this.wake();
+        break;
+      }
+      group.guard(() => {
+        const chunk = snapshot.next();
+        if (chunk !== null) {
+          this.#owner.post(to, chunk);
+          group.followers?.snapshotAdvanced(to, snapshot.marker.index);
+        }
+      });
+      this.#outgoing.delete(snapshot);
+      this.#outgoing.set(snapshot, group);
     }
-    return chunk !== this.#chunk || this.isOver
-      ? null
-      : {
-          kind: "chunk",
-          group,
-          from: to,
-          to: from,
-          snapshotId: this.snapshotId,
-          chunk,
-          isLast: this.#bytes === null,
-          marker: this.#marker,
-          bytes: this.#bytes ?? noBytes,
-        };
+    this.#sweep();
   }
+}
 
-  tick(): void {
-    this.#ticks++;
-    const isSent = this.#bytes === null && this.#chunk >= 0;
-    if (this.#ticks >= (isSent ? sentTicks : outgoingTimeoutTicks)) {
-      this.close();
-    }
-  }
-
-  close(): void {
-    if (!this.isOver) {
-      this.isOver = true;
-      this.#source.close();
-    }
-  }
+function maxTransfers(group: ReplicaGroup, other: MemberId): number {
+  const extra = Math.floor(group.paths.to(other).roundTripMillis / transferMillis);
+  return Math.min(maxDistantTransfers, maxNearTransfers + extra);
 }

@@ -3,6 +3,9 @@
 
 import type { Timers } from "../ports/timers.ts";
 
+/** The length of a Raft tick. */
+export const raftTickMillis = 100;
+
 export interface TickerOptions {
   readonly timers: Timers;
   readonly tickMillis: number;

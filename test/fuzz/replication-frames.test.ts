@@ -29,7 +29,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
     {
       kind: "heartbeat",
       incarnation: random.below(3),
-      level: random.below(3),
+      level: random.below(7),
       notLeading: [{ group: "one", from: other, term }],
     },
     { kind: "message", ...address, message: { kind: "installSnapshot", term, marker } },
@@ -41,6 +41,11 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
     },
     { kind: "askReadIndex", ...address, id: snapshot, term, index: 0 },
     { kind: "readIndex", ...address, id: snapshot, term, index: chunk },
+    { kind: "ping", id: term, isUrgent: chunk === 0 },
+    { kind: "pong", id: term, heldMillis: chunk },
+    { kind: "fragment", serial: chunk, first: snapshot, isLast: term < 4, bytes: random.bytes(9) },
+    { kind: "snapshotRequest", ...address, snapshotId: snapshot, position: term },
+    { kind: "snapshotStatus", ...address, snapshotId: snapshot, position: chunk },
     { kind: "chunkRequest", ...address, snapshotId: snapshot, chunk },
     {
       kind: "chunk",

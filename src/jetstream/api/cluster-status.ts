@@ -41,6 +41,8 @@ export interface ReplicationProgress {
     readonly isSilent: boolean;
     /** The index of the last entry that the follower has stored. */
     readonly match: number;
+    /** For how long it has needed data and taken none; 0 while it advances. */
+    readonly stalledMillis: number;
   }[];
 }
 

@@ -112,6 +112,7 @@ export class ClusterView implements ClusterStatus {
           name: this.nameOf(id),
           isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,
           match: group.matchOf(id),
+          stalledMillis: group.stalledMillisOf(id),
         })),
       }
     );
@@ -274,12 +275,14 @@ export class ClusterView implements ClusterStatus {
     // A learner does not count towards the quorum yet, so it is not reported as current.
     const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
     const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
+    // The heartbeats of its server say nothing about a replica that takes no data.
+    const stalledMillis = group.stalledMillisOf(id);
     return {
       name: this.nameOf(id),
-      current: isHere || (group.isCurrent(id) && !isSilent && !isPending),
+      current: isHere || (group.isCurrent(id) && !isSilent && !isPending && stalledMillis === 0),
       offline: omitEmpty(isSilent && !isHere),
       // At least 1 ms, because 0 would mean that the peer was never seen.
-      active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),
+      active: isHere ? 0 : Math.round(Math.max(millis, stalledMillis, 1) * nanosPerMilli),
       lag: omitEmpty(lag),
       peer: this.peerHashOf(id),
       pending: omitEmpty(isPending),

@@ -1,13 +1,15 @@
 // Spreads stream leaderships over the servers of a cluster. Each server measures the traffic of its streams and publishes its load.
 // The most loaded server that can improve the balance transfers a few leaderships, and then waits for the new loads.
+// No transfer may make a stream slower (leader-distance.ts).
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
 import type { LocalReplica } from "../assets/local-replica.ts";
-import { decode, encode, flag, list, number, record, text } from "../codec.ts";
+import { appendedList, decode, encode, flag, list, number, record, text } from "../codec.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
+import { transferEffect } from "./leader-distance.ts";
 import { type LeaderMove, type MovableLeadership, planLeaderMoves } from "./leader-plan.ts";
 
 const subject = "$MIDGE.LOAD";
@@ -52,6 +54,11 @@ interface Hold {
   readonly millis: number;
 }
 
+interface Distance {
+  readonly peer: PeerId;
+  readonly millis: number;
+}
+
 interface Report {
   readonly peer: PeerId;
   /** Changes with each start of the server. */
@@ -66,6 +73,8 @@ interface Report {
   /** The server has just begun the transfers that `holds` describes. */
   readonly hasMoved: boolean;
   readonly holds: readonly Hold[];
+  /** The round trips to the other servers of the cluster. Earlier releases report none. */
+  readonly distances: readonly Distance[];
 }
 
 type Status = Pick<Report, "load" | "idle" | "isAccepting" | "isShedding">;
@@ -83,6 +92,7 @@ const reportCodec = record<Report>({
   holds: list(
     record<Hold>({ group: text(), term: number, leader: text(), isChosen: flag, millis: number }),
   ),
+  distances: appendedList(record<Distance>({ peer: text(), millis: number })),
 });
 
 /** What this server has observed of one stream. Followers measure too, so a new leader knows the stream's weight at once. */
@@ -265,10 +275,16 @@ export class LeaderBalancer implements Disposable {
     const movable: Leadership[] = [];
     for (const leadership of led) {
       const hold = this.#holdOf(leadership.group);
-      const targets = this.#targetsOf(leadership, accepting);
-      if (hold === null) {
+      const able = this.#targetsOf(leadership, accepting);
+      const effects = able.map((peer) => this.#effectOf(leadership.group, peer));
+      const targets = able.filter((_, at) => effects[at] !== "slower");
+      const faster = able.filter((_, at) => effects[at] === "faster");
+      const nearer = faster[returning.length % faster.length];
+      if (hold === null && nearer !== undefined) {
+        returning.push({ leadership, to: nearer });
+      } else if (hold === null) {
         movable.push({ ...leadership, targets });
-      } else if (hold.leader !== "" && targets.includes(hold.leader)) {
+      } else if (hold.leader !== "" && able.includes(hold.leader)) {
         returning.push({ leadership, to: hold.leader });
       } else if (hold.leader !== "" && !hold.isChosen) {
         // The earlier move could not consider a server that has become available since.
@@ -287,6 +303,17 @@ export class LeaderBalancer implements Disposable {
     return returning.length > 0
       ? returning.slice(0, maxMoves)
       : [...planFor("load", load), ...planFor("idle", idle)].slice(0, maxMoves);
+  }
+
+  #effectOf({ members }: ReplicaGroup, to: PeerId): ReturnType<typeof transferEffect> {
+    const { replicator } = this.#deps;
+    // An unreported distance is at most that of the way through this server.
+    const roundTrip = (from: PeerId, other: PeerId): number =>
+      replicator.silenceOf(other).isSilent
+        ? Number.MAX_SAFE_INTEGER
+        : (this.#reports.get(from)?.distances.find(({ peer }) => peer === other)?.millis ??
+          replicator.roundTripMillis(from) + replicator.roundTripMillis(other));
+    return transferEffect(members.voters.map(peerOf), replicator.peer, to, roundTrip);
   }
 
   /** Returns null if the stream, which this server leads, may be balanced. */
@@ -329,7 +356,9 @@ export class LeaderBalancer implements Disposable {
         holds.push(hold);
         this.#holds.set(name, hold);
         const stream = `'${replica.local.access.account} > ${replica.local.name}'`;
-        const why = isChosen ? ", which an operator chose" : " to balance the load";
+        const isNearer = this.#effectOf(group, to) === "faster";
+        const reason = isNearer ? ", which is nearer to a quorum" : " to balance the load";
+        const why = isChosen ? ", which an operator chose" : reason;
         const server = meta.state?.servers.get(to)?.name ?? to;
         log.notice(`JetStream cluster: moving the leader of ${stream} to "${server}"${why}`);
       }
@@ -359,7 +388,11 @@ export class LeaderBalancer implements Disposable {
 
   #publish(holds: readonly Hold[], hasMoved = false): void {
     const { systemClient, replicator, serverId } = this.#deps;
-    const head = { ...this.#status, peer: replicator.peer, serverId, hasMoved };
+    const distances = this.#neighbours.map(({ peer }) => ({
+      peer,
+      millis: Math.round(replicator.roundTripMillis(peer)),
+    }));
+    const head = { ...this.#status, peer: replicator.peer, serverId, hasMoved, distances };
     for (let first = 0; first === 0 || first < holds.length; first += maxHoldsPerReport) {
       const some = holds
         .slice(first, first + maxHoldsPerReport)

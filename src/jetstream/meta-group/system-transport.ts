@@ -31,6 +31,8 @@ export class SystemTransport implements PeerTransport, Disposable {
   readonly #isNear: (peer: PeerId) => boolean;
   /** Peers that were in this cluster when they connected. */
   readonly #near: Set<PeerId> = new Set();
+  /** The link on which each peer's last frame arrived. */
+  readonly #origins: Map<PeerId, PassingMessage["origin"]> = new Map();
   #self = "";
 
   /** `client` belongs to the system account. `isNear` says whether a peer is in this server's cluster. */
@@ -60,6 +62,7 @@ export class SystemTransport implements PeerTransport, Disposable {
       if (replyLength >= length && prefixText.equalsAt(bytes, replyStart, length)) {
         const peer = message.textAt(replyStart + length, replyLength - length) as PeerId;
         this.#missed.delete(peer);
+        this.#origins.set(peer, message.origin);
         listener.frame(peer, message.body);
       }
     };
@@ -89,12 +92,18 @@ export class SystemTransport implements PeerTransport, Disposable {
       listener.connected(peer);
     } else if (!isThere && this.#peers.delete(peer)) {
       this.#missed.add(peer);
+      this.#origins.delete(peer);
       this.#timers.after(this.#near.delete(peer) ? nearGoneMillis : goneMillis, () => {
         if (this.#missed.delete(peer) && !this.#peers.has(peer)) {
           listener.refused(peer);
         }
       });
     }
+  }
+
+  backlogMillis(peer: PeerId): number {
+    const origin = this.#origins.get(peer);
+    return origin === undefined ? 0 : this.#client.linkBacklogMillis(origin);
   }
 
   send(to: PeerId, parts: readonly Uint8Array[]): void {

@@ -22,8 +22,8 @@ const shallowPauseMillis = 15_000;
 /** The pause after a deep pass grows with the square of its duration, like that of the scrubber. */
 const minDeepPauseMillis = 30_000;
 const maxDeepPauseMillis = 24 * 60 * 60 * 1000;
-/** A round is given up after this many ticks, for example because a peer is down. */
-const roundTicks = 5;
+/** A round is given up after this long, or longer on a slow line, for example because a peer is down. */
+const roundMillis = 4500;
 /** What a round and each hashed message count as, besides the bytes read, in the server's budget for comparisons. */
 const roundBytes = 16 * 1024;
 const messageBytes = 200;
@@ -50,7 +50,7 @@ interface Round {
   readonly own: Inventory;
   /** Null for a peer that runs the previous release, and cannot compare. */
   readonly replies: Map<ReplicaId, Compared | null>;
-  ticks: number;
+  readonly beganMillis: number;
 }
 
 export class DigestComparison {
@@ -163,7 +163,7 @@ export class DigestComparison {
     this.#budgetMillis = now + integrity.reserve(roundBytes + bytes * (peers().length + 1));
     if (own !== null) {
       const id = ++this.#lastRoundId;
-      this.#round = { id, pass, own, replies: new Map(), ticks: 0 };
+      this.#round = { id, pass, own, replies: new Map(), beganMillis: now };
       const range = { from, below: own.below, isDeep, digest: digestOf(own) };
       for (const peer of peers()) {
         send(peer, { kind: "compare", round: id, index: lastIndex, ...range });
@@ -177,7 +177,10 @@ export class DigestComparison {
     const ready = replies.filter((reply) => reply !== undefined);
     const now = this.#context.stream.clock.monotonicMillis();
     if (ready.length < replies.length || ready.some((reply) => (reply?.index ?? 0) > applied)) {
-      if (++round.ticks >= roundTicks) {
+      const { peers, isOverdue } = this.#context;
+      const isOver = (peer: ReplicaId): boolean =>
+        isOverdue(peer, now - round.beganMillis, roundMillis);
+      if (peers().every(isOver)) {
         this.#round = null;
         pass.dueMillis = now + firstPassMillis;
       }

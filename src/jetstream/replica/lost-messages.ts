@@ -10,6 +10,7 @@ import type { SequenceView } from "../store/store-integrity.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
+import { FetchPipeline } from "./fetch-pipeline.ts";
 import { runAt } from "./range-inventory.ts";
 import { addRun, eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";
 import { draftedFrom, eachEntry } from "./stream-snapshot.ts";
@@ -32,7 +33,8 @@ export class LostMessageRepair {
   /** Sequences that a snapshot of the previous release called removed, although its sender may only have lost them. */
   readonly #unconfirmed: SequenceSet = new SequenceSet();
   #confirmTicks = 0;
-  /** Peers that are partway through the list of wanted messages, and replied since the last tick. */
+  readonly #pipelines: Map<ReplicaId, FetchPipeline> = new Map();
+  /** Peers of the previous release that are partway through the list of wanted messages, and replied since the last tick. */
   readonly #busy: Set<ReplicaId> = new Set();
   #restored = 0;
 
@@ -58,35 +60,37 @@ export class LostMessageRepair {
     if (integrity.awaited.size === 0 && this.#unconfirmed.size === 0) {
       this.#lacking.clear();
       this.#removed.clear();
+      this.#pipelines.clear();
       return;
     }
     this.#settle();
     for (const peer of this.#context.peers()) {
       if (!this.#busy.delete(peer)) {
-        this.#ask(peer, 0);
+        this.#pipelineTo(peer).tick();
       }
     }
   }
 
   // --- requests
 
-  #ask(peer: ReplicaId, from: number): boolean {
-    const wanted = this.#wanted(from);
-    if (wanted.length > 0) {
-      this.#context.send(peer, { kind: "fetch", wanted });
-    }
-    return wanted.length > 0;
+  #pipelineTo(peer: ReplicaId): FetchPipeline {
+    const pipeline =
+      this.#pipelines.get(peer) ??
+      new FetchPipeline(this.#context, peer, (from, count) => this.#wanted(from, count));
+    this.#pipelines.set(peer, pipeline);
+    return pipeline;
   }
 
-  #wanted(from: number): Runs {
+  #wanted(from: number, count: number = Number.POSITIVE_INFINITY): Runs {
     const sets = [this.#context.integrity.awaited, this.#unconfirmed];
     const wanted: number[] = [];
-    for (let next = from; wanted.length < maxWantedRuns * 2; ) {
+    for (let next = from, left = count; left > 0 && wanted.length < maxWantedRuns * 2; ) {
       const first = Math.min(...sets.map((set) => set.nextPresent(next)).filter((at) => at >= 0));
       if (first === Number.POSITIVE_INFINITY) {
         break;
       }
-      next = Math.max(...sets.map((set) => set.nextAbsent(first)));
+      next = Math.min(first + left, Math.max(...sets.map((set) => set.nextAbsent(first))));
+      left -= next - first;
       addRun(wanted, first, next - 1);
     }
     return wanted;
@@ -94,9 +98,10 @@ export class LostMessageRepair {
 
   take(peer: ReplicaId, reply: Fetched): void {
     this.#record(peer, reply);
-    if (this.#ask(peer, reply.next)) {
-      this.#busy.add(peer);
-    }
+    const { messages } = reply;
+    const bytes = messages.reduce((sum, { length }) => sum + length, 0);
+    const isSmall = messages.length <= maxReplyItems / 2 && bytes <= maxReplyBytes / 2;
+    this.#pipelines.get(peer)?.take(reply, isSmall);
   }
 
   #record(peer: ReplicaId, { messages, lost, removed }: Omit<Fetched, "kind" | "next">): void {

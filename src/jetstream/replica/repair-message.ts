@@ -84,6 +84,9 @@ export interface RepairContext {
   /** The other members of the replica group. */
   peers(): readonly ReplicaId[];
   send(to: ReplicaId, message: RepairMessage): void;
+  roundTripMillis(peer: ReplicaId): number;
+  /** See `PeerPath.isOverdue`. */
+  isOverdue(peer: ReplicaId, waitedMillis: number, timeoutMillis: number): boolean;
   /** Removes a present message that a committed entry is known to have removed. */
   drop(sequence: number): void;
   /** Names the stream in log lines. */

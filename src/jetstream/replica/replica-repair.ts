@@ -47,6 +47,9 @@ export class ReplicaRepair {
         const isReply = message.kind === "fetched" || message.kind === "compared";
         replica.group?.sendToReplica(isReply ? "response" : "request", to, encodeRepair(message));
       },
+      roundTripMillis: (peer) => replica.group?.paths.to(peer).roundTripMillis ?? 0,
+      isOverdue: (peer, waitedMillis, timeoutMillis) =>
+        replica.group?.paths.to(peer).isOverdue(waitedMillis, timeoutMillis) ?? true,
       drop: (sequence) => {
         const entry = { kind: "remove", sequence, erases: false, isAcknowledged: false } as const;
         if (replica.isLeading) {

@@ -95,6 +95,8 @@ export class ReplicatedStream implements ReplicatedState {
   #storedRemovals = 0;
   #storedTier: TierProgress = noTier;
   #idsIndex = 0;
+  /** Synced message ids were missing at startup, and no snapshot has brought them since. */
+  #hasLostIds = false;
   #isSaving = false;
   #isLeading = false;
 
@@ -387,10 +389,10 @@ export class ReplicatedStream implements ReplicatedState {
       this.#erased.add(erasure);
     }
     this.replica.take(entries, index);
-    const hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
+    this.#hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
     const { epoch, uploadedSequence } = tierProgressOf(this.stream);
     const hasLostTier = epoch < saved.tier.epoch || uploadedSequence < saved.tier.uploadedSequence;
-    if (hasLostIds || hasLostTier || state.lastSequence < lastSequence) {
+    if (this.#hasLostIds || hasLostTier || state.lastSequence < lastSequence) {
       // Synced data is missing from the files. The log is replayed from its start, or a snapshot is requested.
       return;
     }
@@ -411,8 +413,16 @@ export class ReplicatedStream implements ReplicatedState {
 
   // --- snapshots
 
-  openSnapshot(): SnapshotSource {
-    return this.#erased.prependTo(new StreamSnapshot(this.stream, this.replica.consumerEntries()));
+  /** The sequence up to which a snapshot need not carry messages. Stored messages are committed, so they are the same on every replica. */
+  get snapshotPosition(): number {
+    const { state, integrity } = this.stream.store;
+    const awaited = integrity?.awaited.nextPresent(0) ?? -1;
+    return this.#hasLostIds ? 0 : awaited > 0 ? awaited - 1 : state.lastSequence;
+  }
+
+  openSnapshot(position: number): SnapshotSource {
+    const consumers = this.replica.consumerEntries();
+    return this.#erased.prependTo(new StreamSnapshot(this.stream, consumers, position));
   }
 
   /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */
@@ -445,6 +455,7 @@ export class ReplicatedStream implements ReplicatedState {
         }
         if (isWhole) {
           this.#applied = index;
+          this.#hasLostIds = false;
           this.#deps.onConfigured?.();
           this.#save(onDone);
         } else {

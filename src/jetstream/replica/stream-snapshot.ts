@@ -1,7 +1,7 @@
 // Writes a snapshot of a stream in pieces, for a replica that is too far behind. A piece is a list of log entries and snapshot records,
 // each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
 // twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
-// Uploaded messages are not sent: the snapshot lists their objects instead.
+// Uploaded messages are not sent: the snapshot lists their objects instead. Nor are the messages that the receiver already has.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -38,6 +38,7 @@ export class StreamSnapshot implements SnapshotSource {
   #head: readonly Uint8Array[];
   #tail: readonly Uint8Array[];
   readonly #last: number;
+  readonly #receivedUpTo: number;
   #next: number;
   /** The last sequence of the objects sent so far. */
   #objectsUpTo = 0;
@@ -48,8 +49,8 @@ export class StreamSnapshot implements SnapshotSource {
     this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
     this.#view.sequence <= this.#last;
 
-  /** `consumers` are the entries that recreate the stream's consumers. */
-  constructor(stream: Stream, consumers: readonly Uint8Array[]) {
+  /** `consumers` are the entries that recreate the stream's consumers. Up to `receivedUpTo`, only absent sequences are listed. */
+  constructor(stream: Stream, consumers: readonly Uint8Array[], receivedUpTo = 0) {
     this.#stream = stream;
     this.#writer = new EntryWriter(stream.createdNanos);
     const { state, integrity, tier } = stream.store;
@@ -59,6 +60,7 @@ export class StreamSnapshot implements SnapshotSource {
     const firstSequence = Math.min(state.firstSequence, firstLost < 0 ? Infinity : firstLost);
     this.#next = firstSequence;
     this.#last = lastSequence;
+    this.#receivedUpTo = Math.min(receivedUpTo, lastSequence);
     this.#idsBelow = firstSequence;
     const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
       this.#writer.write(entry).slice();
@@ -190,14 +192,16 @@ export class StreamSnapshot implements SnapshotSource {
   #addMessage(): void {
     const { store } = this.#stream;
     const view = this.#view;
+    const present = this.#next > this.#receivedUpTo ? this.#next : store.nextPresent(this.#next);
+    const isReceived = present <= this.#receivedUpTo;
     // Lost messages do not hold the snapshot up: it lists them.
-    const isFound = attemptRead(this.#readNext);
+    const isFound = isReceived || attemptRead(this.#readNext);
     if (isFound === "unavailable" || store.failure !== null) {
       this.isBroken = true;
       this.close();
       return;
     }
-    const found = isFound ? view.sequence : this.#last + 1;
+    const found = isReceived ? present : isFound ? view.sequence : this.#last + 1;
     if (found > this.#next) {
       this.#add(this.#gaps(this.#next, found));
       this.#addIds(this.#next, found);
@@ -207,7 +211,9 @@ export class StreamSnapshot implements SnapshotSource {
       return;
     }
     this.#next = found + 1;
-    if (isFound) {
+    if (isReceived) {
+      this.#next = Math.min(store.index.nextAbsent(found), this.#receivedUpTo + 1);
+    } else if (isFound) {
       this.#add([this.#writer.write(draftedFrom(view, this.#draft))]);
     }
   }

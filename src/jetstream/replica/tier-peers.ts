@@ -8,8 +8,9 @@ import { readEntry } from "./entry-reader.ts";
 import type { LostMessageRepair } from "./lost-messages.ts";
 import type { Fetched, RepairContext } from "./repair-message.ts";
 
-/** A replica that has not replied within this time counts as not having the messages. */
+/** A replica that has not replied within this time, or longer on a slow line, counts as not having the messages. */
 const maxFetchMillis = 2000;
+const recheckMillis = 100;
 
 interface Fetching {
   readonly first: number;
@@ -35,7 +36,7 @@ export class ReplicaTierPeers implements TierPeers {
   }
 
   fetch(first: number, last: number): Promise<Iterable<NewMessage>> {
-    const { stream, peers, send } = this.#context;
+    const { stream, peers, send, isOverdue } = this.#context;
     const { promise, resolve } = Promise.withResolvers<Iterable<NewMessage>>();
     // This replica may have a segment that it gave up for a snapshot.
     const own = this.#lost.answer([first, last]).messages;
@@ -50,7 +51,16 @@ export class ReplicaTierPeers implements TierPeers {
       resolve(messages);
     };
     const fetching = { first, silent, end };
-    const timer = stream.timers.after(silent.size === 0 ? 0 : maxFetchMillis, () => end([]));
+    const beganMillis = stream.clock.monotonicMillis();
+    const check = (): void => {
+      const waitedMillis = stream.clock.monotonicMillis() - beganMillis;
+      if (silent.values().every((peer) => isOverdue(peer, waitedMillis, maxFetchMillis))) {
+        end([]);
+      } else {
+        timer = stream.timers.after(recheckMillis, check);
+      }
+    };
+    let timer = stream.timers.after(silent.size === 0 ? 0 : maxFetchMillis, check);
     this.#fetching.add(fetching);
     for (const peer of silent) {
       send(peer, { kind: "fetch", wanted: [first, last] });

@@ -239,10 +239,11 @@ export class LocalDiagnosis {
       this.#awaited.set(stream, awaited);
     }
     const overdue = now - awaited.sinceMillis >= laggingMillis ? awaited.index : 0;
-    return followers.map(({ name, isSilent, match }) => {
+    return followers.map(({ name, isSilent, match, stalledMillis }) => {
       const lag = Math.max(0, committed - match);
-      const state = lag >= laggingEntries || match < overdue ? "lagging" : "current";
-      return { server: name, lag, state: isSilent ? "unreachable" : state };
+      const state =
+        lag >= laggingEntries || match < overdue || stalledMillis > 0 ? "lagging" : "current";
+      return { server: name, lag, stalledMillis, state: isSilent ? "unreachable" : state };
     });
   }
 }

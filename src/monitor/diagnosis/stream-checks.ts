@@ -24,6 +24,8 @@ export interface FollowerSample {
   readonly server: string;
   readonly state: "current" | "lagging" | "unreachable";
   readonly lag: number;
+  /** For how long the replica has needed data and taken none; 0 or absent while it advances. */
+  readonly stalledMillis?: number;
 }
 
 export interface OriginSample {
@@ -136,8 +138,19 @@ function* checkLimit(
   }
 }
 
-function followerFinding(stream: StreamName, { server, state, lag }: FollowerSample): Finding {
+function followerFinding(stream: StreamName, follower: FollowerSample): Finding {
+  const { server, state, lag, stalledMillis = 0 } = follower;
   const isDown = state === "unreachable";
+  if (stalledMillis > 0 && !isDown) {
+    const seconds = plural(Math.floor(stalledMillis / 1000), "second");
+    return {
+      ...about(stream),
+      check: "replica_lagging",
+      severity: "warning",
+      problem: `its replica on ${server} is ${plural(lag, "entry", "entries")} behind and has made no progress for ${seconds}`,
+      advice: "check that server's log and disk, unless it is still catching up on other streams",
+    };
+  }
   return {
     ...about(stream),
     check: isDown ? "replica_down" : "replica_lagging",

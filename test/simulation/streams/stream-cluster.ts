@@ -12,6 +12,7 @@ import type { LinkUrl } from "../../../src/config/options/link-options.ts";
 import { defaultOptions, emptyAccount, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { type Received, SimulatedClient } from "../host/simulated-client.ts";
+import type { LineConditions, SimulatedLine } from "../host/simulated-line.ts";
 import { type SimulatedMachine, Simulation } from "../host/simulation.ts";
 
 const clientPort = 4222;
@@ -141,6 +142,13 @@ export class StreamCluster {
     for (const [from, to] of this.#crossings) {
       this.simulation.network.link(addressOf(from), addressOf(to)).delayMillis = millis;
     }
+  }
+
+  /** Puts one line between these servers and all others. Returns its direction towards them. */
+  moveAway(distant: readonly number[], conditions: LineConditions): SimulatedLine {
+    const near = [...names.keys()].filter((at) => !distant.includes(at));
+    const { network } = this.simulation;
+    return network.connectSites(near.map(addressOf), distant.map(addressOf), conditions)[0];
   }
 
   /** Makes every sync of the running servers take less than this. */

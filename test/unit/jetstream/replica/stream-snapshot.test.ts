@@ -5,7 +5,7 @@ import { SequenceSet } from "../../../../src/base/sequence-set.ts";
 import { SnapshotReceiver } from "../../../../src/jetstream/replica/snapshot-receiver.ts";
 import { eachEntry, StreamSnapshot } from "../../../../src/jetstream/replica/stream-snapshot.ts";
 import { noMember, noMembers } from "../../../../src/raft/members.ts";
-import { OutgoingSnapshot } from "../../../../src/replication/snapshot-transfers.ts";
+import { OutgoingSnapshot } from "../../../../src/replication/outgoing-snapshot.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 
@@ -60,7 +60,6 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   endFollowing(source.stream);
   source.store.isUnreadable = true;
   const marker = { index: 1, term: 1, members: noMembers };
-  const out = new OutgoingSnapshot(1, marker, new StreamSnapshot(source.stream, []));
   const ask = {
     kind: "chunkRequest",
     group: "S",
@@ -68,8 +67,13 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
     to: noMember,
     snapshotId: 1,
   } as const;
-  expect(out.answer({ ...ask, chunk: 0 })).toBeNull();
-  expect(out.answer({ ...ask, chunk: 1 })).toBeNull();
+  const out = new OutgoingSnapshot(
+    { ...ask, chunk: 0 },
+    marker,
+    new StreamSnapshot(source.stream, []),
+  );
+  expect(out.next()).toBeNull();
+  expect(out.isOver).toBe(true);
 });
 
 test("a receiver that cannot read the messages in a gap removes them later", () => {

@@ -1,0 +1,55 @@
+// Presents the measured paths between servers as the paths between the members of one group.
+
+import type { MemberId } from "../raft/members.ts";
+import type { Paths } from "../raft/paths.ts";
+import type { PeerPath } from "./peer-channel.ts";
+import { raftTickMillis } from "./ticker.ts";
+
+export interface MemberPaths {
+  pathTo(id: MemberId): PeerPath;
+}
+
+interface Group {
+  readonly name: string;
+  readonly peers: readonly MemberId[];
+}
+
+export class GroupPaths implements Paths {
+  readonly #group: Group;
+  readonly #owner: MemberPaths;
+
+  constructor(group: Group, owner: MemberPaths) {
+    this.#group = group;
+    this.#owner = owner;
+  }
+
+  to(id: MemberId): PeerPath {
+    return this.#owner.pathTo(id);
+  }
+
+  /** The current round trip to the slowest member. */
+  get maxDelayMillis(): number {
+    return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).delayMillis), 0);
+  }
+
+  /** The round trip to the most distant member, without queues. */
+  get maxRoundTripMillis(): number {
+    return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).roundTripMillis), 0);
+  }
+
+  delayTicks(id: MemberId): number {
+    return this.to(id).delayMillis / raftTickMillis;
+  }
+
+  distanceTicks(id: MemberId): number {
+    return this.to(id).roundTripMillis / raftTickMillis;
+  }
+
+  windowBytes(id: MemberId): number {
+    return this.to(id).windowBytes;
+  }
+
+  freeBytes(id: MemberId): number {
+    return this.to(id).freeBytes(this.#group.name);
+  }
+}

@@ -1,0 +1,104 @@
+// Receives a snapshot from another replica. Each request for a chunk confirms the earlier ones. A pipelined transfer that has lost a
+// chunk is abandoned, and the next one resumes from what the state has by then.
+
+import type { SnapshotPoint } from "../raft/entry.ts";
+import type {
+  Address,
+  ChunkRequest,
+  SnapshotChunk,
+  SnapshotRequest,
+  SnapshotStatus,
+} from "./frame.ts";
+import type { PeerPath } from "./peer-channel.ts";
+import type { ReplicatedState, SnapshotTarget } from "./replicated-state.ts";
+import { raftTickMillis } from "./ticker.ts";
+
+/** The request is repeated every `retryTicks`. The transfer is abandoned after `timeoutTicks` and two round trips without a response. */
+const retryTicks = 10;
+const timeoutTicks = 50;
+
+export interface IncomingSnapshotDeps {
+  readonly address: Address;
+  readonly snapshotId: number;
+  /** False for a sender of an earlier release, which sends one chunk for each request. */
+  readonly isPipelined: boolean;
+  readonly state: ReplicatedState;
+  readonly path: PeerPath;
+  readonly send: (request: ChunkRequest | SnapshotRequest) => void;
+}
+
+export class IncomingSnapshot {
+  isOver = false;
+  readonly deps: IncomingSnapshotDeps;
+  #target: SnapshotTarget | null = null;
+  #marker: SnapshotPoint | null = null;
+  #chunk = 0;
+  #ticks = 0;
+
+  constructor(deps: IncomingSnapshotDeps) {
+    this.deps = deps;
+    this.#request();
+  }
+
+  tick(): void {
+    this.#ticks++;
+    if (this.#ticks >= timeoutTicks + (2 * this.deps.path.delayMillis) / raftTickMillis) {
+      this.abandon();
+    } else if (this.#ticks % retryTicks === 0) {
+      this.#request();
+    }
+  }
+
+  /**
+   * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
+   * snapshot.
+   */
+  take(chunk: SnapshotChunk, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
+    if (this.isOver || chunk.snapshotId !== this.deps.snapshotId || chunk.chunk < this.#chunk) {
+      return null;
+    }
+    const { marker } = chunk;
+    const isSame = (this.#marker ?? marker).index === marker.index;
+    if (chunk.chunk > this.#chunk || isOld(marker) || !isSame) {
+      this.abandon();
+      return null;
+    }
+    this.#marker = marker;
+    this.#target ??= this.deps.state.receiveSnapshot(marker.index);
+    if (chunk.bytes.length > 0) {
+      this.#target.add(chunk.bytes.slice());
+    }
+    this.#chunk++;
+    this.#ticks = 0;
+    this.isOver = chunk.isLast;
+    if (!chunk.isLast || this.deps.isPipelined) {
+      this.#request();
+    }
+    return chunk.isLast ? this.#target : null;
+  }
+
+  takeStatus({ snapshotId, position }: SnapshotStatus): void {
+    if (snapshotId === this.deps.snapshotId) {
+      this.#ticks = 0;
+      if (position > this.#chunk) {
+        this.abandon();
+      }
+    }
+  }
+
+  abandon(): void {
+    if (!this.isOver) {
+      this.isOver = true;
+      this.#target?.abandon();
+    }
+  }
+
+  #request(): void {
+    const { address, snapshotId, isPipelined, state, send } = this.deps;
+    send(
+      isPipelined && this.#chunk === 0
+        ? { kind: "snapshotRequest", ...address, snapshotId, position: state.snapshotPosition ?? 0 }
+        : { kind: "chunkRequest", ...address, snapshotId, chunk: this.#chunk },
+    );
+  }
+}

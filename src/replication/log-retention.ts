@@ -1,0 +1,134 @@
+// Decides how much of a group's applied log is kept for members that lag, and compacts the rest.
+
+import type { RaftLog } from "../raft/log.ts";
+import type { MemberId } from "../raft/members.ts";
+import type { RaftNode } from "../raft/raft-node.ts";
+import type { PeerLevels } from "./member-levels.ts";
+import type { ReplicatedState } from "./replicated-state.ts";
+
+/**
+ * The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. If many groups
+ * are busy, they share `maxSharedBytes` instead, unless a member is down or lags.
+ */
+const maxRetainedBytes = 1024 * 1024;
+const minRetainedBytes = 64 * 1024;
+const maxSharedBytes = 16 * 1024 * 1024;
+/**
+ * A log of this size is compacted as soon as the state allows, without waiting for the periodic check. If it outgrew the journal's
+ * segments, the journal would have to write it again.
+ */
+const largeLogBytes = 8 * 1024 * 1024;
+/**
+ * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not justify a sync of the state.
+ */
+const idleTicks = 100;
+const maxIdleBytes = 16 * 1024;
+/** A log that a follower keeps large is checked again after it has grown by this much. */
+const largeLogStepBytes = 512 * 1024;
+/**
+ * The entries that a leader keeps for a follower that is catching up, if the memory budget allows. A follower that needs more gets
+ * another snapshot, which continues where the previous one ended.
+ */
+const maxCatchUpBytes = 64 * 1024 * 1024;
+
+/** The parts of a `ReplicaGroup` that are used here. */
+interface Group {
+  readonly log: RaftLog;
+  readonly state: ReplicatedState;
+  readonly applied: number;
+  readonly peers: readonly MemberId[];
+  readonly followers: RaftNode["followers"];
+}
+
+export class LogRetention {
+  readonly #group: Group;
+  readonly #levels: PeerLevels;
+  readonly #compact: (index: number) => void;
+  #idleTicks = 0;
+  #appliedAtTrim = 0;
+  #shortenedBytes = 0;
+
+  constructor(group: Group, levels: PeerLevels, compact: (index: number) => void) {
+    this.#group = group;
+    this.#levels = levels;
+    this.#compact = compact;
+  }
+
+  /** True if no entry has been applied for a while. An idle group's log is checked for compaction less often. */
+  get isIdle(): boolean {
+    return this.#idleTicks > idleTicks;
+  }
+
+  /** Called after entries were applied. */
+  applied(): void {
+    const { log } = this.#group;
+    this.#idleTicks = 0;
+    this.#shortenedBytes = Math.min(this.#shortenedBytes, log.bytes);
+    if (log.bytes > Math.max(largeLogBytes, this.#shortenedBytes + largeLogStepBytes)) {
+      this.shorten(maxRetainedBytes, largeLogBytes);
+      this.#shortenedBytes = log.bytes;
+    }
+  }
+
+  /** Compacts entries that the state has stored durably. Called periodically. */
+  trim(ticks: number, busyGroups: number, budgetBytes: number): void {
+    this.#idleTicks += ticks;
+    const { log, applied, state } = this.#group;
+    const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
+    const maxBytes = Math.min(maxRetainedBytes, budgetBytes);
+    const share = Math.min(Math.max(maxSharedBytes / busyGroups, minRetainedBytes), maxBytes);
+    if (state.durableIndex < applied && log.bytes > (isIdle ? maxIdleBytes : share)) {
+      state.makeDurable();
+    }
+    const index = isIdle ? log.lastIndex : this.#indexBeforeRetained(share, maxBytes);
+    const needed = this.#neededIndex;
+    if (needed < index) {
+      // The entries since the previous call are kept however large they are.
+      const limit = log.indexBefore(Math.min(maxCatchUpBytes, budgetBytes));
+      this.#compactTo(Math.min(index, Math.max(needed, Math.min(limit, this.#appliedAtTrim))));
+      this.#idleTicks = Math.min(this.#idleTicks, idleTicks);
+    } else {
+      this.#compactTo(index);
+    }
+    this.#appliedAtTrim = applied;
+  }
+
+  /**
+   * Compacts the log to `keptBytes` between two calls of `trim`, but keeps all entries that an advancing follower still needs. Syncs the
+   * state if that keeps more than `maxBytes` in the log.
+   */
+  shorten(keptBytes: number, maxBytes: number): void {
+    const { log, state, applied } = this.#group;
+    this.#compactTo(Math.min(log.indexBefore(keptBytes), this.#neededIndex));
+    if (log.bytes > maxBytes && state.durableIndex < Math.min(applied, log.indexBefore(maxBytes))) {
+      state.makeDurable();
+    }
+  }
+
+  #compactTo(wanted: number): void {
+    const { log, state } = this.#group;
+    const index = Math.min(wanted, state.durableIndex);
+    if (index > log.marker.index) {
+      this.#compact(index);
+    }
+  }
+
+  #indexBeforeRetained(share: number, maxBytes: number): number {
+    const { log, peers, followers } = this.#group;
+    const shared = log.indexBefore(share);
+    const isNeeded = (id: MemberId): boolean =>
+      followers === null
+        ? this.#levels.currentLevelOf(id) === null
+        : followers.matchOf(id) < shared;
+    return peers.some(isNeeded) ? log.indexBefore(maxBytes) : shared;
+  }
+
+  get #neededIndex(): number {
+    return this.#group.followers?.neededIndex ?? Number.POSITIVE_INFINITY;
+  }
+
+  get #areAllDone(): boolean {
+    const { log, peers, followers } = this.#group;
+    return followers === null || peers.every((id) => followers.matchOf(id) === log.lastIndex);
+  }
+}

@@ -1,0 +1,109 @@
+// Serves a snapshot of the local state to another replica, with as many chunks in flight as the distance calls for.
+
+import type { SnapshotPoint } from "../raft/entry.ts";
+import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
+import type { PeerPath } from "./peer-channel.ts";
+import type { SnapshotSource } from "./replicated-state.ts";
+
+/** The transfer is closed after this long without a request. The receiver repeats its request every second. */
+const timeoutTicks = 100;
+/** How long a transfer to an earlier release stays open after the final chunk, which may have been lost. */
+const sentTicks = 15;
+/** The chunks in flight on a local network. More would delay new entries at a receiver that is the bottleneck. */
+const minChunksInFlight = 2;
+/** One more chunk may be in flight for each such part of the round trip. It is about the time that a receiver needs for one. */
+const chunkMillis = 1;
+const noBytes: Uint8Array = new Uint8Array(0);
+
+export class OutgoingSnapshot {
+  isOver = false;
+  /** The request that opened the transfer. A `chunkRequest` comes from an earlier release, which requests every chunk. */
+  readonly request: ChunkRequest | SnapshotRequest;
+  readonly marker: SnapshotPoint;
+  readonly #source: SnapshotSource;
+  #last: SnapshotChunk | null = null;
+  /** The number of chunks that were sent, and that the receiver has confirmed. */
+  #sent = 0;
+  #confirmed = 0;
+  #ticks = 0;
+
+  constructor(
+    request: ChunkRequest | SnapshotRequest,
+    marker: SnapshotPoint,
+    source: SnapshotSource,
+  ) {
+    this.request = request;
+    this.marker = marker;
+    this.#source = source;
+  }
+
+  get isPipelined(): boolean {
+    return this.request.kind === "snapshotRequest";
+  }
+
+  /** Handles a request for this chunk. Returns the response to a receiver that has been waiting, or null. */
+  requested(chunk: number, path: PeerPath): SnapshotChunk | SnapshotStatus | null {
+    const isRepeated = chunk === this.#confirmed;
+    this.#ticks = 0;
+    this.#confirmed = Math.min(this.#sent, Math.max(this.#confirmed, chunk));
+    if (this.#last?.isLast && this.#confirmed === this.#sent) {
+      this.close();
+    }
+    if (!isRepeated || this.isOver) {
+      return null;
+    }
+    if (!this.isPipelined) {
+      return chunk < this.#sent && path.freeBytes(this.request.group) > 0 ? this.#last : null;
+    }
+    const { group, from, to, snapshotId } = this.request;
+    const position = path.freeBytes(group) > 0 ? this.#sent : 0;
+    return { kind: "snapshotStatus", group, from: to, to: from, snapshotId, position };
+  }
+
+  hasNext(path: PeerPath): boolean {
+    const maxInFlight = this.isPipelined
+      ? minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis)
+      : 1;
+    return (
+      !(this.isOver || this.#last?.isLast) &&
+      this.#sent - this.#confirmed < maxInFlight &&
+      path.freeBytes(this.request.group) > 0
+    );
+  }
+
+  /** Returns null after a read error. The receiver then requests a new snapshot. */
+  next(): SnapshotChunk | null {
+    const bytes = this.#source.next();
+    if (this.#source.isBroken === true) {
+      this.close();
+      return null;
+    }
+    const { group, from, to, snapshotId } = this.request;
+    this.#last = {
+      kind: "chunk",
+      group,
+      from: to,
+      to: from,
+      snapshotId,
+      chunk: this.#sent++,
+      isLast: bytes === null,
+      marker: this.marker,
+      bytes: bytes ?? noBytes,
+    };
+    return this.#last;
+  }
+
+  tick(): void {
+    this.#ticks++;
+    if (this.#ticks >= (this.#last?.isLast && !this.isPipelined ? sentTicks : timeoutTicks)) {
+      this.close();
+    }
+  }
+
+  close(): void {
+    if (!this.isOver) {
+      this.isOver = true;
+      this.#source.close();
+    }
+  }
+}
