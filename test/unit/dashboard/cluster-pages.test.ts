@@ -22,7 +22,11 @@ function pagesOf(servers: Readonly<Record<string, Server>>): ClusterPages {
     queryAll: async (kind: string, query: object) =>
       new Map(Object.entries(servers).map(([name, reply]) => [name, accepted(reply(kind, query))])),
   };
-  const view = { options: () => ({ cluster: null }), identity: () => ({ name: "a", cluster: "" }) };
+  const view = {
+    options: () => ({ cluster: null }),
+    software: {},
+    identity: () => ({ name: "a", cluster: "" }),
+  };
   return new ClusterPages(view as object as Deps[0], queries as object as Deps[1], {} as Deps[2]);
 }
 
