@@ -163,7 +163,7 @@ export class Broker {
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
-    const linkBacklogMillis = (slot: SlotIndex): number => this.connections.backlogMillisAt(slot);
+    const linkBacklogMillis = this.connections.backlogMillisAt.bind(this.connections);
     this.internalDelivery = { fabric, ...inside, linkBacklogMillis, internalReceivers: new Map() };
     this.#opener = new ConnectionOpener({
       shared: this.#connectionDeps(),

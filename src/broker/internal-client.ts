@@ -46,7 +46,7 @@ export interface InternalDelivery {
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
-  readonly linkBacklogMillis?: (slot: SlotIndex) => number;
+  readonly linkBacklogMillis?: (slot: SlotIndex, sinceMillis: number) => number;
 }
 
 export interface InternalPublishOptions {
@@ -132,8 +132,8 @@ export class InternalClient implements SubscriptionHome, Disposable {
   }
 
   /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
-  linkBacklogMillis(origin: SlotIndex): number {
-    return this.#delivery.linkBacklogMillis?.(origin) ?? 0;
+  linkBacklogMillis(origin: SlotIndex, sinceMillis = 0): number {
+    return this.#delivery.linkBacklogMillis?.(origin, sinceMillis) ?? 0;
   }
 
   /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */

@@ -17,8 +17,8 @@ export interface PeerListener {
 export interface PeerTransport {
   /** Registers the listener; called once, before any other method. `self` is the ID by which peers know this server. */
   listen(self: PeerId, listener: PeerListener): void;
-  /** For how long the peer's frames have been waiting behind other data that is still arriving from it. */
-  backlogMillis?(peer: PeerId): number;
+  /** For how long the peer's frames have been waiting behind other data; 0 if no data has arrived since that time. */
+  backlogMillis?(peer: PeerId, sinceMillis: number): number;
   /** Sends the parts as one frame, which may be lost at any time without notice. The caller may reuse the bytes after the call returns. */
   send(to: PeerId, parts: readonly Uint8Array[]): void;
 }

@@ -13,6 +13,8 @@ const windowShare = 1 / 8;
 export const heartbeatTicks = 4;
 /** A peer is considered down after this long without a frame, plus two round trips, in which TCP repairs a loss. */
 const silentMillis = 1500;
+/** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
+const maxInputGapMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
 
@@ -151,7 +153,10 @@ export class Peers {
       }
       const allowedMillis = silentMillis + 2 * Math.floor(peer.channel.roundTripMillis);
       const lateMillis = nowMillis - peer.lastSeenMillis - allowedMillis;
-      if (lateMillis > 0 && lateMillis > (this.#transport.backlogMillis?.(id) ?? 0)) {
+      if (
+        lateMillis > 0 &&
+        lateMillis > (this.#transport.backlogMillis?.(id, nowMillis - maxInputGapMillis) ?? 0)
+      ) {
         this.lose(id);
       }
       if (this.#ticks % heartbeatTicks === 0) {

@@ -101,9 +101,11 @@ export class ConnectionRegistry {
     return this.#links;
   }
 
-  /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
-  backlogMillisAt(slot: SlotIndex): number {
-    const session = this.#bySlot[slot]?.session;
+  /** `Link.backlogMillis` of the slot, or 0 if it is no link or has had no input since that time. */
+  backlogMillisAt(slot: SlotIndex, sinceMillis = 0): number {
+    const entry = this.#bySlot[slot];
+    const session =
+      entry && entry.connection.lastInMillis >= sinceMillis ? entry.session : undefined;
     return session !== undefined && "backlogMillis" in session ? session.backlogMillis : 0;
   }
 

@@ -101,9 +101,9 @@ export class SystemTransport implements PeerTransport, Disposable {
     }
   }
 
-  backlogMillis(peer: PeerId): number {
+  backlogMillis(peer: PeerId, sinceMillis: number): number {
     const origin = this.#origins.get(peer);
-    return origin === undefined ? 0 : this.#client.linkBacklogMillis(origin);
+    return origin === undefined ? 0 : this.#client.linkBacklogMillis(origin, sinceMillis);
   }
 
   send(to: PeerId, parts: readonly Uint8Array[]): void {

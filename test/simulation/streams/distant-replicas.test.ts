@@ -296,3 +296,32 @@ test("servers that are 1.2 seconds apart replace their leader in one election", 
     expect(sequenceOf(reply)).toBe(1);
   });
 }, 120_000);
+
+test.each([
+  ["kill", 250],
+  ["losePower", 1800],
+] as const)(
+  "on a local network, a stream is writable after its leader's %s within %d ms",
+  async (end, maxMillis) => {
+    for (const seed of [1, 2]) {
+      const cluster = new StreamCluster(seed);
+      const { time } = cluster.simulation;
+      await cluster.play(async () => {
+        await cluster.ask(0, `${api}.CREATE.S`, { name: "S", num_replicas: 3 }, success);
+        await cluster.pause(3000 + seed * 70);
+        const { leader } = JSON.parse(await cluster.ask(0, `${api}.INFO.S`, "", success)).cluster;
+        const began = time.monotonicMillis();
+        cluster[end](cluster.at(leader));
+        while (
+          !localReplicas(cluster, "S")
+            .values()
+            .some(({ committer }) => committer.refusal === null)
+        ) {
+          await cluster.pause(5);
+        }
+        expect(time.monotonicMillis() - began).toBeLessThan(maxMillis);
+      });
+    }
+  },
+  120_000,
+);
