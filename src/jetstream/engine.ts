@@ -41,7 +41,7 @@ const recoverySliceMillis = 5;
 /** Hooks into the end of a turn, when the broker flushes its output. */
 interface TurnEnd {
   want(): void;
-  beforeFlush(action: (isEnd: boolean) => void): Disposable;
+  beforeFlush(action: (isEnd: boolean) => void, afterwards: () => void): Disposable;
 }
 
 /** What the server provides to the JetStream engine. */
@@ -145,17 +145,22 @@ export class Engine {
       });
     this.context = this.#apiContext();
     this.#router = new ApiRouter(this.context, this.#cluster?.dispatch);
-    this.#turnHook = turnEnd.beforeFlush((isEnd) => {
-      if (!isEnd) {
-        this.stores.commitPart();
-        return;
-      }
+    this.#turnHook = turnEnd.beforeFlush(
+      (isEnd) => this.#beforeFlush(isEnd),
+      () => this.#cluster?.outputFlushed(),
+    );
+    for (const tenant of deps.tenants) {
+      this.#accounts.set(tenant.name, new AccountAssets(this.#accountDeps, tenant));
+    }
+  }
+
+  #beforeFlush(isEnd: boolean): void {
+    if (isEnd) {
       this.#turns.run();
       this.#cluster?.turnEnded();
       this.stores.commitTurn();
-    });
-    for (const tenant of deps.tenants) {
-      this.#accounts.set(tenant.name, new AccountAssets(this.#accountDeps, tenant));
+    } else {
+      this.stores.commitPart();
     }
   }
 

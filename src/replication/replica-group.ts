@@ -71,6 +71,8 @@ export class ReplicaGroup {
   #storedChange = 0;
   /** True during the state's `flush`, after which the node's actions are taken anyway. */
   #isFlushing = false;
+  /** True while a busy leader's state collects its changes in one entry, because the journal could not write them yet. */
+  #isCollecting = false;
   /** Later entries are held back until the current journal write completes, and are then sent as one batch. */
   #maxSendableIndex = 0;
   /** The state includes all entries up to this index. */
@@ -460,14 +462,13 @@ export class ReplicaGroup {
   work(isWriting: boolean): void {
     const { linger, state } = this;
     const mayWait = linger.begin() && this.#node.refusal === null;
-    this.#isFlushing = true;
-    const hasKept = this.#flushState(mayWait);
-    this.#isFlushing = false;
-    if (hasKept) {
+    this.#isCollecting = isWriting && mayWait && this.members.leaving.length === 0;
+    if (!this.#isCollecting && this.#flushState(mayWait)) {
       linger.wait(this.#owner.monotonicMillis);
     }
+    this.#haltIfFailed();
     if (!isWriting) {
-      this.release();
+      this.#maxSendableIndex = this.log.lastIndex;
     }
     this.#hasBeenLeader ||= this.#node.isLeading;
     this.#levels.scan();
@@ -502,12 +503,13 @@ export class ReplicaGroup {
 
   #flushState(mayWait: boolean): boolean {
     let hasKept = false;
+    this.#isFlushing = true;
     try {
       hasKept = this.state.flush?.(mayWait) === true;
     } catch (error) {
       this.#contain(error);
     }
-    this.#haltIfFailed();
+    this.#isFlushing = false;
     return hasKept;
   }
 
@@ -536,14 +538,9 @@ export class ReplicaGroup {
     }
   }
 
-  /** Allows all entries that are now in the log to be sent. */
-  release(): void {
-    this.#maxSendableIndex = this.#node.log.lastIndex;
-  }
-
-  /** True if entries are held back until the current journal write completes. */
+  /** True if entries or changes are held back until the current journal write completes. */
   get isHeld(): boolean {
-    return this.#node.isLeading && this.#maxSendableIndex < this.#node.log.lastIndex;
+    return this.isLeading && (this.#isCollecting || this.#maxSendableIndex < this.log.lastIndex);
   }
 
   /** True while a `purge` is unfinished. */

@@ -56,7 +56,7 @@ export interface ReplicatorOptions {
   readonly sealer: Sealer | null;
   readonly transport: PeerTransport;
   readonly segmentBytes?: number;
-  /** Requests a call to `endTurn` at the end of this turn. If omitted, the replicator schedules that call itself. */
+  /** Requests calls to `endTurn` and `writeJournal` at the end of this turn. If omitted, the replicator schedules them itself. */
   readonly wantTurnEnd?: () => void;
 }
 
@@ -585,12 +585,20 @@ export class Replicator {
     }
   }
 
+  /** Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait for the disk. */
+  writeJournal(): void {
+    this.#journal.flush();
+  }
+
   #flushLater(): void {
     if (!this.#isFlushDue) {
       this.#isFlushDue = true;
       const { storage, wantTurnEnd } = this.#options;
       if (wantTurnEnd === undefined) {
-        storage.timers.endOfTurn(() => this.endTurn(() => undefined));
+        storage.timers.endOfTurn(() => {
+          this.endTurn(() => undefined);
+          this.writeJournal();
+        });
       } else {
         wantTurnEnd();
       }
@@ -610,7 +618,6 @@ export class Replicator {
     if (this.#touched.size === 0) {
       this.#rewriteStragglers();
     }
-    this.#journal.flush();
     this.#peers.flush();
     this.#ticker.wake();
     this.#watchLingering();
@@ -673,12 +680,10 @@ export class Replicator {
   }
 
   #onDurable(ticket: number): void {
-    // The journal is now writing the entries that were held back, so they can be sent.
+    this.#flushLater();
     for (const group of this.#demand.held) {
-      group.release();
       this.touch(group);
     }
-    this.#demand.held.clear();
     for (const done of this.#unstored.takeUpTo(ticket)) {
       done();
     }

@@ -377,10 +377,7 @@ export class JetStreamService implements Service {
         isOperatorMode: this.#deps.options().operatorMode !== null,
         systemClient: this.#systemClient(),
         hasWatchers: () => (accounts.system?.connections ?? 0) > 0,
-        turnEnd: {
-          want: () => broker.flushList.want(),
-          beforeFlush: (action) => broker.flushList.beforeFlush(action),
-        },
+        turnEnd: broker.flushList,
         hashOf: (name) => nameHash(host.crypto, name),
         natsHashOf: natsHashes(host),
         flushLinksTo: this.#deps.flushLinksTo,

@@ -20,6 +20,11 @@ export interface FlushTarget {
   overflowed(): void;
 }
 
+interface FlushHook {
+  readonly action: (isEnd: boolean) => void;
+  readonly afterwards: (() => void) | undefined;
+}
+
 export class FlushList {
   readonly #fabric: Fabric;
   readonly #router: Router;
@@ -28,7 +33,7 @@ export class FlushList {
   readonly #afterFlush: () => void;
   readonly #onFlushed: (() => void) | undefined;
   readonly #endOfTurn: () => void;
-  readonly #beforeFlush: Set<(isEnd: boolean) => void> = new Set();
+  #hooks: readonly FlushHook[] = [];
   readonly #late: Set<FlushTarget> = new Set();
   /** The remaining write budget of this turn, in bytes. */
   #left = maxWriteBytesPerTurn;
@@ -56,7 +61,7 @@ export class FlushList {
       this.#isWanted = false;
       this.#isEnding = true;
       this.#router.route();
-      for (const action of this.#beforeFlush) {
+      for (const { action } of this.#hooks) {
         action(true);
       }
       this.#router.route();
@@ -66,17 +71,25 @@ export class FlushList {
         this.#flushLate();
       }
       this.flushNow();
+      for (const { afterwards } of this.#hooks) {
+        afterwards?.();
+      }
       this.#afterFlush();
     };
   }
 
   /**
    * Registers an action that runs at the end of every turn, after routing and before the flush. It also runs, with `isEnd` false,
-   * before a partial flush in a long turn. Dispose of the result to remove it.
+   * before a partial flush in a long turn. `afterwards` runs after the flush that ends a turn. Dispose of the result to remove both.
    */
-  beforeFlush(action: (isEnd: boolean) => void): Disposable {
-    this.#beforeFlush.add(action);
-    return { [Symbol.dispose]: () => this.#beforeFlush.delete(action) };
+  beforeFlush(action: (isEnd: boolean) => void, afterwards?: () => void): Disposable {
+    const hook = { action, afterwards };
+    this.#hooks = [...this.#hooks, hook];
+    return {
+      [Symbol.dispose]: () => {
+        this.#hooks = this.#hooks.filter((other) => other !== hook);
+      },
+    };
   }
 
   /** Schedules a flush for the end of this turn, after all sockets have been read. */
@@ -96,7 +109,7 @@ export class FlushList {
 
   /** Flushes the output of a long turn so far, so that peers can proceed while the rest is processed. */
   flushPart(): void {
-    for (const action of this.#beforeFlush) {
+    for (const { action } of this.#hooks) {
       action(false);
     }
     this.#router.route();

@@ -310,6 +310,10 @@ export class EngineCluster {
     this.#service.replicator.endTurn(() => this.#replicas.turnEnded());
   }
 
+  outputFlushed(): void {
+    this.#service.replicator.writeJournal();
+  }
+
   // --- changes of the meta state
 
   #onChanged(): void {

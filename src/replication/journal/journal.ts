@@ -53,7 +53,7 @@ export interface JournalOptions {
 }
 
 export interface JournalOwner {
-  /** Reports that all changes up to `ticket` are durable. */
+  /** Reports that all changes up to `ticket` are durable. Later changes wait for the owner's next call of `flush`. */
   onDurable(ticket: number): void;
   /** Reports that no further change will become durable. Called at most once. */
   onFailed(reason: string): void;
@@ -499,8 +499,6 @@ export class Journal {
   #onSynced(ticket: number): void {
     this.#durable = ticket;
     if (this.#recordDurable(ticket)) {
-      // The next batch is written first, so the disk works while the owner is notified.
-      this.flush();
       this.#owner.onDurable(ticket);
     }
   }

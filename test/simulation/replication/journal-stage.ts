@@ -148,6 +148,7 @@ export class JournalStage {
       {
         onDurable: (ticket) => {
           this.durable = ticket;
+          this.journal.flush();
         },
         onFailed: (reason) => {
           this.failure = reason;
