@@ -300,6 +300,15 @@ export class FileStore implements MessageStore {
     return true;
   }
 
+  prepareRemoval(below: number): void {
+    const { firstSequence, lastSequence } = this.index.state;
+    const last = Math.min(below, lastSequence);
+    // A range that consists mostly of gaps is cheaper to read message by message.
+    if (2 * this.index.countBetween(firstSequence, last) > last - firstSequence) {
+      this.#log.list.readOldestHeads(firstSequence, last);
+    }
+  }
+
   removeBelow(first: number): number {
     const { state } = this.index;
     if (this.#log.failure !== null) {
@@ -323,6 +332,7 @@ export class FileStore implements MessageStore {
     if (tier !== null) {
       this.#removeRemoteBelow(tier, first);
     }
+    this.prepareRemoval(first);
     while (state.firstSequence < first && this.#log.failure === null) {
       this.remove(state.firstSequence, false);
     }

@@ -189,6 +189,8 @@ export interface MessageStore {
   readRemoved?(sequence: number, into: MessageView): boolean;
   /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
   removeBelow(first: number): number;
+  /** Announces that the messages below this sequence will be removed one by one, so that the store can read them as one range. */
+  prepareRemoval?(below: number): void;
   /** Writes `index.shifts` soon. Absent for a store in memory. */
   saveShifts?(): void;
   readonly written: number;

@@ -117,7 +117,8 @@ export class LimitPlanner {
         this.#enforceSubjectsOf(draft, extra);
       }
     }
-    this.#evictOldest(null, (entry.kind === "append" ? entry.total : entry.drafts.length) + extra);
+    const added = entry.kind === "append" ? entry.total : entry.drafts.length;
+    this.#evictOldest(null, added + extra, added);
     this.#endRound();
   }
 
@@ -200,11 +201,14 @@ export class LimitPlanner {
   }
 
   /** Evicts the oldest messages while the subject has too many or, without a subject, the stream is too large. Returns how many. */
-  #evictOldest(subject: TextBytes | null, maxEvictions: number): number {
+  #evictOldest(subject: TextBytes | null, maxEvictions: number, expected = 0): number {
     let evicted = 0;
     try {
       for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
         const sequence = this.#nextToEvict(subject);
+        if (evicted === 0 && sequence > 0 && expected > 1) {
+this.#store.prepareRemoval?.(sequence + expected);
+}
         if (sequence === 0 || !this.#committer.evict(sequence, subject)) {
           break;
         }

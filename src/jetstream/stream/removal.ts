@@ -176,6 +176,7 @@ export class Removal {
     const { state } = this.#store;
     let removed = 0;
     if (isFew) {
+      this.#store.prepareRemoval?.(below);
       while (state.messages > 0 && state.firstSequence < below) {
         if (!this.#removeAndNotify(state.firstSequence, false)) {
           break;

@@ -12,14 +12,14 @@ export class ReadAhead {
   /** The end of the records in the buffer. */
   end = 0;
   readonly bytes: Uint8Array;
-  readonly #view: DataView;
+  readonly view: DataView;
   readonly #deps: LogDeps;
 
   constructor(deps: LogDeps) {
     const bytes = deps.cache.buffers.scratch;
     this.#deps = deps;
     this.bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   /** Whether a segment's file holds its records as they are, and a first block with this many bytes leaves space for others. */
@@ -47,7 +47,7 @@ export class ReadAhead {
     while (entry > 0 && entry < table.count && this.end < wantedBytes) {
       const block = segment.blocks.get(entry);
       if (block === undefined) {
-        entry = this.#read(segment, table, entry, wantedBytes, salt);
+        entry = this.addUncached(segment, table, entry, wantedBytes, salt);
       } else if (this.end + block.used <= this.bytes.length) {
         this.add(block.bytes, 0, block.used);
         entry++;
@@ -58,7 +58,7 @@ export class ReadAhead {
   }
 
   /** Reads uncached blocks from `first` on. Returns the entry after them, or 0 if nothing more can be added. */
-  #read(
+  addUncached(
     segment: Segment,
     table: SegmentTable,
     first: number,
@@ -82,7 +82,7 @@ export class ReadAhead {
     }
     try {
       const count = this.#deps.files.read(segment.path, bytes, end, length, offset);
-      this.end = this.#deps.checksum.check(bytes, this.#view, end, end + count, salt);
+      this.end = this.#deps.checksum.check(bytes, this.view, end, end + count, salt);
     } catch (failure) {
       messageOrRethrow(failure);
     }

@@ -1,12 +1,12 @@
-// Remembers the heads of the long records that this process wrote to a segment. A head is a record's fixed fields and its subject,
-// which is all that the removal of a message needs. Reading it from the file would mean reading and verifying the whole record.
+// Holds the heads of records: the long ones that this process wrote to a segment, or a log's oldest ones. A head is a record's fixed
+// fields and its subject, which is all that the removal of a message needs.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
 import { fieldOffset, readUint64 } from "../log/record.ts";
 
-/** A longer head is not kept, so that heads take at most 3 % of the size of their records. */
+/** A longer head is not kept, so that heads take at most 3 % of the size of long records. */
 const maxHeadBytes = 256;
 /** The approximate memory use of the object and its views. */
 const headsOverhead = 300;
@@ -45,7 +45,7 @@ export class RecordHeads implements Cached, Records {
   }
 
   /** Adds the head of the record at `at`, whose sequence is above all others. The object must not be full. */
-  add({ bytes, view }: Records, at: number, copy: CopyBytes): void {
+  add({ bytes, view }: Pick<Records, "bytes" | "view">, at: number, copy: CopyBytes): void {
     const length = fieldOffset.content + view.getUint16(at + fieldOffset.subjectLength, true);
     if (length <= maxHeadBytes) {
       copy(bytes, at, at + length, this.bytes, this.#used);
@@ -54,16 +54,33 @@ export class RecordHeads implements Cached, Records {
     }
   }
 
+  removeBelow(sequence: number): void {
+    const offsets = this.#offsets;
+    const count = this.#lowerBound(sequence);
+    const start = offsets[count] ?? this.#used;
+    this.bytes.copyWithin(0, start, this.#used);
+    this.#used -= start;
+    for (let index = count; index < offsets.length; index++) {
+      offsets[index - count] = (offsets[index] ?? 0) - start;
+    }
+    offsets.length -= count;
+  }
+
   find(sequence: number): number {
     const offsets = this.#offsets;
     this.wasUsed = true;
-    // If all messages are long, the position follows directly.
+    // Without gaps in the sequences, the position follows directly.
     const guess = sequence - this.#sequenceAt(0);
     if (guess >= 0 && guess < offsets.length && this.#sequenceAt(guess | 0) === sequence) {
       return offsets[guess | 0] ?? -1;
     }
+    const low = this.#lowerBound(sequence);
+    return low < offsets.length && this.#sequenceAt(low) === sequence ? (offsets[low] ?? -1) : -1;
+  }
+
+  #lowerBound(sequence: number): number {
     let low = 0;
-    let high = offsets.length;
+    let high = this.#offsets.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#sequenceAt(middle) < sequence) {
@@ -72,7 +89,7 @@ export class RecordHeads implements Cached, Records {
         high = middle;
       }
     }
-    return low < offsets.length && this.#sequenceAt(low) === sequence ? (offsets[low] ?? -1) : -1;
+    return low;
   }
 
   #sequenceAt(index: number): number {

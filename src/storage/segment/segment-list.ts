@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { Block } from "../block/block.ts";
 import type { Records } from "../block/single-record.ts";
+import { maxHeadsAhead } from "./oldest-heads.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
@@ -88,8 +89,24 @@ export class SegmentList {
 
   /** Returns the remembered heads that include this message, or null. They have no headers and no bodies. */
   headsWith(sequence: number): Records | null {
+    const { oldest } = this.reader;
+    if (sequence < oldest.end && oldest.heads !== null && oldest.heads.find(sequence) >= 0) {
+      return oldest.heads;
+    }
     const heads = this.reader.hasHeads ? (this.segmentOf(sequence)?.heads ?? null) : null;
     return heads !== null && heads.find(sequence) >= 0 ? heads : null;
+  }
+
+  /** Tries to make `headsWith` find the messages from the log's first one up to `last`. Never throws. */
+  readOldestHeads(first: number, last: number): void {
+    const { oldest, salt } = this.reader;
+    const upTo = Math.min(last, first + maxHeadsAhead);
+    for (let from = Math.max(first, oldest.end); from < upTo; from = oldest.end) {
+      const segment = this.segmentOf(from);
+      if (segment === null || !oldest.read(segment, first, from, upTo, salt)) {
+        return;
+      }
+    }
   }
 
   /** Like `blockOf`, but does not add the block to the cache. Throws DiskError. */

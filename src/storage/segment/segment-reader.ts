@@ -17,6 +17,7 @@ import {
   writeUint64,
 } from "../log/record.ts";
 import { type RecordVisitor, walkRecords } from "../log/record-walk.ts";
+import { OldestHeads } from "./oldest-heads.ts";
 import { RecordHeads } from "./record-heads.ts";
 import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
@@ -48,11 +49,13 @@ export class SegmentReader {
   salt: bigint;
   /** False while no segment of the log has had `heads`. */
   hasHeads = false;
+  readonly oldest: OldestHeads;
 
   constructor(deps: LogDeps, sealer: Sealer | null, salt: bigint) {
     this.#deps = deps;
     this.#sealer = sealer;
     this.salt = salt;
+    this.oldest = new OldestHeads(deps);
   }
 
   /** Throws DiskError. */
@@ -175,6 +178,7 @@ export class SegmentReader {
   }
 
   forgetHeads(segment: Segment): void {
+    this.oldest.forget();
     if (segment.heads !== null) {
       this.#deps.cache.heads.remove(segment.heads);
       segment.heads = null;

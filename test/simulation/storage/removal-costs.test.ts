@@ -1,4 +1,4 @@
-// Counts the reads and rewrites that the removal of long messages causes.
+// Counts the reads and rewrites that the removal of messages causes.
 
 import { expect, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
@@ -23,7 +23,7 @@ interface Filled {
 }
 
 /** Stores messages on the subjects `s.0` and `s.1` in turn. The cache holds their heads, but none of their blocks. */
-async function filled(count: number): Promise<Filled> {
+async function filled(count: number, length: number = bodyLength): Promise<Filled> {
   const time = new SimulatedTime();
   const random = new SimulatedRandom(1);
   const disk = new SimulatedDisk({ random, timers: time });
@@ -33,9 +33,9 @@ async function filled(count: number): Promise<Filled> {
   const stores = openStores(disk, time, random, { segmentLimits, wake, blockCacheBytes: 1 << 19 });
   const store = stores.openMessages(location, options);
   for (let sequence = 1; sequence <= count; sequence++) {
-    const bodyBytes = new Uint8Array(bodyLength).fill(sequence);
+    const bodyBytes = new Uint8Array(length).fill(sequence);
     const subject = `s.${sequence % 2}`;
-    store.append(runOfOne(newMessage({ sequence, subject, bodyBytes, bodyLength })));
+    store.append(runOfOne(newMessage({ sequence, subject, bodyBytes, bodyLength: length })));
     await time.until(() => store.durable === store.written);
   }
   const costs = { reads: 0, rewrites: 0 };
@@ -111,4 +111,34 @@ test("a search skips a long message that turns out to be damaged", async () => {
   expect(store.previous(SubjectFilter.all, 4, view)).toBeTrue();
   expect(view.body).toEqual(new Uint8Array(bodyLength).fill(3));
   expect(store.lost?.sequences).toEqual([2, 4]);
+});
+
+test("a range of short messages is read at once, and leaves the state that single removals leave", async () => {
+  const [ranged, single] = [await filled(700, 1000), await filled(700, 1000)];
+  for (let below = 101; below <= 501; below += 100) {
+    // A leader announces evictions some time before it applies them.
+    ranged.store.prepareRemoval?.(below + 100);
+    ranged.store.removeBelow(below);
+    while (single.store.state.firstSequence < below) {
+      single.store.remove(single.store.state.firstSequence, false);
+    }
+    expect(ranged.store.state).toEqual(single.store.state);
+  }
+  expect(ranged.costs.reads).toBe(5);
+  expect(single.costs.reads).toBeGreaterThan(60);
+  expect(ranged.store.subjectTotals("s.0")).toEqual({ messages: 100, first: 502, last: 700 });
+  const view = new MessageView();
+  expect(ranged.store.next(SubjectFilter.all, 1, view)).toBeTrue();
+  expect(view.body).toEqual(new Uint8Array(1000).fill(501));
+});
+
+test("a range is removed although one of its records is damaged and its first read fails", async () => {
+  const { store, disk } = await filled(300, 1000);
+  using file = disk.openFile(`${messagesDirectory}/0000000001.log`, "update");
+  file.write(new Uint8Array(8).fill(255), 0, 8, 150_000);
+  let reads = 0;
+  disk.fault = (action) => (action === "read" && reads++ === 0 ? "EIO" : null);
+  store.removeBelow(101);
+  store.removeBelow(201);
+  expect([store.state.firstSequence, store.state.messages, store.lost]).toEqual([201, 100, null]);
 });
