@@ -336,6 +336,8 @@ export class FileStore implements MessageStore {
     while (state.firstSequence < first && this.#log.failure === null) {
       this.remove(state.firstSequence, false);
     }
+    // The removals may have found more damaged messages.
+    this.integrity.removeLost(0, first - 1);
     this.#log.removeBelow(state.firstSequence);
     return before - state.messages;
   }

@@ -145,7 +145,7 @@ test("a busy leader replies to a large publish before it writes its store", asyn
     const steps = stepsOf(cluster, leader);
     await cluster.ask(leader, "k.a", body, success);
     await cluster.pause(200);
-    expect([...steps]).toEqual(["journal", "frame", "reply", "store"]);
+    expect([...steps]).toEqual(["frame", "journal", "reply", "store"]);
   });
 });
 
