@@ -51,3 +51,12 @@ export function trampoline(step: () => void): () => void {
     }
   };
 }
+
+/** The total length of the parts. */
+export function lengthOfAll(parts: readonly Uint8Array[]): number {
+  let length = 0;
+  for (const part of parts) {
+    length += part.length;
+  }
+  return length;
+}

@@ -27,7 +27,12 @@ export class TicketQueue<Item> {
     if (count === 0) {
       return nothing;
     }
-    tickets.splice(0, count);
+    if (count === 1) {
+      // Unlike `splice`, this creates no array.
+      tickets.shift();
+    } else {
+      tickets.splice(0, count);
+    }
     return this.#items.splice(0, count);
   }
 

@@ -26,8 +26,10 @@ export class InterestFeed {
   readonly #whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly #budget: TurnBudget;
   readonly #watchers: Map<AccountIndex, Set<OnInterestChange>> = new Map();
-  /** The links to which interest is advertised. The value is true until the link has been sent all initial interest. */
-  readonly #links: Map<SlotIndex, boolean> = new Map();
+  /** The links to which interest is advertised. */
+  readonly #links: Set<SlotIndex> = new Set();
+  /** The links that have not been sent all initial interest yet. */
+  readonly #starting: Set<SlotIndex> = new Set();
 
   constructor(
     fabric: Fabric,
@@ -45,13 +47,15 @@ export class InterestFeed {
   /** Starts advertising interest to the link, beginning with the existing subscriptions. */
   advertiseToLink(slot: SlotIndex, share?: AccountShare): void {
     this.#fabric.links.startAdvertising(slot, share);
-    this.#links.set(slot, true);
+    this.#links.add(slot);
+    this.#starting.add(slot);
     this.#wantTurnEnd();
   }
 
   /** Call this when the link is about to be closed or restarted. */
   forgetLink(slot: SlotIndex): void {
     this.#links.delete(slot);
+    this.#starting.delete(slot);
   }
 
   /** Reports changes from now on, until the result is disposed of. */
@@ -88,22 +92,24 @@ export class InterestFeed {
     }
     this.#budget.renew();
     for (let left = maxChangesPerTurn; left > 0; left--) {
-      if (left % changesPerClockCheck === 0 && this.#budget.isSpent) {
-        break;
-      }
       const change = this.#fabric.takeInterestChange();
       if (change === null) {
         this.#advertiseMore();
         return;
       }
+      // Most turns have no change, and then need not read the clock.
+      const isSpent = left % changesPerClockCheck === 0 && this.#budget.isSpent;
       this.#sendChange(change);
+      if (isSpent) {
+        break;
+      }
     }
     this.#wantTurnEnd();
   }
 
   #advertiseMore(): void {
-    for (const [slot, hasMore] of this.#links) {
-      if (hasMore) {
+    if (this.#starting.size > 0) {
+      for (const slot of this.#starting) {
         this.#sendBatch(slot);
       }
     }
@@ -114,10 +120,10 @@ export class InterestFeed {
       this.#whenWritable(slot, this.#wantTurnEnd);
       return;
     }
-    const hasMore = this.#fabric.links.advertiseMore(slot);
-    this.#links.set(slot, hasMore);
-    if (hasMore) {
+    if (this.#fabric.links.advertiseMore(slot)) {
       this.#wantTurnEnd();
+    } else {
+      this.#starting.delete(slot);
     }
   }
 

@@ -31,9 +31,12 @@ export class VarintWriter {
 
   /** The output as consecutive parts. They are valid until the next write, or until a borrowed array changes. */
   get parts(): readonly Uint8Array[] {
+    if (this.#borrowed === null) {
+      return [this.bytes];
+    }
     const parts: Uint8Array[] = [];
     let start = 0;
-    for (const { at, bytes } of this.#borrowed ?? []) {
+    for (const { at, bytes } of this.#borrowed) {
       parts.push(this.#bytes.subarray(start, at), bytes);
       start = at;
     }

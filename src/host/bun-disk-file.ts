@@ -12,6 +12,7 @@ import {
   writeSync,
   writevSync,
 } from "node:fs";
+import { lengthOfAll } from "../base/lists.ts";
 import type { DiskError } from "../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
@@ -104,12 +105,14 @@ export class BunDiskFile implements DiskFile {
   }
 
   writeAll(parts: readonly Uint8Array[], position: number): void {
-    const total = parts.reduce((sum, part) => sum + part.length, 0);
-    const count = attempt("write", this.path, () =>
-      parts.length === 0 ? 0 : writevSync(this.#descriptor, parts, position),
-    );
+    let count: number;
+    try {
+      count = parts.length === 0 ? 0 : writevSync(this.#descriptor, parts, position);
+    } catch (cause) {
+      throw failureOf("write", this.path, cause);
+    }
     this.#unsyncedBytes += count;
-    if (count < total) {
+    if (count < lengthOfAll(parts)) {
       this.#writeRest(parts, position, count);
     }
   }

@@ -4,7 +4,7 @@
 import { FFIType, ptr } from "bun:ffi";
 import { writeSync } from "node:fs";
 import { cFunctions } from "./c-library.ts";
-import { exitingOnError } from "./fatal-errors.ts";
+import { exitingOnError, rethrowFatal } from "./fatal-errors.ts";
 
 /** The number of syncs that the kernel runs at once. Further ones use the thread pool. */
 const maxKernelSyncs = 32;
@@ -110,8 +110,12 @@ export class KernelSyncs {
     const onResult = this.#running[id];
     this.#running[id] = null;
     this.#count--;
-    // The callback runs outside the reader's promise, so that an exception in it ends the process.
-    queueMicrotask(() => exitingOnError(() => onResult?.(errno)));
+    try {
+      onResult?.(errno);
+    } catch (error) {
+      // The exception must end the process, so it is thrown outside the reader's promise.
+      process.nextTick(rethrowFatal, error);
+    }
   };
 
   readonly #release = (): void => {

@@ -37,11 +37,16 @@ export function countedMembers(members: Members, dead: readonly MemberId[]): Mem
   if (dead.length === 0) {
     return members;
   }
-  const counted = (ids: readonly MemberId[]): readonly MemberId[] => {
-    const gone = ids.filter((id) => dead.includes(id));
-    return gone.length * 2 === ids.length ? ids.filter((id) => id !== gone[0]) : ids;
+  return {
+    ...members,
+    voters: counted(members.voters, dead),
+    leaving: counted(members.leaving, dead),
   };
-  return { ...members, voters: counted(members.voters), leaving: counted(members.leaving) };
+}
+
+function counted(ids: readonly MemberId[], dead: readonly MemberId[]): readonly MemberId[] {
+  const gone = ids.filter((id) => dead.includes(id));
+  return gone.length * 2 === ids.length ? ids.filter((id) => id !== gone[0]) : ids;
 }
 
 /**

@@ -101,21 +101,26 @@ function isSound(message: Message): boolean {
     return false;
   }
   if (message.kind === "fetch") {
-    return message.wanted.every((position, at) => {
-      const before = message.wanted[at - 1];
-      return (
-        before === undefined || (before.index < position.index && before.term <= position.term)
-      );
-    });
+    return areAscending(message.wanted);
   }
   if (message.kind !== "append") {
     return true;
   }
-  const { previousIndex, previousTerm, entries, term } = message;
-  const isInOrder = entries.every(({ index }, at) => index === previousIndex + 1 + at);
-  return isInOrder && (entries[0]?.term ?? previousTerm) >= previousTerm
-    ? (entries.at(-1)?.term ?? previousTerm) <= term
-    : false;
+  let { previousIndex: index, previousTerm: term } = message;
+  for (const entry of message.entries) {
+    if (entry.index !== ++index || entry.term < term) {
+      return false;
+    }
+    term = entry.term;
+  }
+  return term <= message.term;
+}
+
+function areAscending(positions: readonly EntryPosition[]): boolean {
+  return positions.every((position, at) => {
+    const before = positions[at - 1];
+    return before === undefined || (before.index < position.index && before.term <= position.term);
+  });
 }
 
 function readKind(reader: VarintReader, kind: number, term: number): Message | null {
@@ -207,7 +212,8 @@ function readPositions(reader: VarintReader): readonly EntryPosition[] {
 /** Writes each index and term as the difference from that of the previous entry. */
 function writeEntries(writer: VarintWriter, entries: readonly Entry[]): void {
   writer.number(entries.length);
-  let [index, term] = [0, 0];
+  let index = 0;
+  let term = 0;
   for (const entry of entries) {
     writer.byte(entry.kind);
     writer.number(entry.index - index);
@@ -219,7 +225,8 @@ function writeEntries(writer: VarintWriter, entries: readonly Entry[]): void {
 
 function readEntries(reader: VarintReader): readonly Entry[] {
   const entries: Entry[] = [];
-  let [index, term] = [0, 0];
+  let index = 0;
+  let term = 0;
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     const kind = reader.byte();
     const step = reader.number();

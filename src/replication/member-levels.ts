@@ -118,9 +118,13 @@ export class MemberLevels {
     if (peers !== this.#peers || levelChanges !== this.#levelChanges) {
       this.#peers = peers;
       this.#levelChanges = levelChanges;
-      const levels = peers.map((id) => this.#owner.levelOf(id));
-      this.#common = Math.min(protocolLevel, ...levels.map((level) => level ?? 0));
-      this.#lowestKnown = Math.min(protocolLevel, ...levels.map((level) => level ?? protocolLevel));
+      this.#common = protocolLevel;
+      this.#lowestKnown = protocolLevel;
+      for (const id of peers) {
+        const level = this.#owner.levelOf(id);
+        this.#common = Math.min(this.#common, level ?? 0);
+        this.#lowestKnown = Math.min(this.#lowestKnown, level ?? protocolLevel);
+      }
     }
   }
 }

@@ -121,9 +121,10 @@ export class SubscriptionReader {
   /** Returns null if there are no more changes. */
   takeChange(): InterestChange | null {
     const first = unsigned(this.#exports.takeInterestChange()) / 4;
-    if (first === 0) {
-      return null;
-    }
+    return first === 0 ? null : this.#changeAt(first);
+  }
+
+  #changeAt(first: number): InterestChange {
     const word = (which: number): number => this.#words[first + which] ?? 0;
     return {
       account: word(changeWord.account) as AccountIndex,

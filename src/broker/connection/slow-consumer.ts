@@ -391,9 +391,12 @@ export class SlowConsumers {
 
   /** Resumes the publishers whose receivers have space again. They may fill the same or other receivers. */
   releaseReady(): void {
-    if (this.#isReleasing) {
-      return;
+    if (!this.#isReleasing && this.#ready.length > 0) {
+      this.#resumeReady();
     }
+  }
+
+  #resumeReady(): void {
     this.#isReleasing = true;
     try {
       // One round per call guarantees termination: a publisher that stalls again waits for the next drain.

@@ -306,8 +306,10 @@ export class EngineCluster {
     this.#replicas.stopped();
   }
 
+  readonly #endReplicasTurn = (): void => this.#replicas.turnEnded();
+
   turnEnded(): void {
-    this.#service.replicator.endTurn(() => this.#replicas.turnEnded());
+    this.#service.replicator.endTurn(this.#endReplicasTurn);
   }
 
   outputFlushed(): void {

@@ -129,6 +129,9 @@ export class ConsumerRecorder implements ConsumerLog {
 
   /** Writes the buffered changes as log entries. */
   flush(): void {
+    if (this.#changed.size === 0) {
+      return;
+    }
     for (const name of this.#changed) {
       this.#flushOne(name, this.#changes.get(name));
     }

@@ -7,7 +7,7 @@ import { TicketQueue } from "../../base/ticket-queue.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
 import { unavailableOrRethrow } from "../store/unreadable.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
-import type { PurgeEntry, Removed, RemoveEntry, StreamEntry } from "../stream/stream-entry.ts";
+import type { Removed, RemoveEntry, StreamEntry } from "../stream/stream-entry.ts";
 import type { RetentionView } from "../stream/stream-view.ts";
 import { ChangesReader } from "./changes-reader.ts";
 import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer.ts";
@@ -138,7 +138,7 @@ export class LogCommitter implements Committer {
   endEvictions(): void {
     if (!this.#evictions.isEmpty) {
       const cause = this.proposed;
-      this.#evictions.take(this.#firstSequence(), (entry) => this.propose(entry));
+      this.#evictions.take(this.#firstSequence(), this);
       if (cause > this.settled && cause <= this.#appended) {
         this.#commitTogetherFrom(cause);
       }
@@ -174,8 +174,11 @@ export class LogCommitter implements Committer {
 
   /** Applies the proposals up to this log index, and then lets the stream act on them. */
   committed(index: number): void {
-    const later = this.#proposals.findIndex((proposal) => proposal.index > index);
-    const done = this.#proposals.splice(0, later < 0 ? this.#proposals.length : later);
+    let count = 0;
+    while (count < this.#proposals.length && (this.#proposals[count]?.index ?? 0) <= index) {
+      count++;
+    }
+    const done = this.#proposals.splice(0, count);
     for (const { size, content, onCommitted } of done) {
       this.waitingBytes -= size;
       if (content !== null) {
@@ -370,7 +373,7 @@ class EvictionEntries {
   }
 
   /** No message remains below `firstSequence` after these evictions. An entry is valid only during its call of `propose`. */
-  take(firstSequence: number, propose: (entry: RemoveEntry | PurgeEntry) => void): void {
+  take(firstSequence: number, committer: Pick<Committer, "propose">): void {
     const sequences = this.#sequences;
     const purges = this.#purges;
     this.#sequences = [];
@@ -387,14 +390,20 @@ class EvictionEntries {
     for (const sequence of sequences) {
       if (sequence >= firstSequence || headCount === 1) {
         this.#removal.sequence = sequence;
-        propose(this.#removal);
+        committer.propose(this.#removal);
       }
     }
     for (const { filter, below } of purges) {
-      propose({ kind: "purge", filter, below, isFew: true, isEviction: true });
+      committer.propose({ kind: "purge", filter, below, isFew: true, isEviction: true });
     }
     if (headCount > 1) {
-      propose({ kind: "purge", filter: "", below: headEnd, isFew: true, isEviction: true });
+      committer.propose({
+        kind: "purge",
+        filter: "",
+        below: headEnd,
+        isFew: true,
+        isEviction: true,
+      });
     }
   }
 }

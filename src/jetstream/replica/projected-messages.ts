@@ -14,18 +14,20 @@ import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import { none, ProposedRows } from "./proposed-rows.ts";
 
+const noBytes: Uint8Array = new Uint8Array(0);
+
 export class ProjectedMessages {
   /** Whether `messagesOf` and `firstOf` work. Counting needs the subject of every removed message. */
-  readonly countsSubjects: boolean;
+  countsSubjects = false;
   readonly #store: MessageStore;
   readonly #costKind: CostKind;
   readonly #message: MessageView = new MessageView();
   /** Later sequences are proposed messages, even after the store has them. */
-  readonly #lastStored: number;
-  #storedMessages: number;
-  #storedBytes: number;
+  #lastStored = 0;
+  #storedMessages = 0;
+  #storedBytes = 0;
   /** No message remains below this sequence. */
-  #floor: number;
+  #floor = 0;
   /** Removed messages above the floor. */
   readonly #removed: Set<number> = new Set();
   readonly #rows: ProposedRows = new ProposedRows(
@@ -41,15 +43,36 @@ export class ProjectedMessages {
   #proposedBytes = 0;
   readonly #drafts: Map<number, MessageDraft> = new Map();
 
-  constructor(store: MessageStore, costKind: CostKind, countsSubjects: boolean) {
-    const { messages, bytes, firstSequence, lastSequence } = store.state;
-    this.countsSubjects = countsSubjects;
+  constructor(store: MessageStore, costKind: CostKind) {
     this.#store = store;
     this.#costKind = costKind;
+  }
+
+  /** Starts from the store's present state. The overlay must be new or recycled. */
+  begin(countsSubjects: boolean): void {
+    const { messages, bytes, firstSequence, lastSequence } = this.#store.state;
+    this.countsSubjects = countsSubjects;
     this.#lastStored = lastSequence;
     this.#storedMessages = messages;
     this.#storedBytes = bytes;
     this.#floor = firstSequence;
+  }
+
+  /** Empties the overlay for another `begin`. Returns null if it holds too much memory to be kept. */
+  recycle(): this | null {
+    if (!this.#rows.isSmall || this.#drafts.size > 0) {
+      return null;
+    }
+    if (this.#removed.size > 0) {
+      this.#removed.clear();
+    }
+    this.#rows.clear();
+    this.#storedCounts.length = 0;
+    this.#storedFrom.length = 0;
+    this.#proposedMessages = 0;
+    this.#proposedBytes = 0;
+    this.#message.bytes = noBytes;
+    return this;
   }
 
   get messages(): number {

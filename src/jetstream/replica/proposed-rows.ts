@@ -6,6 +6,8 @@ import { SubjectTree } from "../../subjects/subject-tree.ts";
 
 /** Stands for no row and no subject. */
 export const none: number = -1;
+const maxSmallRows = 64;
+const maxSmallNameBytes = 1024;
 
 export class ProposedRows {
   // Columns by row.
@@ -33,6 +35,31 @@ export class ProposedRows {
   constructor(isRemoved: (sequence: number) => boolean, onSubject: (subject: TextBytes) => void) {
     this.#isRemoved = isRemoved;
     this.#onSubject = onSubject;
+  }
+
+  clear(): void {
+    this.sequences.length = 0;
+    this.costs.length = 0;
+    this.#names.length = 0;
+    this.#nameLengths.length = 0;
+    this.#nameEnd = 0;
+    if (this.#counts.length > 0) {
+      this.#subjects.length = 0;
+      this.#next.length = 0;
+      this.#previous.length = 0;
+      this.#firstRows.length = 0;
+      this.#lastRows.length = 0;
+      this.#counts.length = 0;
+      this.#tree.clear();
+    }
+  }
+
+  /** Whether the object uses so little memory that an idle stream may keep it. */
+  get isSmall(): boolean {
+    return (
+      this.sequences.length + this.#counts.length <= maxSmallRows &&
+      this.#nameEnd <= maxSmallNameBytes
+    );
   }
 
   add(sequence: number, cost: number, subject: TextBytes): void {

@@ -56,6 +56,9 @@ export class ProposedView implements StagedView, RetentionView {
   readonly #id: IdHash = new IdHash();
   /** Built on demand: most streams have no limits, and their publishes need only the fields above. */
   #projection: ProjectedMessages | null = null;
+  /** These two are reused, because a stream with little traffic builds a projection for every publish. */
+  #spare: ProjectedMessages | null = null;
+  #reader: ChangesReader | null = null;
   #appliedSinceBuilt = 0;
   #countsSubjects = false;
   /** Whether a change that may remove messages was proposed since the view was last empty. */
@@ -231,7 +234,7 @@ export class ProposedView implements StagedView, RetentionView {
 
   #onEmptied(): void {
     this.#dropProjection();
-    this.#countsSubjects = false;
+    this.#countsSubjects &&= this.#target.stored.config.maxMessagesPerSubject > 0;
     this.#hasRemovals = false;
   }
 
@@ -296,7 +299,8 @@ export class ProposedView implements StagedView, RetentionView {
     if (this.#proposedChanges > this.#listedChanges) {
       contents.push(this.#collected());
     }
-    const reader = new ChangesReader();
+    this.#reader ??= new ChangesReader();
+    const reader = this.#reader;
     for (const content of contents) {
       if (!(content instanceof Uint8Array)) {
         visit(content, true);
@@ -337,17 +341,21 @@ export class ProposedView implements StagedView, RetentionView {
   }
 
   #project(): ProjectedMessages {
-    if (this.#projection === null) {
-      const { store } = this.#target;
-      const projection = new ProjectedMessages(store, this.#costKind, this.#countsSubjects);
-      this.#eachChange((change, isKept) => projection.add(change, isKept));
-      this.#projection = projection;
-      this.#appliedSinceBuilt = 0;
-    }
+    this.#projection ??= this.#build();
     return this.#projection;
   }
 
+  #build(): ProjectedMessages {
+    const projection = this.#spare ?? new ProjectedMessages(this.#target.store, this.#costKind);
+    this.#spare = null;
+    projection.begin(this.#countsSubjects);
+    this.#eachChange((change, isKept) => projection.add(change, isKept));
+    this.#appliedSinceBuilt = 0;
+    return projection;
+  }
+
   #dropProjection(): void {
+    this.#spare ??= this.#projection?.recycle() ?? null;
     this.#projection = null;
     this.#appliedSinceBuilt = 0;
   }

@@ -164,6 +164,9 @@ export class MemoryStores implements Stores {
   commitTurn(): void {
     const dirty = this.#dirty;
     const done = this.#done;
+    if (dirty.length + done.length === 0) {
+      return;
+    }
     this.#dirty = [];
     this.#done = [];
     for (const one of dirty) {

@@ -207,8 +207,8 @@ export class LimitPlanner {
       for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
         const sequence = this.#nextToEvict(subject);
         if (evicted === 0 && sequence > 0 && expected > 1) {
-this.#store.prepareRemoval?.(sequence + expected);
-}
+          this.#store.prepareRemoval?.(sequence + expected);
+        }
         if (sequence === 0 || !this.#committer.evict(sequence, subject)) {
           break;
         }

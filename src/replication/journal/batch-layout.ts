@@ -13,7 +13,7 @@ import { entryBuffers } from "../../base/buffer-pool.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import type { Entry, SnapshotPoint } from "../../raft/entry.ts";
+import { type Entry, noBytes, type SnapshotPoint } from "../../raft/entry.ts";
 import type { SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
 import { readMarker, writeMarker } from "../../raft/message-layout.ts";
@@ -84,8 +84,9 @@ export class BatchWriter {
   readonly #checksum: RecordChecksum;
   readonly #sealer: Sealer | null;
   readonly #writer: VarintWriter = new VarintWriter();
-  #bytes: Uint8Array<ArrayBuffer> = new Uint8Array(firstCapacity);
-  #view: DataView = new DataView(this.#bytes.buffer);
+  readonly #usual: Uint8Array;
+  #bytes: Uint8Array;
+  #view: DataView;
   #length = 0;
   /** The payloads that the buffer omits, each with the offset at which it belongs. */
   readonly #borrowed: { readonly at: number; readonly bytes: Uint8Array }[] = [];
@@ -94,7 +95,15 @@ export class BatchWriter {
   #sealed = 0;
   #salt = 0n;
 
-  constructor(checksum: RecordChecksum, sealer: Sealer | null) {
+  /** Batches that fit are encoded in `buffer`. Their checksums need no copy if it is in the checksum module's memory. */
+  constructor(
+    checksum: RecordChecksum,
+    sealer: Sealer | null,
+    buffer: Uint8Array = new Uint8Array(firstCapacity),
+  ) {
+    this.#usual = buffer;
+    this.#bytes = buffer;
+    this.#view = viewOf(buffer);
     this.#checksum = checksum;
     this.#sealer = sealer;
   }
@@ -111,47 +120,48 @@ export class BatchWriter {
     this.#salt = salt;
     const writer = this.#writer;
     writer.clear();
+    writer.repeat(0, 0, fixedBytes);
     writer.number(number);
     writer.number(parts.length);
     for (const { summary } of parts) {
       writeSummary(writer, summary);
     }
-    const head = new Uint8Array(fixedBytes + writer.length);
-    head.set(writer.bytes, fixedBytes);
-    this.#record(batchKind.head, head);
+    this.#record(batchKind.head, noBytes);
     const headEnd = this.#length;
-    parts.forEach(({ runs }, summary) => {
+    let summary = 0;
+    for (const { runs } of parts) {
       for (const run of runs) {
         this.#run(summary, run);
       }
-    });
+      summary++;
+    }
     this.#fill(offset, headEnd);
-    const tailAt = this.#length;
-    this.#record(batchKind.tail, head);
+    const tailAt = this.#begin(batchKind.tail, headEnd - recordOverhead) - contentAt;
+    this.#bytes.copyWithin(tailAt + contentAt, contentAt, headEnd);
     this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, salt);
     const batch = this.#takeParts();
     const empty = countEmptySectors(batch, offset);
     let trial = 0;
     do {
-      for (const [at, end] of [
-        [0, headEnd],
-        [tailAt, this.#length],
-      ] as const) {
-        this.#view.setUint32(at + contentAt, this.#length + this.#borrowedBytes, true);
-        this.#view.setUint32(at + contentAt + 4, empty + trial * trialUnit, true);
-        this.#checksum.seal(this.#bytes, this.#view, at, end, salt);
-      }
+      this.#completeHead(0, headEnd, empty + trial * trialUnit);
+      this.#completeHead(tailAt, this.#length, empty + trial * trialUnit);
       trial++;
     } while (this.#bytes[this.#length - 1] === 0);
     return batch;
   }
 
-  /** Releases the buffer if it is larger than `max` bytes. */
+  /** Releases a buffer that has grown beyond `max` bytes. */
   trim(max: number): void {
-    if (this.#bytes.length > max) {
-      this.#bytes = new Uint8Array(firstCapacity);
-      this.#view = new DataView(this.#bytes.buffer);
+    if (this.#bytes.length > max && this.#bytes !== this.#usual) {
+      this.#bytes = this.#usual;
+      this.#view = viewOf(this.#usual);
     }
+  }
+
+  #completeHead(at: number, end: number, emptyAndTrial: number): void {
+    this.#view.setUint32(at + contentAt, this.#length + this.#borrowedBytes, true);
+    this.#view.setUint32(at + contentAt + 4, emptyAndTrial, true);
+    this.#checksum.seal(this.#bytes, this.#view, at, end, this.#salt);
   }
 
   #run(summary: number, { entries, previousTerm }: EntryRun): void {
@@ -166,19 +176,19 @@ export class BatchWriter {
       writer.byte(entry.kind);
       const bytes = this.#sealer === null ? entry.bytes : this.#sealer.seal(entry.bytes);
       if (bytes.length < minBorrowedBytes) {
-        this.#record(batchKind.entry, writer.bytes, bytes);
+        this.#record(batchKind.entry, bytes);
       } else {
-        this.#borrow(writer.bytes, bytes);
+        this.#borrow(bytes);
       }
       before = entry.term;
     }
   }
 
   /** Adds an entry record whose payload stays where it is. */
-  #borrow(content: Uint8Array, bytes: Uint8Array): void {
+  #borrow(bytes: Uint8Array): void {
     const start = this.#length;
     this.#checksum.seal(this.#bytes, this.#view, this.#sealed, start, this.#salt);
-    this.#record(batchKind.entry, content);
+    this.#record(batchKind.entry, noBytes);
     this.#view.setUint32(start, this.#length - start + bytes.length, true);
     const at = this.#length - checksumBytes;
     const prefix = this.#bytes.subarray(start, at);
@@ -194,11 +204,12 @@ export class BatchWriter {
   #takeParts(): readonly Uint8Array[] {
     const parts: Uint8Array[] = [];
     let start = 0;
-    for (const { at, bytes } of this.#borrowed.splice(0)) {
+    for (const { at, bytes } of this.#borrowed) {
       parts.push(this.#bytes.subarray(start, at), bytes);
       start = at;
     }
     parts.push(this.#bytes.subarray(start, this.#length));
+    this.#borrowed.length = 0;
     return parts;
   }
 
@@ -207,20 +218,26 @@ export class BatchWriter {
     const free = Math.ceil((offset + headEnd) / sectorBytes) * sectorBytes;
     const missing = free - (offset + this.#length + this.#borrowedBytes);
     if (missing > 0) {
-      this.#record(batchKind.filler, new Uint8Array(missing).fill(fillerByte));
+      const at = this.#begin(batchKind.filler, missing);
+      this.#bytes.fill(fillerByte, at, at + missing);
     }
   }
 
-  #record(kind: number, content: Uint8Array, more?: Uint8Array): void {
+  /** Adds a record that holds the output of `#writer`, followed by `payload`. */
+  #record(kind: number, payload: Uint8Array): void {
+    const { length } = this.#writer;
+    const at = this.#begin(kind, length + payload.length);
+    this.#bytes.set(this.#writer.bytes, at);
+    this.#bytes.set(payload, at + length);
+  }
+
+  /** Adds a record and returns the offset of its content, which the caller writes. */
+  #begin(kind: number, contentBytes: number): number {
     const at = this.#length;
-    const length = recordOverhead + content.length + (more?.length ?? 0);
-    this.#reserve(length);
-    this.#view.setUint32(at, length, true);
+    this.#reserve(recordOverhead + contentBytes);
+    this.#view.setUint32(at, recordOverhead + contentBytes, true);
     this.#bytes[at + 4] = kind;
-    this.#bytes.set(content, at + contentAt);
-    if (more !== undefined) {
-      this.#bytes.set(more, at + contentAt + content.length);
-    }
+    return at + contentAt;
   }
 
   #reserve(length: number): void {
@@ -234,6 +251,10 @@ export class BatchWriter {
   }
 }
 
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
 /** Returns the content of the verified record at `at`, without its length, kind and checksum. */
 export function contentOf(bytes: Uint8Array, view: DataView, at: number): Uint8Array {
   return bytes.subarray(at + contentAt, at + view.getUint32(at, true) - checksumBytes);
@@ -241,7 +262,7 @@ export function contentOf(bytes: Uint8Array, view: DataView, at: number): Uint8A
 
 /** Decodes the content of a head or tail record. */
 export function readHead(content: Uint8Array): BatchHead {
-  const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
+  const view = viewOf(content);
   const reader = new VarintReader(content.subarray(fixedBytes));
   const number = reader.number();
   const summaries: GroupSummary[] = [];

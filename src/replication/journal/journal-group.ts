@@ -89,10 +89,10 @@ export class JournalGroup {
     this.#runs = [];
     this.#isComplete = false;
     this.isTouched = false;
-    const first = runs.reduce(
-      (min, { entries }) => Math.min(min, entries[0]?.index ?? min),
-      Number.POSITIVE_INFINITY,
-    );
+    let first = Number.POSITIVE_INFINITY;
+    for (const { entries } of runs) {
+      first = Math.min(first, entries[0]?.index ?? first);
+    }
     this.position.wrote(segment, first, isComplete);
     const summary = {
       group: this.name,

@@ -4,7 +4,7 @@
 import { assert, required } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
 import { traceUnlessFatal } from "../../base/input-guard.ts";
-import { pushAll } from "../../base/lists.ts";
+import { lengthOfAll, pushAll } from "../../base/lists.ts";
 import { failureOf, ServerError } from "../../base/server-error.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
@@ -14,7 +14,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { LogSync } from "../../storage/log/log-sync.ts";
 import { newSalt } from "../../storage/log/record-checksum.ts";
 import { WriteAhead } from "../../storage/log/write-ahead.ts";
-import { BatchWriter } from "./batch-layout.ts";
+import { BatchWriter, type GroupPart } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentHeadBytes, segmentName } from "./journal-segment.ts";
@@ -26,11 +26,7 @@ const maxSegmentBytes = 16 * 1024 * 1024;
 const maxSegments = 8;
 /** Fewer bytes of obsolete entries than this are not worth a rewrite or a new segment. */
 const minFreedBytes = 2 * 1024 * 1024;
-/**
- * Limits on the batch buffer that is kept after `rest` and between batches. Faulting in new pages costs more than copying data
- * into them.
- */
-const maxBufferBytes = 1024 * 1024;
+/** Limits the batch buffer that is kept until the next `rest`. Faulting in new pages costs more than copying data into them. */
 const maxBusyBytes = 16 * 1024 * 1024;
 /** A rewrite must free at least this many times the bytes that it writes. */
 const minGain = 4;
@@ -42,6 +38,7 @@ const maxReserveBytes = 8 * 1024 * 1024;
 const termHeadroom = 64;
 /** Without a watermark, lost batches are assumed to have held fewer elections than this. */
 const maxLostTerms = 1024;
+const noGroups: readonly string[] = [];
 
 export interface JournalOptions {
   readonly deps: LogDeps;
@@ -107,13 +104,14 @@ export class Journal {
   /** The value of `#nextBatch` when old segments were last considered for freeing. */
   #plannedAt = -1;
   #failure: string | null = null;
+  readonly #writeBatch = (): void => this.#write();
 
   /** Throws ServerError if the journal cannot be read. */
   constructor(options: JournalOptions, owner: JournalOwner) {
     const { deps, directory, sealer } = options;
     this.#options = options;
     this.#owner = owner;
-    this.#writer = new BatchWriter(deps.checksum, sealer);
+    this.#writer = new BatchWriter(deps.checksum, sealer, deps.cache.buffers.scratch);
     const recovered = recoverJournal(deps, directory, sealer);
     this.#segments = [...recovered.segments];
     this.#end = recovered.end;
@@ -229,12 +227,16 @@ export class Journal {
   /** The groups that still need a segment which is due for deletion. The caller passes some or all of them to `complete`. */
   stragglers(): readonly string[] {
     const { rewriteBelow } = this.#watermark.value;
-    const [oldest = 0] = this.#segments;
-    return oldest >= rewriteBelow || this.#hasRewrites || this.#failure !== null
-      ? []
-      : [...this.#groups.values()]
-          .filter(({ neededFrom, member }) => neededFrom < rewriteBelow && member !== noMember)
-          .map(({ name }) => name);
+    if (this.#firstSegment >= rewriteBelow || this.#hasRewrites || this.#failure !== null) {
+      return noGroups;
+    }
+    const names: string[] = [];
+    for (const { name, neededFrom, member } of this.#groups.values()) {
+      if (neededFrom < rewriteBelow && member !== noMember) {
+        names.push(name);
+      }
+    }
+    return names;
   }
 
   complete(name: string, log: RaftLog): void {
@@ -249,13 +251,13 @@ export class Journal {
   /** Writes the pending changes, unless the previous batch is still being synced. */
   flush(): void {
     if (!this.#sync.isRunning && this.#touched.length > 0) {
-      this.#attempt(() => this.#write());
+      this.#attempt(this.#writeBatch);
     }
   }
 
   /** Called about once a second. Releases the memory of large batches, frees old segments and syncs the watermark. */
   rest(): void {
-    this.#writer.trim(maxBufferBytes);
+    this.#writer.trim(0);
     if (this.#plannedAt !== this.#nextBatch && this.#failure === null) {
       this.#plannedAt = this.#nextBatch;
       this.#freeSegments();
@@ -399,12 +401,11 @@ export class Journal {
   /** Writes a batch and starts its sync. Throws DiskError. */
   #write(): void {
     const { deps, segmentBytes = maxSegmentBytes } = this.#options;
-    const touched = this.#touched.splice(0);
     this.#hasRewrites = false;
     const isNew = this.#isEnded || this.#end >= segmentBytes;
     const number = isNew ? this.#nextSegment : this.#lastSegment;
-    const head = isNew ? [this.#headOf(number)] : [];
-    const start = head[0]?.length ?? this.#end;
+    const head = isNew ? this.#headOf(number) : null;
+    const start = head?.length ?? this.#end;
     assert(
       this.#durable === this.#flushed,
       "a batch is written before the previous one is durable",
@@ -415,19 +416,16 @@ export class Journal {
       isNew || this.#flushed === 0 || this.#sync.endsAt(number, start),
       "a batch does not follow the previous one",
     );
-    const parts = touched.map((group) => group.take(number));
-    this.#raiseTermCeiling(
-      parts.reduce((max, { summary }) => Math.max(max, summary.state.term), 0),
-    );
+    const parts = this.#takeParts(number);
     const target = { offset: start, salt: this.#salt };
     const batch = this.#writer.write(this.#nextBatch, parts, target);
     const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
     this.#lastPath = path;
-    if (isNew) {
+    if (head !== null) {
       this.#ahead = new WriteAhead();
       this.#reservedBytes = 0;
       this.#sync.makeDirectory();
-      deps.files.file(path, "create").writeAll([...head, ...batch], 0);
+      deps.files.file(path, "create").writeAll([head, ...batch], 0);
       this.#sync.madeFile();
       this.#endedBytes.set(this.#lastSegment, this.#end);
       this.#segments.push(number);
@@ -436,9 +434,11 @@ export class Journal {
     } else {
       this.#ahead.write(deps.files.file(path), batch, start, deps.clock.monotonicMillis());
     }
-    this.#end = batch.reduce((sum, part) => sum + part.length, start);
+    this.#end = start + lengthOfAll(batch);
     this.#sync.wrote(path, number, this.#end, false);
-    this.#reserve(path, segmentBytes);
+    if (this.#end + this.#reserveBytes / 4 > this.#reservedBytes) {
+      this.#reserve(path, segmentBytes);
+    }
     this.#nextBatch++;
     this.#writer.trim(maxBusyBytes);
     if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
@@ -446,6 +446,20 @@ export class Journal {
     }
     this.#flushed = this.#written;
     this.#sync.start(this.#flushed);
+  }
+
+  /** Throws DiskError. */
+  #takeParts(segment: number): readonly GroupPart[] {
+    const parts: GroupPart[] = [];
+    let term = 0;
+    for (const group of this.#touched) {
+      const part = group.take(segment);
+      parts.push(part);
+      term = Math.max(term, part.summary.state.term);
+    }
+    this.#touched.length = 0;
+    this.#raiseTermCeiling(term);
+    return parts;
   }
 
   /** Throws DiskError. */
@@ -458,9 +472,6 @@ export class Journal {
 
   /** Extends the segment well before the batches reach its recorded length, so that a shorter file is always a truncated one. */
   #reserve(path: string, segmentBytes: number): void {
-    if (this.#end + this.#reserveBytes / 4 <= this.#reservedBytes) {
-      return;
-    }
     const file = this.#options.deps.files.file(path);
     const length = Math.max(this.#end + this.#reserveBytes, file.size());
     // A full disk may refuse, and still have room for batches.

@@ -362,14 +362,13 @@ export class LogSync {
     this.offset = offset;
     this.marked = mark;
     this.#synced = ticket;
-    this.#deletePending(ticket);
+    if (this.#pendingDeletions.length > 0) {
+      this.#deletePending(ticket);
+    }
     this.#owner.onSynced(ticket);
   }
 
   #deletePending(ticket: number): void {
-    if (this.#pendingDeletions.length === 0) {
-      return;
-    }
     const { files, log } = this.#deps;
     const due = this.#pendingDeletions.filter((deletion) => deletion.ticket <= ticket);
     this.#pendingDeletions = this.#pendingDeletions.filter((deletion) => deletion.ticket > ticket);

@@ -1,6 +1,7 @@
 // Preallocates space by writing zeros after the records of a log that is synced every few messages. A sync that only overwrites
 // zeros does not have to update the file's length, and takes about half as long.
 
+import { lengthOfAll } from "../../base/lists.ts";
 import { DiskError } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 
@@ -46,7 +47,7 @@ export class WriteAhead {
 
   /** Writes a batch at offset `offset`, followed by zeros if that is worthwhile. Throws DiskError. */
   write(file: DiskFile, parts: readonly Uint8Array[], offset: number, nowMillis: number): void {
-    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    const length = lengthOfAll(parts);
     const end = offset + length;
     const ahead = this.#plan(nowMillis, end, length);
     if (ahead > 0) {

@@ -41,7 +41,11 @@ export class OldestHeads {
     const blocks = lastEntry + 1 - entry;
     const bytes = blocks < 2 ? 0 : table.endOf(lastEntry) - table.offsetOf(entry);
     const hasLongRecords = segment.heads !== null || bytes > blocks * blockBytes;
-    if (bytes <= 0 || hasLongRecords || last - table.firstOf(entry) > blocks * maxMessagesPerBlock) {
+    if (
+      bytes <= 0 ||
+      hasLongRecords ||
+      last - table.firstOf(entry) > blocks * maxMessagesPerBlock
+    ) {
       return false;
     }
     const records = new ReadAhead(this.#deps);

@@ -269,6 +269,9 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   turnEnded(): void {
+    if (this.#registry.active.size === 0) {
+      return;
+    }
     for (const id of this.#registry.active) {
       this.withGroup(id)?.replicated.turnEnded();
     }
