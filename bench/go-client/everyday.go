@@ -74,6 +74,7 @@ func bucketOf(name string) func(jetstream.JetStream) jetstream.KeyValue {
 var rows = []row{
 	{"publish-1", 1, publisher("P1", 1024, 1)},
 	{"publish-16", 16, publisher("P16", 1024, 1)},
+	{"publish-256", 256, publisher("P256", 1024, 1)},
 	{"batches-of-100", 4, publisher("B", 1024, 100)},
 	{"batches-16KiB", 2, publisher("L", 16384, 32)},
 	{"job", 8, func() func(jetstream.JetStream, int, int) { // publish, fetch, confirmed acknowledgement
@@ -144,12 +145,16 @@ func everyday(seconds int) {
 		}
 		step := r.prepare()
 		span := time.Duration(seconds) * time.Second
+		// Connecting under load would outlast the warm-up, and the CPU time would then miss part of the measured span.
+		clients := make([]jetstream.JetStream, r.clients)
+		for c := range clients {
+			clients[c] = client(c + nearLeader(r))
+		}
 		from := time.Now().Add(span)
 		var mu sync.Mutex
 		var waits []float64
 		var group sync.WaitGroup
-		for c := range r.clients {
-			js := client(c + nearLeader(r))
+		for c, js := range clients {
 			group.Add(1)
 			go func() {
 				defer group.Done()

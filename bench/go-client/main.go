@@ -47,10 +47,20 @@ func cleanUp() {
 	}
 	os.RemoveAll(directory)
 }
+
+var usedPorts = map[int]bool{}
+
+// freePort never returns a port twice, although the kernel may offer it again before its server has started.
 func freePort() int {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	for {
+		l := must(net.Listen("tcp", "127.0.0.1:0"))
+		port := l.Addr().(*net.TCPAddr).Port
+		l.Close()
+		if !usedPorts[port] {
+			usedPorts[port] = true
+			return port
+		}
+	}
 }
 func (s *server) start() {
 	s.cmd = exec.Command(binary, "-c", s.conf)
@@ -220,14 +230,14 @@ func bucket(thousands int) {
 
 func main() {
 	if len(os.Args) < 4 {
-		fmt.Println("usage: go run . SERVER everyday|services|bucket REPLICAS [SIZE]")
+		fmt.Println("usage: go run . SERVER everyday|paced|services|bucket REPLICAS [SIZE]")
 		os.Exit(2)
 	}
 	binary, replicas = os.Args[1], must(strconv.Atoi(os.Args[3]))
 	workload, isKnown := map[string]struct {
 		run  func(int)
 		size int
-	}{"services": {services, 20}, "bucket": {bucket, 200}, "everyday": {everyday, 3}}[os.Args[2]]
+	}{"services": {services, 20}, "bucket": {bucket, 200}, "everyday": {everyday, 3}, "paced": {paced, 500}}[os.Args[2]]
 	if !isKnown {
 		fail("unknown workload", os.Args[2])
 	}
