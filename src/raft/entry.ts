@@ -70,3 +70,12 @@ export function decodeMembers(bytes: Uint8Array): Members | null {
   const members = readMembers(reader);
   return reader.isBroken || !reader.isAtEnd ? null : members;
 }
+
+/** The total size of the entries' payloads. */
+export function sizeOf(entries: readonly Entry[]): number {
+  let size = 0;
+  for (const { bytes } of entries) {
+    size += bytes.length;
+  }
+  return size;
+}

@@ -2,7 +2,7 @@
 // created on election and dropped when the leadership ends, so no leader state outlives its term.
 
 import { assert } from "../base/assert.ts";
-import { type Entry, encodeMembers, entryKind, maxMembers, noBytes } from "./entry.ts";
+import { type Entry, encodeMembers, entryKind, maxMembers, noBytes, sizeOf } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 import type { MemberStore } from "./member-store.ts";
 import {
@@ -335,7 +335,7 @@ export class Leadership {
     // On a thin line, smaller messages let the first entries commit while the later ones are being sent.
     const maxBytes = Math.min(maxMessageBytes, this.#paths.windowBytes(to));
     const entries = progress.hasRoom ? log.from(progress.next, maxBytes) : [];
-    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    const bytes = sizeOf(entries);
     const isStepDue =
       progress.mode !== "replicating" ||
       bytes >= maxQuietBytes ||
@@ -436,9 +436,10 @@ export class Leadership {
 
   /** Removes and returns the tickets of the reads that can be served from the applied state. */
   takeReadable(applied: number): readonly number[] {
-    if (!this.#reads.areWaiting) {
-      return none;
-    }
+    return this.#reads.areWaiting ? this.#takeConfirmed(applied) : none;
+  }
+
+  #takeConfirmed(applied: number): readonly number[] {
     return this.#reads.take(this.#store.log, applied, (id) =>
       id === this.#self ? this.#reads.round : (this.#progressOf(id)?.round ?? 0),
     );

@@ -39,7 +39,7 @@ interface Answer {
 
 export class Outbox {
   readonly #store: MemberStore;
-  #actions: Action[] = [];
+  readonly #actions: Action[] = [];
 
   constructor(store: MemberStore) {
     this.#store = store;
@@ -75,9 +75,17 @@ export class Outbox {
     this.#actions.push({ kind: "fetchSnapshot", from, marker });
   }
 
-  take(): readonly Action[] {
-    const actions = this.#actions;
-    this.#actions = [];
-    return actions;
+  /** Moves the queued actions to the end of `actions`. */
+  moveTo(actions: Action[]): void {
+    for (const action of this.#actions) {
+      actions.push(action);
+    }
+    this.clear();
+  }
+
+  clear(): void {
+    if (this.#actions.length > 0) {
+      this.#actions.length = 0;
+    }
   }
 }

@@ -3,7 +3,6 @@
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
-import { pushAll } from "../base/lists.ts";
 import { Election } from "./election.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
@@ -350,15 +349,22 @@ export class RaftNode {
 
   // --- actions
 
+  /** True if an entry is committed and locally durable, but not applied. */
+  get hasUnapplied(): boolean {
+    return this.#applied < Math.min(this.committed, this.#store.storedIndex);
+  }
+
   /**
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
    * `holdsCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
-   * need get entries in larger batches, and the others get the commit index in steps.
+   * need get entries in larger batches, and the others get the commit index in steps. With `storesFirst`, a follower that has changes to
+   * store leaves its committed entries for the next call.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
     holdsCommit = false,
     mayDefer = false,
+    storesFirst = false,
   ): readonly Action[] {
     this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
     if (this.#leadership?.isOver) {
@@ -372,16 +378,20 @@ export class RaftNode {
     if (changes !== null && this.#error === null) {
       actions.push({ kind: "store", changes });
     }
-    const said = this.#outbox.take();
     if (this.#error === null) {
-      pushAll(actions, said);
+      this.#outbox.moveTo(actions);
+    } else {
+      this.#outbox.clear();
     }
     if (this.#announcedTerm !== 0 && this.#leadership?.term !== this.#announcedTerm) {
       actions.push({ kind: "stopLeading", term: this.#announcedTerm });
       this.#announcedTerm = 0;
     }
     if (this.#error === null) {
-      this.#apply(actions);
+      const waits = storesFirst && changes !== null && this.#leadership === null;
+      if (!waits && this.hasUnapplied) {
+        this.#apply(actions);
+      }
       this.#serve(actions);
     } else if (!this.#isErrorReported) {
       this.#isErrorReported = true;

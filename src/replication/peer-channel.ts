@@ -4,6 +4,7 @@
 import { assert } from "../base/assert.ts";
 import { concatBytes } from "../base/bytes.ts";
 import { type FlowMark, FlowWindow } from "../base/flow-window.ts";
+import { sizeOf } from "../raft/entry.ts";
 import { FragmentJoiner, FragmentQueue } from "./fragments.ts";
 import {
   type Fragment,
@@ -258,9 +259,5 @@ function bulkBytesOf(item: GroupItem): number {
   if (message.kind !== "append" && message.kind !== "fetched") {
     return message.kind === "takeOver" ? 0 : unordered;
   }
-  let bytes = 0;
-  for (const entry of message.entries) {
-    bytes += entry.bytes.length;
-  }
-  return bytes;
+  return sizeOf(message.entries);
 }

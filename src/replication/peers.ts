@@ -51,6 +51,8 @@ export class Peers {
   readonly #owner: PeersOwner;
   readonly #incarnation: number;
   readonly #peers: Map<PeerId, Peer> = new Map();
+  /** The channels of `#peers`. Every turn visits them, and an array needs no iterator. */
+  readonly #channels: PeerChannel[] = [];
   readonly #maxWindowBytes: number;
   #ticks = 0;
   #tickMillis: number;
@@ -91,6 +93,7 @@ export class Peers {
       lastSeenMillis: this.#tickMillis,
       isSilent: false,
     });
+    this.#channels.push(channel);
     return channel;
   }
 
@@ -128,7 +131,7 @@ export class Peers {
 
   /** True if any item is ready to be sent. */
   get hasPosts(): boolean {
-    for (const { channel } of this.#peers.values()) {
+    for (const channel of this.#channels) {
       if (channel.hasPosts) {
         return true;
       }
@@ -138,7 +141,7 @@ export class Peers {
 
   /** Sends each peer one frame with all items posted to it. */
   flush(): void {
-    for (const { channel } of this.#peers.values()) {
+    for (const channel of this.#channels) {
       channel.flush();
     }
   }

@@ -3,7 +3,7 @@
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
-import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
+import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
@@ -45,8 +45,8 @@ interface Held {
   readonly after: number;
 }
 
-function sizeOf(entries: readonly Entry[]): number {
-  return entries.reduce((sum, { bytes }) => sum + bytes.length, 0);
+function othersOf(members: Members, self: MemberId): readonly MemberId[] {
+  return allOf(members).filter((id) => id !== self);
 }
 
 export class ReplicaGroup {
@@ -60,6 +60,8 @@ export class ReplicaGroup {
   leaderSinceNanos: bigint | null = null;
   /** The lease of the current leadership, or null if this replica is not the leader. */
   lease: Lease | null = null;
+  /** True while the group is in the replicator's list of pending work. */
+  isTouched = false;
   readonly linger: Linger = new Linger();
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
@@ -361,6 +363,10 @@ export class ReplicaGroup {
 
   // --- interface for the replicator
 
+  get hasUnapplied(): boolean {
+    return this.#node.hasUnapplied;
+  }
+
   get wantsTicks(): boolean {
     return this.#node.wantsTicks;
   }
@@ -375,7 +381,7 @@ export class ReplicaGroup {
     const { members } = this.#node.log;
     if (members !== this.#peersOf) {
       this.#peersOf = members;
-      this.#peers = allOf(members).filter((id) => id !== this.id);
+      this.#peers = othersOf(members, this.id);
     }
     return this.#peers;
   }
@@ -432,7 +438,12 @@ export class ReplicaGroup {
 
   stored(change: number): void {
     this.#storedChange = change;
-    this.withNode((node) => node.stored(change));
+    try {
+      this.#node.stored(change);
+    } catch (error) {
+      this.#contain(error);
+    }
+    this.#owner.touch(this);
     // The messages are in the order of their changes.
     for (
       let held = this.#held[0];
@@ -458,8 +469,9 @@ export class ReplicaGroup {
 
   /**
    * Performs the node's actions. If `isWriting`, the journal is busy, and new entries are sent when their own write can start.
+   * With `storesFirst`, the caller must call again after the journal's write if `hasUnapplied` is set.
    */
-  work(isWriting: boolean): void {
+  work(isWriting: boolean, storesFirst = false): void {
     const { linger, state } = this;
     const mayWait = linger.begin() && this.#node.refusal === null;
     this.#isCollecting = isWriting && mayWait && this.members.leaving.length === 0;
@@ -478,7 +490,7 @@ export class ReplicaGroup {
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = holdsCommit && linger.isRapid;
-    for (const action of this.#takeActions(holdsCommit, mayDefer)) {
+    for (const action of this.#takeActions(holdsCommit, mayDefer, storesFirst)) {
       this.#do(action);
     }
     if (this.#node.followers?.isDeferring === true) {
@@ -492,9 +504,9 @@ export class ReplicaGroup {
   }
 
   /** After an exception, the halted node discards its changes and messages. */
-  #takeActions(holdsCommit: boolean, mayDefer: boolean): readonly Action[] {
+  #takeActions(holdsCommit: boolean, mayDefer: boolean, storesFirst: boolean): readonly Action[] {
     try {
-      return this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer);
+      return this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer, storesFirst);
     } catch (error) {
       this.#contain(error);
       return this.#node.takeActions();
@@ -621,7 +633,7 @@ export class ReplicaGroup {
   #do(action: Action): void {
     switch (action.kind) {
       case "store":
-        this.guard(() => this.#owner.change(this, action.changes));
+        this.#store(action.changes);
         break;
       case "send":
         if (action.after <= this.#storedChange) {
@@ -631,12 +643,7 @@ export class ReplicaGroup {
         }
         break;
       case "stopLeading":
-        this.leaderSinceNanos = null;
-        this.lease?.end();
-        this.lease = null;
-        this.hurry();
-        this.guard(() => this.state.stopLeading());
-        this.#answerReaders([...this.#readers.keys()], false);
+        this.#stopLeading();
         break;
       case "apply":
         this.#apply(action.entries);
@@ -658,6 +665,23 @@ export class ReplicaGroup {
       default:
         unreachable(action);
     }
+  }
+
+  #store(changes: Changes): void {
+    try {
+      this.#owner.change(this, changes);
+    } catch (error) {
+      this.#contain(error);
+    }
+  }
+
+  #stopLeading(): void {
+    this.leaderSinceNanos = null;
+    this.lease?.end();
+    this.lease = null;
+    this.hurry();
+    this.guard(() => this.state.stopLeading());
+    this.#answerReaders([...this.#readers.keys()], false);
   }
 
   /** Applying the entries that preceded this action may have halted the replica. */

@@ -12,7 +12,13 @@ import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
-import { type FrameItem, type GroupItem, type NotLeading, readFrame } from "./frame.ts";
+import {
+  type FrameItem,
+  type GroupItem,
+  type Heartbeat,
+  type NotLeading,
+  readFrame,
+} from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
 import { lingerMillis } from "./linger.ts";
@@ -75,7 +81,9 @@ export class Replicator {
   /** Each group's peers as of the last call to `#updateTracking`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
   /** Groups with work to do at the end of the turn. */
-  #touched: Set<ReplicaGroup> = new Set();
+  readonly #touched: ReplicaGroup[] = [];
+  /** Followers that apply committed entries while the disk syncs their new ones, for which the leader is waiting. */
+  readonly #unapplied: ReplicaGroup[] = [];
   #isFlushDue = false;
   /** Callbacks that run when a journal ticket is durable. */
   readonly #unstored: TicketQueue<() => void> = new TicketQueue();
@@ -306,7 +314,6 @@ export class Replicator {
     this.#beginning.delete(group);
     this.#peersOf.delete(group);
     this.#snapshots.forget(group);
-    this.#touched.delete(group);
     this.#demand.forget(group);
     this.#memory.forget(group);
     for (const groups of this.#groupsByPeer.values()) {
@@ -338,9 +345,9 @@ export class Replicator {
   }
 
   touch(group: ReplicaGroup): void {
-    // A removed group may still be notified of its last changes, and a new group may have taken its name.
-    if (this.#groups.get(group.name) === group) {
-      this.#touched.add(group);
+    if (!group.isTouched && this.#has(group)) {
+      group.isTouched = true;
+      this.#touched.push(group);
       this.#flushLater();
     }
   }
@@ -426,6 +433,11 @@ export class Replicator {
 
   // --- internals
 
+  /** A removed group may still be notified of its last changes, and a new group may have taken its name. */
+  #has(group: ReplicaGroup): boolean {
+    return this.#groups.get(group.name) === group;
+  }
+
   /** Like `peerOf`, without creating and hashing a string for each message. */
   #peerOf(id: MemberId): PeerId {
     let peer = this.#peerIds.get(id);
@@ -483,10 +495,7 @@ export class Replicator {
       if ("group" in item) {
         this.#deliver(from, item);
       } else if (item.kind === "heartbeat") {
-        this.#peers.takeHeartbeat(from, item);
-        for (const { group, from: id, term } of item.notLeading) {
-          this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
-        }
+        this.#takeHeartbeat(from, item);
       } else {
         const frame = channel.receive(item);
         const joined = frame === null ? undefined : this.#decode(frame)[0];
@@ -497,6 +506,13 @@ export class Replicator {
     }
     if (channel.hasPosts) {
       this.#flushLater();
+    }
+  }
+
+  #takeHeartbeat(from: PeerId, heartbeat: Heartbeat): void {
+    this.#peers.takeHeartbeat(from, heartbeat);
+    for (const { group, from: id, term } of heartbeat.notLeading) {
+      this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
     }
   }
 
@@ -576,11 +592,11 @@ export class Replicator {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
     work();
-    if (isDue || this.#touched.size > 0) {
+    if (isDue || this.#touched.length > 0) {
       this.#flush();
     }
     this.#isFlushDue = false;
-    if (this.#touched.size > 0 || this.#peers.hasPosts) {
+    if (this.#touched.length > 0 || this.#peers.hasPosts) {
       this.#flushLater();
     }
   }
@@ -588,6 +604,16 @@ export class Replicator {
   /** Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait for the disk. */
   writeJournal(): void {
     this.#journal.flush();
+    for (let group = this.#unapplied.pop(); group !== undefined; group = this.#unapplied.pop()) {
+      this.#work(group, false);
+    }
+  }
+
+  #work(group: ReplicaGroup, storesFirst: boolean): void {
+    if (this.#has(group)) {
+      group.work(this.#journal.isWriting, storesFirst);
+      this.#updateTracking(group);
+    }
   }
 
   #flushLater(): void {
@@ -595,27 +621,30 @@ export class Replicator {
       this.#isFlushDue = true;
       const { storage, wantTurnEnd } = this.#options;
       if (wantTurnEnd === undefined) {
-        storage.timers.endOfTurn(() => {
-          this.endTurn(() => undefined);
-          this.writeJournal();
-        });
+        storage.timers.endOfTurn(this.#endOwnTurn);
       } else {
         wantTurnEnd();
       }
     }
   }
 
+  readonly #endOwnTurn = (): void => {
+    this.endTurn(() => undefined);
+    this.writeJournal();
+  };
+
   #flush(): void {
     const { isWriting } = this.#journal;
-    for (let round = 0; this.#touched.size > 0 && round < maxRounds; round++) {
-      const touched = this.#touched;
-      this.#touched = new Set();
-      for (const group of touched) {
-        group.work(isWriting);
-        this.#updateTracking(group);
+    for (let round = 0; this.#touched.length > 0 && round < maxRounds; round++) {
+      for (const group of this.#touched.splice(0)) {
+        group.isTouched = false;
+        this.#work(group, !isWriting);
+        if (group.hasUnapplied) {
+          this.#unapplied.push(group);
+        }
       }
     }
-    if (this.#touched.size === 0) {
+    if (this.#touched.length === 0) {
       this.#rewriteStragglers();
     }
     this.#peers.flush();
@@ -625,18 +654,20 @@ export class Replicator {
 
   #watchLingering(): void {
     if (this.#lingerTimer === null && this.#demand.lingering.size > 0 && !this.#isStopped) {
-      this.#lingerTimer = this.#options.storage.timers.after(lingerMillis, () => {
-        this.#lingerTimer = null;
-        const nowMillis = this.monotonicMillis;
-        for (const group of this.#demand.lingering) {
-          if (group.linger.expire(nowMillis)) {
-            this.touch(group);
-          }
-        }
-        this.#watchLingering();
-      });
+      this.#lingerTimer = this.#options.storage.timers.after(lingerMillis, this.#expireLingering);
     }
   }
+
+  readonly #expireLingering = (): void => {
+    this.#lingerTimer = null;
+    const nowMillis = this.monotonicMillis;
+    for (const group of this.#demand.lingering) {
+      if (group.linger.expire(nowMillis)) {
+        this.touch(group);
+      }
+    }
+    this.#watchLingering();
+  };
 
   /** Copies some of the logs that keep old segments alive into the next batch. */
   #rewriteStragglers(): void {
@@ -653,7 +684,7 @@ export class Replicator {
   /** Updates the periodic work and the peers that are tracked for a group. */
   #updateTracking(group: ReplicaGroup): void {
     const { peers } = group;
-    if (this.#groups.get(group.name) !== group) {
+    if (!this.#has(group)) {
       return;
     }
     this.#demand.update(group);
@@ -681,8 +712,10 @@ export class Replicator {
 
   #onDurable(ticket: number): void {
     this.#flushLater();
-    for (const group of this.#demand.held) {
-      this.touch(group);
+    if (this.#demand.held.size > 0) {
+      for (const group of this.#demand.held) {
+        this.touch(group);
+      }
     }
     for (const done of this.#unstored.takeUpTo(ticket)) {
       done();

@@ -138,6 +138,11 @@ test("a busy leader replies to a large publish before it writes its store", asyn
     const leader = await createBucket(cluster, { num_replicas: 3 });
     cluster.limitSyncs(1);
     cluster.delayAll(0.2);
+    // These open the window to each follower, so that a large entry is sent whole.
+    for (let count = 0; count < 3; count++) {
+      await cluster.ask(leader, "k.a", body, success);
+    }
+    await cluster.pause(110);
     for (let count = 0; count < 2; count++) {
       await cluster.ask(leader, "k.a", "small", success);
       await cluster.pause(110);
