@@ -150,6 +150,9 @@ describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (
       failToStore();
       stage.cluster.client(0).publish("BAD.poison", "x");
       await stage.expectHalted("OTHER");
+      // A follower that responds only after the leader has halted would never learn that the entry is committed.
+      stage.cluster.delayAll(1);
+      stage.cluster.limitSyncs(1);
       await stage.restart();
       await stage.expectHalted("ANOTHER");
       const replies: string[] = [];
