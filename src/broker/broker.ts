@@ -163,8 +163,7 @@ export class Broker {
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
-    const linkBacklogMillis = this.connections.backlogMillisAt.bind(this.connections);
-    this.internalDelivery = { fabric, ...inside, linkBacklogMillis, internalReceivers: new Map() };
+    this.internalDelivery = { fabric, ...inside, ...this.#linkStatus, internalReceivers: new Map() };
     this.#opener = new ConnectionOpener({
       shared: this.#connectionDeps(),
       connections: this.connections,
@@ -382,6 +381,13 @@ export class Broker {
   }
 
   // --- dependencies of connections
+
+  get #linkStatus(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis"> {
+    return {
+      serverId: this.#deps.serverInfo.serverId,
+      linkBacklogMillis: (slot) => this.connections.backlogMillisAt(slot),
+    };
+  }
 
   #isSystemRoute(slot: SlotIndex): boolean {
     const session = this.connections.at(slot)?.session;

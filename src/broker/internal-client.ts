@@ -45,6 +45,7 @@ export interface InternalDelivery {
   readonly internalReceivers?: Map<SubscriptionRef, Subscriber>;
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
+  readonly serverId?: string;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
   readonly linkBacklogMillis?: (slot: SlotIndex, sinceMillis: number) => number;
 }
@@ -125,6 +126,10 @@ export class InternalClient implements SubscriptionHome, Disposable {
   /** Opens a queue of replies that are delivered later, each when its ticket is reached. */
   openAnswers(): Answers {
     return this.#delivery.fabric.openAnswers(this.account, this.#delivery.wantFlush);
+  }
+
+  get serverId(): string {
+    return this.#delivery.serverId ?? "";
   }
 
   get linkReads(): number {

@@ -21,6 +21,7 @@ import type { AccountStream } from "./assets/account-stream.ts";
 import type { NatsHashOf } from "./backup/message-block.ts";
 import { Advisories } from "./client/advisories.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
+import { SharedWindows } from "./consumer/receive/shared-window.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
 import type { ClusteredEngineDeps } from "./control/cluster-deps.ts";
 import { EngineCluster } from "./control/engine-cluster.ts";
@@ -90,6 +91,7 @@ export class Engine {
   readonly #accountDeps: AccountDeps;
   readonly #turns: TurnQueue;
   readonly #interests: InterestWatch = new InterestWatch();
+  readonly #windows: SharedWindows = new SharedWindows();
   readonly #turnHook: Disposable;
   /** `local` is the stream that failed, or null if it was still being opened. */
   readonly #failures: Map<string, { failure: AssetFailure; local: AccountStream | null }> =
@@ -474,6 +476,7 @@ export class Engine {
       turns: this.#turns,
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       interests: this.#interests,
+      windows: this.#windows,
       batchTotals: { atomic: 0, fast: 0 },
       resources: this.resources,
       get settings(): EngineSettings {

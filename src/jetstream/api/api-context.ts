@@ -162,6 +162,8 @@ export interface ApiConsumer extends ConsumerDescription {
   whenCounted?(onCounted: (isStopped: boolean) => void): void;
   /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
+  /** Restarts flow control for a mirror or source, which may have named its server. Absent unless the consumer runs here. */
+  paceFor?(reader: string | null): void;
   /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */
   unpin(group: string): boolean;
   /**

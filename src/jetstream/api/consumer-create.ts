@@ -14,7 +14,7 @@ import { isReservedDestination } from "../reserved-destination.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
-import { identityHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
+import { identityHeader, readerHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 import { withConsumerInfo } from "./consumer-info.ts";
@@ -120,6 +120,9 @@ function createOn(
       if (former === null) {
         call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
+      if (isForSourcing) {
+ consumer.paceFor?.(call.header(readerHeader));
+}
       const headers = isForSourcing ? originHeaders(call, stream) : [];
       withConsumerInfo(call, stream, consumer, (info) => call.answer(info, headers));
     }

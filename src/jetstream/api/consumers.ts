@@ -18,7 +18,7 @@ import {
 import { apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { groupName } from "../consumer/config/consumer-config-check.ts";
-import { identityHeader } from "../stream/source/source-header.ts";
+import { identityHeader, readerHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
@@ -175,6 +175,7 @@ export function resetConsumer(call: ApiCall): void {
   const { stream, consumer } = found;
   consumer.reset(wanted.seq, (failure, startsFrom) => {
     if (failure === null) {
+      consumer.paceFor?.(call.header(readerHeader));
       const wantsIdentity = call.header(identityHeader) !== null;
       const headers = wantsIdentity ? originHeaders(call, stream) : [];
       withConsumerInfo(call, stream, consumer, (info) =>

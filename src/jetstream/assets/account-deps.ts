@@ -3,6 +3,7 @@
 import type { AccountUsageLimits, ApiAccount } from "../api/api-context.ts";
 import type { NatsHashOf } from "../backup/message-block.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
+import type { SharedWindows } from "../consumer/receive/shared-window.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
@@ -35,6 +36,7 @@ export interface AccountDeps
   readonly stores: Stores;
   readonly turns: TurnQueue;
   readonly interests: InterestWatch;
+  readonly windows: SharedWindows;
   readonly resources: ServerResources;
   /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;

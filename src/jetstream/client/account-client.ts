@@ -6,6 +6,7 @@ import type { DeliveryBatch } from "../../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../base/stored-reply.ts";
 import type { InternalPublishOptions, OnReply } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Backlog, Subscriber } from "../../broker/subscriber.ts";
 
 export interface SubjectChange {
@@ -16,6 +17,10 @@ export interface SubjectChange {
 export interface AccountClient {
   /** Rises whenever another server may have sent something in this account. */
   readonly linkReads: number;
+  /** Changes with each start of the server. */
+  readonly serverId: string;
+  /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
+  linkBacklogMillis(origin: PassingMessage["origin"]): number;
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
@@ -75,6 +80,8 @@ const noAnswers: Answers = {
 /** An AccountClient that has no subscribers and receives nothing. */
 export const nullAccountClient: AccountClient = {
   linkReads: 0,
+  serverId: "",
+  linkBacklogMillis: () => 0,
   publish: () => 0,
   deliver: () => 0,
   replyStored: () => 0,

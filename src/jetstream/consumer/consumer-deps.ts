@@ -8,6 +8,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import type { InterestWatch } from "./receive/interest-watch.ts";
+import type { SharedWindows } from "./receive/shared-window.ts";
 import type { OpenConsumerStore } from "./state/consumer-store.ts";
 import type { TurnQueue } from "./turn-queue.ts";
 
@@ -52,6 +53,8 @@ export interface ConsumerDeps {
   readonly turns: TurnQueue;
   /** Shared by all consumers of a server. */
   readonly interests: InterestWatch;
+  /** Shared by all consumers of a server. */
+  readonly windows: SharedWindows;
   readonly settings: ConsumerSettings;
   readonly events: ConsumerEvents;
 }

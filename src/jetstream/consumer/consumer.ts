@@ -276,6 +276,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.wantPump();
   }
 
+  paceFor(reader: string | null): void {
+    this.#push?.paceFor(reader);
+  }
+
   /** Returns the reason why the consumer cannot be updated to this configuration, or null if it can. */
   mayBecome(config: ConsumerConfig): ApiError | null {
     const mayDeliver = this.#push !== null && !this.#push.isBarred;

@@ -281,7 +281,7 @@ export class Delivery {
         return outcome.notYet;
       }
     }
-    const to = receiver.choose(size, now);
+    const to = receiver.choose(size, now, pending);
     if (to === null) {
       return outcome.noReceiver;
     }

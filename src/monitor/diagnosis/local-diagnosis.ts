@@ -282,11 +282,12 @@ function* quorumFindings(
   }
 }
 
-function originSample({ name, error, activeNanos }: SourceStatus): OriginSample {
+function originSample({ name, error, activeNanos, lag, notGainingMillis = 0 }: SourceStatus): OriginSample {
   return {
     name: readableText(name),
     error: error?.description ?? "",
     silentNanos: Number(activeNanos ?? -1n),
+    lag: { messages: lag, notGainingMillis },
   };
 }
 

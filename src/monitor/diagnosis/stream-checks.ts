@@ -6,6 +6,8 @@ import { goDuration } from "../../formats/go-time.ts";
 import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 
 const silentSeconds = 30;
+/** A mirror or source is reported after its lag has not become smaller for this long. */
+const maxNotGainingMillis = 60_000;
 
 /** Names are readable text. */
 export interface StreamName {
@@ -34,6 +36,8 @@ export interface OriginSample {
   readonly error: string;
   /** The time since the last contact; negative if there has been none. */
   readonly silentNanos: number;
+  /** Absent if the sample comes from /jsz. */
+  readonly lag?: { readonly messages: number; readonly notGainingMillis: number };
 }
 
 export interface LeaderSample {
@@ -164,7 +168,7 @@ function followerFinding(stream: StreamName, follower: FollowerSample): Finding 
 
 function* checkOrigin(
   stream: StreamName,
-  { name, error, silentNanos }: OriginSample,
+  { name, error, silentNanos, lag }: OriginSample,
 ): Iterable<Finding> {
   if (error !== "" || silentNanos < 0 || silentNanos > silentSeconds * nanosPerSecond) {
     const seconds = Math.round(silentNanos / nanosPerSecond);
@@ -179,6 +183,14 @@ function* checkOrigin(
       problem: `its origin stream ${name}${error === "" ? ` ${silence}` : `: ${error}`}`,
       advice:
         "check that the origin stream exists and is reachable through the configured accounts, domains and leaf nodes",
+    };
+  } else if (lag !== undefined && lag.notGainingMillis > maxNotGainingMillis) {
+    yield {
+      ...about(stream),
+      check: "stream_origin",
+      severity: "warning",
+      problem: `it is ${plural(lag.messages, "message")} behind its origin stream ${name}, and is not catching up`,
+      advice: "check that the link to the origin has more bandwidth than the origin's publishers use, or filter the subjects",
     };
   }
 }

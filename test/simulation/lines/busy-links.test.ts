@@ -58,7 +58,7 @@ const sites = { w: [0, 1, 2], e: [3, 4] };
 const all = [...sites.w, ...sites.e];
 
 /** A supercluster whose meta leader is s3, with the stream W in the other cluster. */
-async function supercluster(line: LineConditions, jetStream = ""): Promise<ConfiguredServers> {
+async function supercluster(line: LineConditions, replicas = 3, jetStream = ""): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers();
   servers.simulation.network.connectSites(sites.w.map(ip), sites.e.map(ip), line);
   const urls = (indexes: number[], port: number): string =>
@@ -84,7 +84,7 @@ async function supercluster(line: LineConditions, jetStream = ""): Promise<Confi
   }
   const client = servers.client(0);
   await servers.run(3000);
-  await api(servers, client, "STREAM.CREATE.W", { name: "W", num_replicas: 3 });
+  await api(servers, client, "STREAM.CREATE.W", { name: "W", num_replicas: replicas });
   await servers.run(2000);
   return servers;
 }
@@ -114,6 +114,16 @@ test("an upload across a gateway leaves the meta leader in place", async () => {
     expect(await metaLeaders(servers)).toEqual(all.map(() => "s3"));
   }
   expect(acks.map((ack) => JSON.parse(ack).error)).toStrictEqual(Array(20).fill(undefined));
+}, 60_000);
+
+test("an upload across a gateway waits for slow disks instead of being rejected", async () => {
+  const servers = await supercluster({ roundTripMillis: 20 }, 1, "max_buffered_size: 1MB");
+  for (const index of sites.w) {
+    servers.simulation.machine(ip(index)).disk.maxSyncMillis = 1000;
+  }
+  const acks = await upload(servers, 30);
+  await servers.millisUntil(() => acks.length === 30, 30_000);
+  expect(acks.map((ack) => JSON.parse(ack).error)).toStrictEqual(Array(30).fill(undefined));
 }, 60_000);
 
 test("the two connections of a gateway are shown as one, and are replaced together", async () => {

@@ -47,18 +47,18 @@ export class HubAndEdge {
   /** With `isRelayed`, the edge is a leaf node of a third server at its end of the line, so its own link is never busy. */
   constructor(
     line: LineConditions,
-    { config = "", isRelayed = false }: { config?: string; isRelayed?: boolean } = {},
+    { remote = "", isRelayed = false }: { remote?: string; isRelayed?: boolean } = {},
   ) {
     const { servers } = this;
-    const remote = (index: number): string => `remotes: [{ url: "nats://${ip(index)}:7422" }]`;
+    const to = (index: number): string => `remotes: [{ url: "nats://${ip(index)}:7422", ${remote} }]`;
     const common = (domain: string): string =>
-      `http: 8222, jetstream { store_dir: "/data", domain: ${domain} }\n${config}\n`;
+      `http: 8222, jetstream { store_dir: "/data", domain: ${domain} }\n`;
     [this.down] = servers.simulation.network.connectSites([ip(0)], [ip(1), ip(2)], line);
     servers.start(0, `${common("hub")} leafnodes { port: 7422 }`);
     if (isRelayed) {
-      servers.start(2, `leafnodes { port: 7422, ${remote(0)} }`);
+      servers.start(2, `leafnodes { port: 7422, ${to(0)} }`);
     }
-    servers.start(1, `${common("edge")} leafnodes { ${remote(isRelayed ? 2 : 0)} }`);
+    servers.start(1, `${common("edge")} leafnodes { ${to(isRelayed ? 2 : 0)} }`);
     this.atHub = servers.client(0);
     this.atEdge = servers.client(1);
   }

@@ -28,6 +28,8 @@ export interface Heard {
 
 export class FakeAccountClient implements AccountClient {
   readonly linkReads: number = 0;
+  readonly serverId: string = "SERVER";
+  readonly linkBacklogMillis = (): number => 0;
   /** Simulates a full receiver. makeRoom() calls the waiting senders. */
   isFull = false;
   readonly #listeners: Map<string, (heard: Heard) => void> = new Map();

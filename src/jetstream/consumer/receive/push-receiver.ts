@@ -13,41 +13,39 @@ import type { AckHandler } from "../ack/ack-handler.ts";
 import { flowControlPrefix } from "../ack/ack-subject.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
+import { DoublingFlow, type FlowControl, type FlowOwner } from "./flow-control.ts";
+import { PacedFlow } from "./paced-flow.ts";
+import { arrivalHeader, readerHeader } from "../../stream/source/source-header.ts";
 import type { Receiver } from "./receiver.ts";
 import { status } from "./status-headers.ts";
 
-/** The largest flow control window. The window doubles with each response until it reaches this size. */
-const maxWindowBytes = 32 * 1024 * 1024;
-const firstWindowBytes: number = maxWindowBytes / 16;
 /** The length of the random last token of a flow control subject. */
 const tokenLength = 4;
 /** The delay before delivery is retried when a subscriber exists but did not receive a message. */
 const retryMillis = 1000;
+/** A longer server ID of a mirror or source is ignored. */
+const maxReaderLength = 64;
 const wholeNumber = /^\d+$/;
 
-export class PushReceiver implements Receiver, Subscriber {
+export class PushReceiver implements Receiver, Subscriber, FlowOwner {
   readonly pinId = "";
   isActive = false;
   readonly #core: ConsumerCore;
   readonly #acks: AckHandler;
-  readonly #hasFlowControl: boolean;
   readonly #heartbeatTimer: OneShotTimer;
   readonly #retryTimer: OneShotTimer;
   #to: Uint8Array;
   #inactiveSince: number;
   #watch: Disposable | null = null;
   #subscription: Disposable | null = null;
-  #windowBytes = firstWindowBytes;
-  #bytesInFlight = 0;
-  /** The reply subject of the outstanding flow control request, or "" if there is none. */
-  #requestSubject = "";
-  /** The number of bytes in flight that the response will confirm. */
-  #requestBytes = 0;
+  #flow: FlowControl | null;
+  /** The same object as `#flow`, if that is paced. */
+  #paced: PacedFlow | null = null;
 
   constructor(core: ConsumerCore, acks: AckHandler) {
     this.#core = core;
     this.#acks = acks;
-    this.#hasFlowControl = core.config.flowControl;
+    this.#flow = core.config.flowControl ? new DoublingFlow(this) : null;
     this.#heartbeatTimer = new OneShotTimer(core.deps);
     this.#retryTimer = new OneShotTimer(core.deps);
     this.#to = byteTextBytes(core.config.deliverSubject);
@@ -81,8 +79,28 @@ export class PushReceiver implements Receiver, Subscriber {
     this.#watchInterest();
   }
 
+  /** Restarts flow control for a mirror or source. `reader` is the ID of its server, or null if it does not ask for pacing. */
+  paceFor(reader: string | null): void {
+    const former = this.#paced;
+    this.#paced = this.#mayPace(reader) ? new PacedFlow(this.#core, this, reader) : null;
+    this.#flow = this.#paced ?? (former === null ? this.#flow : new DoublingFlow(this));
+    former?.[Symbol.dispose]();
+    if (this.isActive) {
+      this.#paced?.request();
+      this.wantPump();
+    }
+  }
+
+  #mayPace(reader: string | null): reader is string {
+    const { config, accountClient, awaitsAcks, hasEnded } = this.#core;
+    const isOfMirror = (config.direct || config.ackPolicy === "flow_control") && config.flowControl && !awaitsAcks;
+    const isRemote = reader !== null && reader.length <= maxReaderLength && reader !== accountClient.serverId;
+    return isOfMirror && isRemote && !hasEnded;
+  }
+
   stop(): void {
     this.isActive = false;
+    this.paceFor(null);
     this.#watch?.[Symbol.dispose]();
     this.#subscription?.[Symbol.dispose]();
     this.#heartbeatTimer.stop();
@@ -92,10 +110,14 @@ export class PushReceiver implements Receiver, Subscriber {
   // --- delivery
 
   get isReady(): boolean {
-    return this.isActive && !(this.#hasFlowControl && this.#bytesInFlight > this.#windowBytes);
+    return this.isActive && this.#flow?.isOpen !== false;
   }
 
-  choose(): Uint8Array {
+  choose(size: number, _now: number, pending: number): Uint8Array {
+    if (this.#paced?.isLong(size) === true) {
+      // The reader would otherwise report no lag for as long as the message is on the line.
+      this.#core.sendHeartbeat(this.#to, "", Math.max(0, pending) + 1);
+    }
     return this.#to;
   }
 
@@ -104,15 +126,12 @@ export class PushReceiver implements Receiver, Subscriber {
   }
 
   delivered(size: number): void {
-    if (this.#hasFlowControl) {
-      this.#countInFlight(size + this.#to.length);
-    }
+    this.#flow?.sent(size + this.#to.length);
   }
 
   /** The message that triggers a flow control request or fills the window is sent alone. */
   chooseBatch(batch: DeliveryBatch): void {
-    const threshold = this.#requestSubject === "" ? this.#windowBytes / 2 : this.#windowBytes;
-    const allowance = this.#hasFlowControl ? threshold - this.#bytesInFlight : maxAllowanceBytes;
+    const allowance = this.#flow?.allowanceBytes ?? maxAllowanceBytes;
     batch.targets[0] = this.#to;
     batch.targetCount = 1;
     batch.allowances[0] = Math.max(0, allowance);
@@ -120,9 +139,7 @@ export class PushReceiver implements Receiver, Subscriber {
   }
 
   deliveredBatch(batch: DeliveryBatch): void {
-    if (this.#hasFlowControl) {
-      this.#countInFlight(batch.usedBytes[0] ?? 0);
-    }
+    this.#flow?.sent(batch.usedBytes[0] ?? 0);
   }
 
   lost(): void {
@@ -140,7 +157,7 @@ export class PushReceiver implements Receiver, Subscriber {
   }
 
   ranDry(): void {
-    // A push client learns from idle heartbeats that there are no messages.
+    this.#paced?.ranDry();
   }
 
   // --- subscription interest
@@ -154,8 +171,13 @@ export class PushReceiver implements Receiver, Subscriber {
   #setActive(isActive: boolean): void {
     this.isActive = isActive;
     if (isActive) {
+      if (this.#paced?.unanswered === "") {
+        // The first request measures the line before this consumer's messages are on it.
+        this.#paced.request();
+      }
       this.#core.owner.wantPump();
     } else {
+      this.#paced?.interrupt();
       this.#inactiveSince = this.#core.now;
     }
   }
@@ -187,7 +209,7 @@ export class PushReceiver implements Receiver, Subscriber {
     const millisLeft = (): number =>
       Math.ceil(Math.max(core.lastDelivered, since) + intervalMillis - core.now);
     this.#heartbeatTimer.countDown(Math.ceil(intervalMillis), millisLeft, () => {
-      if (this.isActive) {
+      if (this.isActive && this.#paced?.replacesHeartbeat() !== true) {
         this.#sendHeartbeat();
       }
       this.#awaitHeartbeat(intervalMillis);
@@ -196,48 +218,45 @@ export class PushReceiver implements Receiver, Subscriber {
 
   #sendHeartbeat(): void {
     const core = this.#core;
-    const receivers = core.sendHeartbeat(this.#to, this.#requestSubject);
+    const pending = this.#paced === null ? null : core.cursor.pending;
+    const receivers = core.sendHeartbeat(this.#to, this.#flow?.unanswered, pending);
     const awaitsAcks = core.config.ackPolicy === "flow_control" && core.ledger.pending.size > 0;
-    if (awaitsAcks && this.#requestSubject === "") {
-      this.#sendRequest();
+    if (awaitsAcks && this.#flow?.unanswered === "") {
+      this.#flow.request();
     }
     if (receivers === 0) {
       this.lost();
     }
   }
 
-  #countInFlight(bytes: number): void {
-    this.#bytesInFlight += bytes;
-    if (this.#requestSubject !== "") {
-      if (this.#bytesInFlight - this.#requestBytes >= this.#windowBytes) {
-        this.#requestBytes += bytes;
-      }
-      return;
-    }
-    const isFull = this.#core.config.ackPolicy === "flow_control" && this.#core.isFull;
-    if (isFull || this.#bytesInFlight > this.#windowBytes / 2) {
-      this.#sendRequest();
-    }
+  get needsAcks(): boolean {
+    return this.#core.config.ackPolicy === "flow_control" && this.#core.isFull;
   }
 
-  #sendRequest(): void {
+  sendRequest(): string {
     const { deps, sender, ackNames } = this.#core;
-    this.#requestSubject = flowControlPrefix(ackNames) + newToken(deps.random, tokenLength);
-    this.#requestBytes = this.#bytesInFlight;
-    sender.sendStatus(this.#to, status.flowControlRequest, byteTextBytes(this.#requestSubject));
+    const subject = flowControlPrefix(ackNames) + newToken(deps.random, tokenLength);
+    sender.sendStatus(this.#to, status.flowControlRequest, byteTextBytes(subject));
+    return subject;
+  }
+
+  wantPump(): void {
+    this.#core.owner.wantPump();
   }
 
   /** Handles a flow control response. With ack policy "flow_control", it acknowledges the messages that the client has received. */
   deliver(message: PassingMessage): void {
-    if (this.#requestSubject === "" || message.subject !== this.#requestSubject) {
+    const { headers, subject } = message;
+    const arrival = headerValue(headers, arrivalHeader);
+    if (this.#flow?.answered(subject, arrival === null ? null : numberOf(arrival)) !== true) {
       return;
     }
-    this.#windowBytes = Math.min(this.#windowBytes * 2, maxWindowBytes);
-    this.#bytesInFlight = Math.max(0, this.#bytesInFlight - this.#requestBytes);
-    this.#requestSubject = "";
-    this.#requestBytes = 0;
-    if (this.#core.config.ackPolicy === "flow_control" && message.headerLength > 0) {
-      const { headers } = message;
+    const reader = headerValue(headers, readerHeader);
+    if (reader !== null && this.#paced === null) {
+      // A new stream leader has taken this consumer over without a request from its reader.
+      this.paceFor(reader);
+    }
+    if (this.#core.config.ackPolicy === "flow_control") {
       const streamSequence = numberOf(headerValue(headers, "Nats-Last-Stream"));
       const consumerSequence = numberOf(headerValue(headers, "Nats-Last-Consumer"));
       if (streamSequence > 0) {

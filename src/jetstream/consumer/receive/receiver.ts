@@ -10,9 +10,9 @@ export interface Receiver {
   readonly idleSince: number;
   /**
    * Returns the subject for a message of this size, or null if no waiting client may receive it. `now` is the consumer's
-   * monotonic time. After sending, the caller calls delivered() or lost().
+   * monotonic time, and `pending` the number of later messages. After sending, the caller calls delivered() or lost().
    */
-  choose(size: number, now: number): Uint8Array | null;
+  choose(size: number, now: number, pending: number): Uint8Array | null;
   /** The subject that `choose` has just returned, as byte text. */
   readonly destination: string;
   /** The Nats-Pin-Id value for the message that `choose` was just called for, or "" if there is none. */

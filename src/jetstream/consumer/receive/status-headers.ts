@@ -37,15 +37,17 @@ export function endOfRequest(statusLine: string, messages: number, bytes: number
   );
 }
 
-/** `stalled` is the subject of an unanswered flow control request, or "" if there is none. */
+/** `stalled` is the subject of an unanswered flow control request, or "" if there is none. Only paced consumers report `pending`. */
 export function idleHeartbeat(
   consumerSequence: number,
   streamSequence: number,
   stalled: string,
+  pending: number | null = null,
 ): Uint8Array {
+  const lag = pending === null ? "" : `Nats-Pending-Messages: ${pending}\r\n`;
   const stall = stalled === "" ? "" : `Nats-Consumer-Stalled: ${stalled}\r\n`;
   return encoder.encode(
-    `NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: ${consumerSequence}\r\nNats-Last-Stream: ${streamSequence}\r\n${stall}\r\n`,
+    `NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: ${consumerSequence}\r\nNats-Last-Stream: ${streamSequence}\r\n${stall}${lag}\r\n`,
   );
 }
 

@@ -30,6 +30,10 @@ export interface SourcePosition {
 export const identityHeader = "Nats-Stream-Identity";
 /** In a request, the last sequence that the requester has taken. In an error response, the stream's last sequence. */
 export const lastSequenceHeader = "Nats-Last-Stream";
+/** The ID of the server of a mirror or source. It asks a Midge origin to pace the consumer. */
+export const readerHeader = "Midge-Reader";
+/** In a flow control response: when the request arrived, in milliseconds on the reader's monotonic clock. */
+export const arrivalHeader = "Midge-Arrival";
 
 /** `<stream>[:<hash>][:C=<hash>] <filters> <destinations>` */
 export function sourceIndexName(source: StreamSourceConfig, hashOf: HashOf): string {

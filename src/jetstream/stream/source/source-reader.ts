@@ -13,6 +13,9 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { OriginContact } from "./origin-contact.ts";
+import { OriginLag } from "./origin-lag.ts";
+import { arrivalHeader, readerHeader } from "./source-header.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import {
   createRequest,
@@ -29,6 +32,11 @@ import {
 } from "./source-request.ts";
 
 const maxTimeoutMillis = 30_000;
+/** A request is repeated after its timeout, but its response is accepted for this long, because it may be queued on a thin line. */
+const maxResponseMillis = 600_000;
+const maxOpenRequests = 16;
+/** Stream info shows an error after this long without a response, or without being able to store a message. */
+const stalledMillis = 10_000;
 /**
  * The first request timeout, which doubles with each failure. It is short because requests go unanswered while the origin elects
  * a leader.
@@ -84,11 +92,15 @@ export interface OriginSink {
 }
 
 const maxStalledHeartbeats = 3;
+/** Heartbeats that were queued after a large message arrive together, so they must also span this time. */
+const minStalledMillis = 1500;
 
 /** The status of a mirror or source, as reported in stream info. */
 export interface SourceStatus
   extends Pick<StreamSourceConfig, "name" | "external" | "filterSubject" | "subjectTransforms"> {
   readonly lag: number;
+  /** For how long messages have been missing without the lag becoming smaller. */
+  readonly notGainingMillis?: number;
   /** The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own last sequence shows it. */
   readonly sequence: number;
   /** The time since the origin was last heard from, or null if it never was. */
@@ -103,27 +115,39 @@ export class SourceReader implements Subscriber {
   readonly #delivery: SourceDelivery = new SourceDelivery();
   #consumer = "";
   #subscription: Disposable | null = null;
-  #request: Disposable | null = null;
+  /** The unanswered requests, oldest first. */
+  readonly #requests: Disposable[] = [];
+  /** The timeout of the last request, or the wait before the next. Null while the reader relies on its current consumer. */
   #retry: Disposable | null = null;
   #health: Disposable | null = null;
   /** The origin sequence of the last message taken. */
   #position = 0;
   /** The consumer sequence of the last delivered message. */
   #delivered = 0;
-  #lag = 0;
+  readonly #lag: OriginLag = new OriginLag();
+  readonly #contact: OriginContact;
+  /** Whether each request resets the same consumer, instead of creating another. */
+  #isDurable = false;
+  /** The flow control request with which a paced consumer begins, or "". */
+  #firstFlowRequest = "";
+  #asksForPacing = true;
+  /** Why the next message could not be stored, and since when. */
+  #refusal: { readonly error: ApiError; readonly sinceMillis: number } | null = null;
+  readonly #createdAt: number;
   #error: ApiError | null = null;
   readonly #stall: FlowStall = new FlowStall();
   /** The numbers of consecutive failures to create a consumer and to store a message. */
   #fails = 0;
   #refusals = 0;
   #requestedAt = Number.NEGATIVE_INFINITY;
-  #lastSeenAt: number | null = null;
   #isOpen = false;
   #hasDeletedFormer = false;
 
   constructor(core: StreamCore, sink: OriginSink) {
     this.#core = core;
     this.#sink = sink;
+    this.#contact = new OriginContact(core);
+    this.#createdAt = core.clock.monotonicMillis();
     this.#transforms = transformsOf(sink.source);
   }
 
@@ -165,18 +189,30 @@ export class SourceReader implements Subscriber {
 
   status(): SourceStatus {
     const { source } = this.#sink;
-    const lastSeen = this.#lastSeenAt;
-    const activeMillis = lastSeen === null ? null : this.#core.clock.monotonicMillis() - lastSeen;
+    const now = this.#core.clock.monotonicMillis();
+    const { lastSeenAt } = this.#contact;
+    const activeMillis = lastSeenAt === null ? null : now - lastSeenAt;
     return {
       name: source.name,
       external: source.external,
-      lag: this.#lag,
+      lag: this.#lag.messages,
+ notGainingMillis: this.#lag.notGainingMillis(now),
       sequence: this.#sink.kind === "source" ? this.#sink.position : 0,
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
-      error: this.#error ?? (this.#stall.isStalled ? apiErrors.sourceFlowControlStalled : null),
+      error: this.#error ?? this.#stallError(now),
       filterSubject: source.filterSubject,
       subjectTransforms: source.subjectTransforms,
     };
+  }
+
+  #stallError(now: number): ApiError | null {
+    if (this.#retry !== null && now - (this.#contact.lastSeenAt ?? this.#createdAt) > stalledMillis && this.#fails > 0) {
+      return this.#setupError("the origin stream does not respond");
+    }
+    if (this.#refusal !== null && this.#lag.messages > 0 && now - this.#refusal.sinceMillis > stalledMillis) {
+      return this.#refusal.error;
+    }
+    return this.#stall.isStalled ? apiErrors.sourceFlowControlStalled : null;
   }
 
   // --- creating the consumer
@@ -184,7 +220,6 @@ export class SourceReader implements Subscriber {
   #requestConsumer(setsSourcing: boolean): void {
     const { source, kind, consumerName, position } = this.#sink;
     const core = this.#core;
-    this.#cancel();
     this.#requestedAt = core.clock.monotonicMillis();
     if (source.consumer !== null) {
       this.#send(resetRequest(source, source.consumer.name), resetTimeoutMillis, setsSourcing);
@@ -205,6 +240,7 @@ export class SourceReader implements Subscriber {
       deliverSubject: deliverSubject(source, kind, random),
       position,
       metadata,
+      extraMillis: this.#contact.extraMillis,
       setsSourcing,
     });
     const timeoutMillis = Math.min(firstTimeoutMillis * 2 ** this.#fails, maxTimeoutMillis);
@@ -214,33 +250,57 @@ export class SourceReader implements Subscriber {
   #send(request: OriginRequest, timeoutMillis: number, setsSourcing: boolean): void {
     const { subject, body } = request;
     const { identity, position } = this.#sink;
-    let isAnswered = false;
-    const sent = this.#core.accountClient.request(
-      subject,
-      body,
-      timeoutMillis,
-      (reply) => {
-        isAnswered = true;
-        this.#request = null;
-        const { body: response, headers } = reply ?? { body: noBytes, headers: noBytes };
-        this.#onResponse(response, originStream(headers), setsSourcing);
-      },
-      expectation(identity, position),
-    );
-    this.#request = isAnswered ? null : sent;
+    const { accountClient } = this.#core;
+    const requestedAt = this.#requestedAt;
+    const requests = this.#requests;
+    const open = new DisposableStack();
+    if (requests.push(open) > maxOpenRequests) {
+      this.#dropRequests(1);
+    }
+    this.#awaitResponse(timeoutMillis, timeoutMillis);
+    const onReply = (reply: PassingMessage | null): void => {
+      this.#dropRequests(requests.indexOf(open) + 1);
+      if (reply !== null && reply.bodyLength > 0) {
+        this.#onResponse(reply, requestedAt, setsSourcing);
+      } else if (requests.length === 0 && this.#retry !== null) {
+        this.#failed(null);
+      }
+    };
+    const headers = expectation(identity, position, this.#asksForPacing ? accountClient.serverId : null);
+    const sent = accountClient.request(subject, body, maxResponseMillis, onReply, headers);
+    if (!open.disposed) {
+      open.use(sent);
+    }
   }
 
-  #onResponse(body: Uint8Array, stream: OriginStream, setsSourcing: boolean): void {
-    const response = parseResponse(body);
+  #awaitResponse(waitMillis: number, timeoutMillis: number): void {
+    this.#setRetry(waitMillis, () => {
+      if (this.#contact.isOverdue(this.#requestedAt, timeoutMillis - jitterMillis)) {
+        this.#failed(null);
+      } else {
+        this.#awaitResponse(checkMillis, timeoutMillis);
+      }
+    });
+  }
+
+  #onResponse(reply: PassingMessage, requestedAt: number, setsSourcing: boolean): void {
+    const response = parseResponse(reply.body);
+    const stream = originStream(reply.headers);
+    this.#unsubscribe();
     if (response === null) {
-      this.#failed(body.length === 0 ? null : this.#setupError("invalid consumer create response"));
+      this.#failed(this.#setupError("invalid consumer create response"));
     } else if (this.#isOther(response, stream)) {
+      this.#cancel();
       this.#restart(stream, setsSourcing);
     } else if (response.kind === "consumer") {
+      this.#contact.responded(reply, requestedAt);
       this.#open(response.consumer, stream);
     } else if (setsSourcing && refusedByOlder.has(response.error.errCode)) {
+      this.#cancel();
       this.#requestConsumer(false);
     } else {
+      // The origin may have rejected the longer inactive threshold.
+      this.#contact.extraMillis = 0;
       this.#failed(response.error);
     }
   }
@@ -283,13 +343,14 @@ export class SourceReader implements Subscriber {
       );
       return;
     }
-    this.#error = null;
-    this.#fails = 0;
+    this.#isDurable = consumer.ackPolicy === "flow_control";
+    this.#stopSeeking();
+    this.#firstFlowRequest = "";
+    this.#lag.messages = consumer.pending;
     this.#consumer = byteTextOf(consumer.name);
     this.#delivered = 0;
     this.#sink.setLinearizable?.(isLinearizable);
     this.#position = this.#sink.opened(consumer, identity);
-    this.#lastSeenAt = this.#core.clock.monotonicMillis();
     this.#subscription = this.#core.accountClient.subscribe(
       named === null ? byteTextOf(consumer.deliverSubject) : named.deliverSubject,
       { deliver: this.#core.guarded((message) => this.deliver(message)) },
@@ -297,7 +358,7 @@ export class SourceReader implements Subscriber {
     this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());
     const { formerConsumerName } = this.#sink;
     if (
-      consumer.ackPolicy === "flow_control" &&
+this.#isDurable &&
       formerConsumerName !== undefined &&
       !this.#hasDeletedFormer
     ) {
@@ -316,7 +377,7 @@ export class SourceReader implements Subscriber {
         `JetStream: stream ${this.#core.name} of account ${this.#core.account} has no consumer on its ${kind} ${source.name}: ${error.description}`,
       );
     }
-    this.#reconnect();
+    this.#seek();
   }
 
   #setupError(reason: string): ApiError {
@@ -329,24 +390,35 @@ export class SourceReader implements Subscriber {
 
   /** Called when a link to another server is established. Retries almost immediately, regardless of the backoff. */
   linked(): void {
-    if (this.#isOpen && this.#subscription === null) {
+    if (this.#retry !== null) {
       this.#fails = 0;
-      this.#cancel();
       this.#retryIn(linkWaitMillis);
     }
   }
 
   #checkHealth(): void {
-    const lastSeen = this.#lastSeenAt ?? 0;
+    const contact = this.#contact;
+    this.#lag.check(this.#core.clock.monotonicMillis());
+    if (this.#lag.isFlowing) {
+      contact.relax();
+    }
     const maxMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
-    if (this.#subscription !== null && this.#core.clock.monotonicMillis() - lastSeen > maxMillis) {
-      this.#reconnect();
+    const isReading = this.#subscription !== null && this.#retry === null;
+    if (isReading && contact.isOverdue(contact.lastSeenAt ?? 0, maxMillis)) {
+      // The messages may be queued beyond this server's link. They then arrive before the response, which ends the search.
+      this.#isDurable ? this.#reconnect() : this.#seek();
     }
   }
 
-  /** Drops the current consumer and requests a new one, with exponential backoff after failures. */
+  /** Drops the current consumer and requests a new one. */
   #reconnect(): void {
+    this.#asksForPacing = true;
     this.#cancel();
+    this.#seek();
+  }
+
+  /** Requests a new consumer, with exponential backoff after failures. */
+  #seek(): void {
     const sinceRequest = this.#core.clock.monotonicMillis() - this.#requestedAt;
     const soon = Math.max(0, retryMillis - sinceRequest);
     const fails = Math.max(this.#fails, this.#refusals);
@@ -357,18 +429,40 @@ export class SourceReader implements Subscriber {
   #retryIn(millis: number): void {
     if (this.#isOpen) {
       const wait = Math.ceil(millis) + this.#core.random.below(jitterMillis);
-      this.#retry = this.#core.timers.after(wait, () => {
-        this.#retry = null;
-        this.#requestConsumer(true);
-      });
+      this.#setRetry(wait, () => this.#requestConsumer(true));
     }
   }
 
-  #cancel(): void {
+  #setRetry(millis: number, action: () => void): void {
+    this.#retry?.[Symbol.dispose]();
+    this.#retry = this.#core.timers.after(millis, action);
+  }
+
+  #stopSeeking(): void {
+    this.#error = null;
+    this.#fails = 0;
+    this.#retry?.[Symbol.dispose]();
+    this.#retry = null;
+    // A later request gives a durable consumer another deliver subject, which only its response reveals.
+    if (!this.#isDurable || this.#sink.source.consumer !== null) {
+      this.#dropRequests(this.#requests.length);
+    }
+  }
+
+  #dropRequests(count: number): void {
+    for (const request of this.#requests.splice(0, count)) {
+      request[Symbol.dispose]();
+    }
+  }
+
+  #unsubscribe(): void {
     this.#subscription?.[Symbol.dispose]();
     this.#subscription = null;
-    this.#request?.[Symbol.dispose]();
-    this.#request = null;
+  }
+
+  #cancel(): void {
+    this.#unsubscribe();
+    this.#dropRequests(this.#requests.length);
     this.#retry?.[Symbol.dispose]();
     this.#retry = null;
   }
@@ -379,7 +473,10 @@ export class SourceReader implements Subscriber {
     if (this.#subscription === null) {
       return;
     }
-    this.#lastSeenAt = this.#core.clock.monotonicMillis();
+    this.#contact.heard(message);
+    if (this.#retry !== null) {
+      this.#stopSeeking();
+    }
     if (isControl(message)) {
       this.#control(message);
       return;
@@ -405,19 +502,25 @@ export class SourceReader implements Subscriber {
       this.#reconnect();
       return;
     }
-    this.#lag = Math.max(0, pending - 1);
     const refusal = this.#sink.store(message, delivery, this.#rewritten(message.shownSubject));
     if (refusal !== null) {
+      this.#lag.messages = pending + 1;
       this.#refused(refusal, streamSequence);
       return;
     }
     this.#refusals = 0;
-    this.#stall.onHeartbeat("");
+    this.#refusal = null;
+    this.#lag.stored(pending);
+    this.#stall.clear();
     this.#position = streamSequence;
     this.#delivered = consumerSequence;
   }
 
   #refused(refusal: ApiError, sequence: number): void {
+    const sinceMillis = this.#refusal?.sinceMillis ?? this.#core.clock.monotonicMillis();
+    this.#refusal = { error: refusal, sinceMillis };
+    // The message has arrived, so the repeated requests say nothing about the line.
+    this.#contact.extraMillis = 0;
     // A store failure such as a full stream is temporary and unrelated to the origin, so it is not logged and adds no backoff.
     if (refusal.errCode !== apiErrors.streamStoreFailed("").errCode) {
       const { kind, source } = this.#sink;
@@ -432,7 +535,10 @@ export class SourceReader implements Subscriber {
   /** Handles heartbeats and flow control requests. */
   #control(message: PassingMessage): void {
     if (message.hasReply) {
-      this.#respondToFlow(message.reply);
+      if (this.#delivered === 0 && this.#asksForPacing) {
+        this.#firstFlowRequest ||= message.reply;
+      }
+      this.#respondToFlow(message.reply, this.#contact.lastSeenAt);
       return;
     }
     const mode = headerValue(message.headers, readsHeader);
@@ -447,20 +553,46 @@ export class SourceReader implements Subscriber {
       this.#reconnect();
       return;
     }
+    this.#onHeartbeat(message);
+  }
+
+  #onHeartbeat(message: PassingMessage): void {
+    const pending = Number(headerValue(message.headers, "Nats-Pending-Messages") ?? Number.NaN);
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
-    if (this.#stall.onHeartbeat(stalled)) {
+    if (Number.isSafeInteger(pending) && pending >= 0) {
+      this.#lag.messages = pending;
+    } else if (stalled === "" && Number(headerValue(message.headers, "Nats-Last-Stream")) > this.#position) {
+      // The messages that were pending have been deleted.
+      this.#lag.messages = 0;
+    }
+    if (this.#stall.onHeartbeat(stalled, this.#contact) && !this.#givesUpPacing(stalled)) {
       const { kind, source } = this.#sink;
       this.#core.log.warn(
         `JetStream: the ${kind} ${source.name} of stream ${this.#core.name} of account ${this.#core.account} is not receiving flow control replies: check that $JS.FC.> is exported and imported`,
       );
     }
     if (stalled !== "") {
-      this.#respondToFlow(stalled);
+      this.#respondToFlow(stalled, null);
     }
   }
 
+  /**
+   * Called if a flow control response does not reach the origin. A paced consumer would send nothing, where
+   * nats-server sends megabytes, so it is replaced by one that is not paced. Returns whether it is.
+   */
+  #givesUpPacing(request: string): boolean {
+    if (request !== this.#firstFlowRequest) {
+      return false;
+    }
+    this.#asksForPacing = false;
+    this.#stall.clear();
+    this.#cancel();
+    this.#retryIn(firstWaitMillis);
+    return true;
+  }
+
   /** Responds only once the messages are durable, because the origin may delete the messages that the response confirms. */
-  #respondToFlow(reply: string): void {
+  #respondToFlow(reply: string, arrivedMillis: number | null): void {
     // Any publisher on the deliver subject can choose the reply subject, and the response bypasses permissions, so it is
     // validated.
     if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
@@ -469,11 +601,14 @@ export class SourceReader implements Subscriber {
     const headers = headerBlock([
       ["Nats-Last-Consumer", String(this.#delivered)],
       ["Nats-Last-Stream", String(this.#position)],
+      [readerHeader, this.#core.accountClient.serverId],
+      ...(arrivedMillis === null ? [] : [[arrivalHeader, String(Math.round(arrivedMillis))] as const]),
     ]);
     const subscription = this.#subscription;
     this.#core.whenDurable((failure) => {
-      if (failure === null && this.#subscription === subscription) {
-        this.#core.accountClient.publish(reply, noBytes, { headers });
+      const isCurrent = failure === null && subscription !== null && this.#subscription === subscription;
+      if (isCurrent && this.#core.accountClient.publish(reply, noBytes, { headers }) === 0) {
+        this.#givesUpPacing(reply);
       }
     });
   }
@@ -516,17 +651,27 @@ function deliverSubject(source: StreamSourceConfig, kind: OriginKind, random: st
  * usually because its account does not export `$JS.FC.>`.
  */
 class FlowStall {
+  isStalled = false;
   #subject = "";
   #heartbeats = 0;
+  #sinceMillis = 0;
 
-  get isStalled(): boolean {
-    return this.#heartbeats >= maxStalledHeartbeats;
+  clear(): void {
+    this.#subject = "";
+    this.isStalled = false;
   }
 
   /** `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a stall is first detected. */
-  onHeartbeat(subject: string): boolean {
-    this.#heartbeats = subject === "" ? 0 : (subject === this.#subject ? this.#heartbeats : 0) + 1;
-    this.#subject = subject;
-    return this.#heartbeats === maxStalledHeartbeats;
+  onHeartbeat(subject: string, contact: OriginContact): boolean {
+    if (subject === "" || subject !== this.#subject) {
+      this.#subject = subject;
+      this.#heartbeats = 0;
+      this.#sinceMillis = contact.lastSeenAt ?? 0;
+      this.isStalled = false;
+    }
+    this.#heartbeats += 1;
+    const isNew = !this.isStalled && this.#heartbeats >= maxStalledHeartbeats && contact.isOverdue(this.#sinceMillis, minStalledMillis);
+    this.isStalled ||= isNew;
+    return isNew;
   }
 }

@@ -13,13 +13,15 @@ import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
-import { identityHeader, lastSequenceHeader } from "./source-header.ts";
+import { identityHeader, lastSequenceHeader, readerHeader } from "./source-header.ts";
 
 const apiPrefix = "$JS.API";
 /** The idle heartbeat interval of the origin's consumer. */
 const heartbeatNanos = nanosPerSecond;
 /** The origin deletes the consumer after it has had no subscriber for this long. */
 const inactiveNanos = 10 * nanosPerSecond;
+/** The usual threshold covers less extra time than this. A longer one may exceed the origin's consumer limits. */
+const slowMillis = 10_000;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
 export interface OriginRequest {
@@ -36,6 +38,8 @@ export interface OriginConsumerSpec {
   readonly position: number;
   /** Identifies the requesting stream to operators of the origin. */
   readonly metadata: Readonly<Record<string, string>>;
+  /** Added to the inactive threshold, so that the consumer outlives a slow response. */
+  readonly extraMillis: number;
   /** Whether to set the `sourcing` flag, which older servers reject. */
   readonly setsSourcing: boolean;
 }
@@ -70,6 +74,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   const subject = isExtended
     ? `CONSUMER.CREATE.${source.name}.${name}.${only}`
     : `CONSUMER.CREATE.${source.name}`;
+  const slowSeconds = wanted.extraMillis > slowMillis ? Math.ceil(wanted.extraMillis / 1000) : 0;
   const config = {
     name,
     deliver_subject: readableText(wanted.deliverSubject),
@@ -82,7 +87,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
     replay_policy: "instant",
     flow_control: true,
     idle_heartbeat: heartbeatNanos,
-    inactive_threshold: inactiveNanos,
+    inactive_threshold: inactiveNanos + slowSeconds * nanosPerSecond,
     num_replicas: 0,
     direct: true,
     sourcing: wanted.setsSourcing ? true : undefined,
@@ -111,12 +116,13 @@ export function isRequestable(source: StreamSourceConfig): boolean {
 
 /**
  * Builds the headers that give the expected stream identity ("" for any) and the last sequence taken. An origin that does not
- * match rejects the request.
+ * match rejects the request. `reader` is the ID of this server, or null for a consumer that is not paced.
  */
-export function expectation(identity: string, position: number): Uint8Array {
+export function expectation(identity: string, position: number, reader: string | null): Uint8Array {
   return headerBlock([
     [identityHeader, identity],
     ...(position > 0 ? [[lastSequenceHeader, String(position)] as const] : []),
+    ...(reader === null ? [] : [[readerHeader, reader] as const]),
   ]);
 }
 

@@ -46,6 +46,8 @@ export function passing(
 
 export class StageAccountClient implements AccountClient {
   readonly linkReads: number = 0;
+  readonly serverId: string = "SERVER";
+  readonly linkBacklogMillis = (): number => 0;
   readonly published: { readonly subject: string; readonly body: string }[] = [];
   readonly interest: Set<string> = new Set();
   /** The headers of the last published message, or "" if it had none. */

@@ -5,6 +5,7 @@ import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
+import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import { noConsumerStore } from "../../../../src/jetstream/consumer/state/consumer-store.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
@@ -40,6 +41,7 @@ class Small {
       log: new KeptLog(),
       turns: this.turns,
       interests: new InterestWatch(),
+windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "",

@@ -7,6 +7,7 @@ import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/c
 import { withConsumerDefaults } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
+import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import type { StateClock } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
@@ -275,6 +276,7 @@ class Life {
       log: new KeptLog(),
       turns: this.#turns,
       interests: new InterestWatch(),
+windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "",

@@ -11,6 +11,7 @@ import {
 } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import type { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
+import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
@@ -270,6 +271,7 @@ export class ConsumerRig {
       log: this.log,
       turns: this.turns,
       interests: this.interests,
+windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "ACCTHASH",

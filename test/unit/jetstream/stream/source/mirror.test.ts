@@ -209,9 +209,10 @@ test("flow control is answered with the current position once the received messa
   const expected = [
     ["Nats-Last-Consumer", "1"],
     ["Nats-Last-Stream", "5"],
+    ["Midge-Reader", rig.client.serverId],
   ];
   expect(rig.origin.flow.map(({ headers }) => headerEntries(headers))).toEqual([
-    expected as never,
+    [...expected, ["Midge-Arrival", "1200"]] as never,
     expected as never,
   ]);
 });
@@ -232,6 +233,7 @@ test.each(["$JS.API.STREAM.PURGE.V", "orders.new", "$JS.FCX.a", "$JS.FC.a b", "$
 test("an origin stalled on flow control is reported until it resumes", () => {
   const rig = new MirrorRig();
   const errors = [1, 2, 3].map(() => {
+    rig.time.advance(1000);
     rig.origin.heartbeat(0, 0, { "Nats-Consumer-Stalled": "$JS.FC.O.c.x" });
     return rig.status?.error?.errCode;
   });
@@ -275,7 +277,7 @@ test("lag and time are those of the last message", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, pending: 12 });
   rig.time.advance(500);
-  expect(rig.status).toMatchObject({ lag: 11, activeNanos: 500_000_000n, error: null });
+  expect(rig.status).toMatchObject({ lag: 12, activeNanos: 500_000_000n, error: null });
   rig.origin.deliver({ streamSequence: 2, consumerSequence: 2, pending: 0 });
   expect(rig.status?.lag).toBe(0);
 });
