@@ -58,7 +58,11 @@ const sites = { w: [0, 1, 2], e: [3, 4] };
 const all = [...sites.w, ...sites.e];
 
 /** A supercluster whose meta leader is s3, with the stream W in the other cluster. */
-async function supercluster(line: LineConditions, replicas = 3, jetStream = ""): Promise<ConfiguredServers> {
+async function supercluster(
+  line: LineConditions,
+  replicas = 3,
+  jetStream = "",
+): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers();
   servers.simulation.network.connectSites(sites.w.map(ip), sites.e.map(ip), line);
   const urls = (indexes: number[], port: number): string =>

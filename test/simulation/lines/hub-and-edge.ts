@@ -50,7 +50,8 @@ export class HubAndEdge {
     { remote = "", isRelayed = false }: { remote?: string; isRelayed?: boolean } = {},
   ) {
     const { servers } = this;
-    const to = (index: number): string => `remotes: [{ url: "nats://${ip(index)}:7422", ${remote} }]`;
+    const to = (index: number): string =>
+      `remotes: [{ url: "nats://${ip(index)}:7422", ${remote} }]`;
     const common = (domain: string): string =>
       `http: 8222, jetstream { store_dir: "/data", domain: ${domain} }\n`;
     [this.down] = servers.simulation.network.connectSites([ip(0)], [ip(1), ip(2)], line);

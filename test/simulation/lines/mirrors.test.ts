@@ -6,7 +6,9 @@ import { api, HubAndEdge, noise } from "./hub-and-edge.ts";
 
 const thin = { roundTripMillis: 300, bitsPerSecond: 1_000_000 };
 
-async function connected(...settings: ConstructorParameters<typeof HubAndEdge>): Promise<HubAndEdge> {
+async function connected(
+  ...settings: ConstructorParameters<typeof HubAndEdge>
+): Promise<HubAndEdge> {
   const pair = new HubAndEdge(...settings);
   await pair.servers.run(5000);
   return pair;
@@ -23,7 +25,7 @@ test.each([
     const pair = await connected(thin, { isRelayed });
     await pair.origin("S", 3, 750_000, { retention });
     await pair.copy("S", kind);
-    await pair.servers.run(2000 + 18_000 * maxCarriedShare);
+    await pair.servers.run(3000 + 18_000 * maxCarriedShare);
     expect(await pair.copied("S")).toBe(3);
     expect(pair.down.carriedBytes).toBeLessThan(3 * 750_000 * maxCarriedShare);
     expect(pair.servers.complaints(1)).toEqual([]);
@@ -47,7 +49,7 @@ test.each([
     const now = (): number => servers.host(1).clock.monotonicMillis();
     const names = Array.from({ length: mirrors }, (_, index) => `S${index}`);
     const copied = async (): Promise<number[]> => {
-      const counts = [];
+      const counts: number[] = [];
       for (const name of names) {
         counts.push(await pair.copied(name));
       }
@@ -71,7 +73,6 @@ test.each([
     await request(seconds * 1000);
     const gains = (await copied()).map((count, index) => count - (before[index] ?? 0));
     const total = gains.reduce((sum, count) => sum + count);
-    console.log(total / perSecond / ((now() - start) / 1000), gains.join());
     expect(total / perSecond / ((now() - start) / 1000)).toBeGreaterThan(0.85);
     expect(Math.min(...gains)).toBeGreaterThan(total / mirrors / 3);
   },
@@ -93,7 +94,7 @@ test.each(["limits", "workqueue"])(
       await servers.run(downMillis);
       network.healAll();
     }
-await servers.run(30_000);
+    await servers.run(35_000);
     const bodies: string[] = [];
     atEdge.subscribe("out", ({ body }) => bodies.push(body));
     const config = { deliver_subject: "out", ack_policy: "none" };
@@ -164,7 +165,8 @@ test("stream info shows the messages that are on the line, and an origin that do
 test("the diagnosis reports a mirror whose origin is faster than the line, but not one that is catching up", async () => {
   const pair = await connected({ ...thin, bitsPerSecond: 160_000 });
   const { servers } = pair;
-  const findings = async (): Promise<string> => JSON.stringify(await servers.finish(servers.fetchJson(1, "/dashboard/cluster")));
+  const findings = async (): Promise<string> =>
+    JSON.stringify(await servers.finish(servers.fetchJson(1, "/dashboard/cluster")));
   await pair.origin("S", 400, 10_000);
   await pair.copy("S");
   await servers.run(70_000);

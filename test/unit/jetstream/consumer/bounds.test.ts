@@ -41,7 +41,7 @@ class Small {
       log: new KeptLog(),
       turns: this.turns,
       interests: new InterestWatch(),
-windows: new SharedWindows(),
+      windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "",

@@ -276,7 +276,7 @@ class Life {
       log: new KeptLog(),
       turns: this.#turns,
       interests: new InterestWatch(),
-windows: new SharedWindows(),
+      windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "",

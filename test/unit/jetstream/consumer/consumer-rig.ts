@@ -271,7 +271,7 @@ export class ConsumerRig {
       log: this.log,
       turns: this.turns,
       interests: this.interests,
-windows: new SharedWindows(),
+      windows: new SharedWindows(),
       settings: {
         domain: "",
         accountHash: "ACCTHASH",
