@@ -163,7 +163,7 @@ export class Broker {
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
-    this.internalDelivery = { fabric, ...inside, ...this.#linkStatus, internalReceivers: new Map() };
+    this.internalDelivery = { fabric, ...inside, ...this.#peerView, internalReceivers: new Map() };
     this.#opener = new ConnectionOpener({
       shared: this.#connectionDeps(),
       connections: this.connections,
@@ -382,7 +382,7 @@ export class Broker {
 
   // --- dependencies of connections
 
-  get #linkStatus(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis"> {
+  get #peerView(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis"> {
     return {
       serverId: this.#deps.serverInfo.serverId,
       linkBacklogMillis: (slot) => this.connections.backlogMillisAt(slot),

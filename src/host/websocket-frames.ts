@@ -230,6 +230,11 @@ export class FrameReader {
     this.#to += length;
   }
 
+  /** Whether a compressed message has arrived only in part. */
+  get isBuffering(): boolean {
+    return this.#packedBytes > 0;
+  }
+
   #pack(chunk: Uint8Array, part: Uint8Array): void {
     this.#packed.push(part);
     this.#packedBytes += part.length;

@@ -151,6 +151,8 @@ export class WebsocketWire implements Wire, FrameHandlers {
     const left = this.#unread.length === 0 ? this.#reader.take(chunk) : chunk.length;
     if (left > 0) {
       this.#unread.push(chunk.subarray(chunk.length - left));
+    } else if (this.#reader.isBuffering) {
+      this.#handlers.partialData?.();
     }
     if (this.#hasSentClose) {
       this.#dropUnread();

@@ -7,6 +7,8 @@ import type { TlsSession } from "./tls-session.ts";
 export interface SocketHandlers {
   /** The chunk belongs to the receiver and may be kept. */
   data(chunk: Uint8Array): void;
+  /** Bytes have arrived that cannot be decompressed yet. On a thin line, the rest can take many seconds. */
+  partialData?(): void;
   /** The socket can take bytes again after a short write. */
   drain(): void;
   /** The peer has sent FIN. Returning true keeps the socket writable until the receiver ends it. Not every transport calls this. */

@@ -58,6 +58,8 @@ export interface WireHandlers {
    * keep the bytes.
    */
   message(bytes: Uint8Array): void;
+  /** A part of a compressed message has arrived. */
+  partialData?(): void;
   /** The operating system has accepted all sent data. */
   drain(): void;
   /** Called exactly once, whichever side closed. `error` is set if the connection failed or the peer violated the protocol. */

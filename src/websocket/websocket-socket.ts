@@ -143,6 +143,10 @@ export class WebsocketSocket implements Socket, WireHandlers {
     }
   }
 
+  partialData(): void {
+    this.#handlers?.partialData?.();
+  }
+
   drain(): void {
     if (!this.#isClosed) {
       this.#handlers?.drain();

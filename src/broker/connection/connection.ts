@@ -263,6 +263,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
+  partialData(): void {
+    this.lastInMillis = this.#deps.clock.monotonicMillis();
+    this.lastActiveMillis = this.lastInMillis;
+  }
+
   drain(): void {
     if (this.#finalWrites !== null) {
       this.#sendFinalWrites(this.#finalWrites);

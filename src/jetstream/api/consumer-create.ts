@@ -14,7 +14,11 @@ import { isReservedDestination } from "../reserved-destination.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
-import { identityHeader, readerHeader, lastSequenceHeader } from "../stream/source/source-header.ts";
+import {
+  identityHeader,
+  lastSequenceHeader,
+  readerHeader,
+} from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 import { withConsumerInfo } from "./consumer-info.ts";
@@ -121,8 +125,8 @@ function createOn(
         call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
       if (isForSourcing) {
- consumer.paceFor?.(call.header(readerHeader));
-}
+        consumer.paceFor?.(call.header(readerHeader));
+      }
       const headers = isForSourcing ? originHeaders(call, stream) : [];
       withConsumerInfo(call, stream, consumer, (info) => call.answer(info, headers));
     }

@@ -164,7 +164,12 @@ export class ConsumerCore implements RemovalObserver {
 
   /** Sends an idle heartbeat and returns the number of its receivers. `stalled` is the subject of an open flow control request. */
   sendHeartbeat(to: Uint8Array, stalled = "", pending: number | null = null): number {
-    const header = idleHeartbeat(this.ledger.deliveredConsumer, this.cursor.next - 1, stalled, pending);
+    const header = idleHeartbeat(
+      this.ledger.deliveredConsumer,
+      this.cursor.next - 1,
+      stalled,
+      pending,
+    );
     return this.sender.sendStatus(to, header);
   }
 

@@ -20,8 +20,6 @@ const identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0, ...new TextEncoder()
 export interface CompressedSocketDeps {
   readonly chunks: S2Chunks;
   readonly timers: Timers;
-  /** Called for input that completes no chunk. On a thin line, one chunk can take many seconds to arrive. */
-  readonly onPartialInput?: () => void;
 }
 
 export class CompressedSocket implements Socket, SocketHandlers {
@@ -149,8 +147,12 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#reader.push(chunk);
     this.#deliver();
     if (this.#deliveredChunks === before) {
-      this.#deps.onPartialInput?.();
+      this.partialData();
     }
+  }
+
+  partialData(): void {
+    this.#handlers.partialData?.();
   }
 
   #deliver(): void {

@@ -76,14 +76,10 @@ export class LinkCompression {
   }
 
   #begin(mode: WritingMode): void {
-    const { compression, timers, clock } = this.#host;
+    const { compression, timers } = this.#host;
     const connection = this.#connection;
-    const onPartialInput = (): void => {
-      connection.lastInMillis = clock.monotonicMillis();
-      connection.lastActiveMillis = connection.lastInMillis;
-    };
     this.#socket = new CompressedSocket(
-      { chunks: S2Chunks.shared(compression.s2Module), timers, onPartialInput },
+      { chunks: S2Chunks.shared(compression.s2Module), timers },
       connection.socket,
       connection,
       this.#fabric.pendingBytes(connection.slot),

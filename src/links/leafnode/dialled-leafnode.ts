@@ -384,6 +384,7 @@ export function gateFirstInfo(connection: SocketHandlers, session: GatedSession)
         connection.data(start === 0 ? chunk : chunk.slice(start));
       }
     },
+    partialData: () => connection.partialData?.(),
     drain: () => connection.drain(),
     close: (error) => connection.close(error),
   };

@@ -282,7 +282,13 @@ function* quorumFindings(
   }
 }
 
-function originSample({ name, error, activeNanos, lag, notGainingMillis = 0 }: SourceStatus): OriginSample {
+function originSample({
+  name,
+  error,
+  activeNanos,
+  lag,
+  notGainingMillis = 0,
+}: SourceStatus): OriginSample {
   return {
     name: readableText(name),
     error: error?.description ?? "",

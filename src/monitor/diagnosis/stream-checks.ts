@@ -190,7 +190,8 @@ function* checkOrigin(
       check: "stream_origin",
       severity: "warning",
       problem: `it is ${plural(lag.messages, "message")} behind its origin stream ${name}, and is not catching up`,
-      advice: "check that the link to the origin has more bandwidth than the origin's publishers use, or filter the subjects",
+      advice:
+        "check that the link to the origin has more bandwidth than the origin's publishers use, or filter the subjects",
     };
   }
 }

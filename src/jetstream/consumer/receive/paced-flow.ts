@@ -50,7 +50,8 @@ export class PacedFlow implements FlowControl, WindowUser, Disposable {
     if (this.#hasTurn) {
       return true;
     }
-    const isFull = this.#unconfirmedBytes >= window.bytes || this.#parts.length >= maxUnansweredParts;
+    const isFull =
+      this.#unconfirmedBytes >= window.bytes || this.#parts.length >= maxUnansweredParts;
     if (isFull || this.#isInterrupted) {
       return false;
     }

@@ -9,13 +9,13 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import { isReservedDestination } from "../../reserved-destination.ts";
+import { arrivalHeader, readerHeader } from "../../stream/source/source-header.ts";
 import type { AckHandler } from "../ack/ack-handler.ts";
 import { flowControlPrefix } from "../ack/ack-subject.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { DoublingFlow, type FlowControl, type FlowOwner } from "./flow-control.ts";
 import { PacedFlow } from "./paced-flow.ts";
-import { arrivalHeader, readerHeader } from "../../stream/source/source-header.ts";
 import type { Receiver } from "./receiver.ts";
 import { status } from "./status-headers.ts";
 
@@ -93,8 +93,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
 
   #mayPace(reader: string | null): reader is string {
     const { config, accountClient, awaitsAcks, hasEnded } = this.#core;
-    const isOfMirror = (config.direct || config.ackPolicy === "flow_control") && config.flowControl && !awaitsAcks;
-    const isRemote = reader !== null && reader.length <= maxReaderLength && reader !== accountClient.serverId;
+    const isOfMirror =
+      (config.direct || config.ackPolicy === "flow_control") && config.flowControl && !awaitsAcks;
+    const isRemote =
+      reader !== null && reader.length <= maxReaderLength && reader !== accountClient.serverId;
     return isOfMirror && isRemote && !hasEnded;
   }
 

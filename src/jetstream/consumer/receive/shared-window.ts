@@ -89,9 +89,9 @@ export class SharedWindow {
   confirm(part: Part, arrivedMillis: number | null, now: number): boolean {
     this.#arrivedOffset = Math.max(this.#arrivedOffset, part.endOffset);
     if (this.#state === "measuring") {
- this.#state = "open";
- this.#baseSince = now;
-}
+      this.#state = "open";
+      this.#baseSince = now;
+    }
     if (arrivedMillis !== null) {
       const delayMillis = arrivedMillis - part.sentMillis;
       this.#baseMillis = Math.min(this.#baseMillis, delayMillis);
@@ -115,14 +115,19 @@ export class SharedWindow {
     // Almost no queue means that the line is not full yet.
     const aimMillis = targetQueueMillis * (queueMillis < targetQueueMillis / 8 ? 2 : 1);
     // The excess lets a large message start before the previous one is confirmed.
-    const ideal = Math.min(bytesPerMilli * (unqueuedMillis + aimMillis) + excessBytes, flightBytes * maxGrowth);
+    const ideal = Math.min(
+      bytesPerMilli * (unqueuedMillis + aimMillis) + excessBytes,
+      flightBytes * maxGrowth,
+    );
     const wanted = queueMillis > targetQueueMillis ? ideal : Math.max(ideal, this.bytes);
     this.bytes = Math.min(Math.max(wanted, minWindowBytes), maxWindowBytes);
     const isCrowded = this.bytes === minWindowBytes && queueMillis > targetQueueMillis;
-    const lifeMillis = isCrowded ? crowdedBaseLifeMillis + minBaseLifeRoundTrips * unqueuedMillis : baseLifeMillis;
+    const lifeMillis = isCrowded
+      ? crowdedBaseLifeMillis + minBaseLifeRoundTrips * unqueuedMillis
+      : baseLifeMillis;
     if (now - this.#baseSince > Math.min(lifeMillis, baseLifeMillis)) {
- this.#state = "draining";
-}
+      this.#state = "draining";
+    }
   }
 }
 

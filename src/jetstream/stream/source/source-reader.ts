@@ -15,8 +15,8 @@ import type { StreamSourceConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { OriginContact } from "./origin-contact.ts";
 import { OriginLag } from "./origin-lag.ts";
-import { arrivalHeader, readerHeader } from "./source-header.ts";
 import { SourceDelivery } from "./source-delivery.ts";
+import { arrivalHeader, readerHeader } from "./source-header.ts";
 import {
   createRequest,
   deleteRequest,
@@ -196,7 +196,7 @@ export class SourceReader implements Subscriber {
       name: source.name,
       external: source.external,
       lag: this.#lag.messages,
- notGainingMillis: this.#lag.notGainingMillis(now),
+      notGainingMillis: this.#lag.notGainingMillis(now),
       sequence: this.#sink.kind === "source" ? this.#sink.position : 0,
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
       error: this.#error ?? this.#stallError(now),
@@ -206,10 +206,18 @@ export class SourceReader implements Subscriber {
   }
 
   #stallError(now: number): ApiError | null {
-    if (this.#retry !== null && now - (this.#contact.lastSeenAt ?? this.#createdAt) > stalledMillis && this.#fails > 0) {
+    if (
+      this.#retry !== null &&
+      now - (this.#contact.lastSeenAt ?? this.#createdAt) > stalledMillis &&
+      this.#fails > 0
+    ) {
       return this.#setupError("the origin stream does not respond");
     }
-    if (this.#refusal !== null && this.#lag.messages > 0 && now - this.#refusal.sinceMillis > stalledMillis) {
+    if (
+      this.#refusal !== null &&
+      this.#lag.messages > 0 &&
+      now - this.#refusal.sinceMillis > stalledMillis
+    ) {
       return this.#refusal.error;
     }
     return this.#stall.isStalled ? apiErrors.sourceFlowControlStalled : null;
@@ -266,7 +274,11 @@ export class SourceReader implements Subscriber {
         this.#failed(null);
       }
     };
-    const headers = expectation(identity, position, this.#asksForPacing ? accountClient.serverId : null);
+    const headers = expectation(
+      identity,
+      position,
+      this.#asksForPacing ? accountClient.serverId : null,
+    );
     const sent = accountClient.request(subject, body, maxResponseMillis, onReply, headers);
     if (!open.disposed) {
       open.use(sent);
@@ -357,11 +369,7 @@ export class SourceReader implements Subscriber {
     );
     this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());
     const { formerConsumerName } = this.#sink;
-    if (
-this.#isDurable &&
-      formerConsumerName !== undefined &&
-      !this.#hasDeletedFormer
-    ) {
+    if (this.#isDurable && formerConsumerName !== undefined && !this.#hasDeletedFormer) {
       // Such a consumer is durable. Left behind, it would keep an interest stream from ever removing a message.
       this.#hasDeletedFormer = true;
       this.#deleteConsumer(formerConsumerName);
@@ -561,7 +569,10 @@ this.#isDurable &&
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
     if (Number.isSafeInteger(pending) && pending >= 0) {
       this.#lag.messages = pending;
-    } else if (stalled === "" && Number(headerValue(message.headers, "Nats-Last-Stream")) > this.#position) {
+    } else if (
+      stalled === "" &&
+      Number(headerValue(message.headers, "Nats-Last-Stream")) > this.#position
+    ) {
       // The messages that were pending have been deleted.
       this.#lag.messages = 0;
     }
@@ -602,11 +613,14 @@ this.#isDurable &&
       ["Nats-Last-Consumer", String(this.#delivered)],
       ["Nats-Last-Stream", String(this.#position)],
       [readerHeader, this.#core.accountClient.serverId],
-      ...(arrivedMillis === null ? [] : [[arrivalHeader, String(Math.round(arrivedMillis))] as const]),
+      ...(arrivedMillis === null
+        ? []
+        : [[arrivalHeader, String(Math.round(arrivedMillis))] as const]),
     ]);
     const subscription = this.#subscription;
     this.#core.whenDurable((failure) => {
-      const isCurrent = failure === null && subscription !== null && this.#subscription === subscription;
+      const isCurrent =
+        failure === null && subscription !== null && this.#subscription === subscription;
       if (isCurrent && this.#core.accountClient.publish(reply, noBytes, { headers }) === 0) {
         this.#givesUpPacing(reply);
       }
@@ -670,7 +684,10 @@ class FlowStall {
       this.isStalled = false;
     }
     this.#heartbeats += 1;
-    const isNew = !this.isStalled && this.#heartbeats >= maxStalledHeartbeats && contact.isOverdue(this.#sinceMillis, minStalledMillis);
+    const isNew =
+      !this.isStalled &&
+      this.#heartbeats >= maxStalledHeartbeats &&
+      contact.isOverdue(this.#sinceMillis, minStalledMillis);
     this.isStalled ||= isNew;
     return isNew;
   }
