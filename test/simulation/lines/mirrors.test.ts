@@ -15,19 +15,19 @@ async function connected(
 }
 
 test.each([
-  ["mirror", "limits", false, 1.05],
-  ["source", "workqueue", false, 1.05],
-  ["mirror", "limits", true, 1.05],
-  ["source", "workqueue", true, 1.4],
+  ["mirror", "limits", false],
+  ["source", "workqueue", false],
+  ["mirror", "limits", true],
+  ["source", "workqueue", true],
 ] as const)(
   "a %s of a %s stream gets messages that each need six seconds on the line (relayed: %p)",
-  async (kind, retention, isRelayed, maxCarriedShare) => {
+  async (kind, retention, isRelayed) => {
     const pair = await connected(thin, { isRelayed });
     await pair.origin("S", 3, 750_000, { retention });
     await pair.copy("S", kind);
-    await pair.servers.run(3000 + 18_000 * maxCarriedShare);
+    await pair.servers.run(21_000);
     expect(await pair.copied("S")).toBe(3);
-    expect(pair.down.carriedBytes).toBeLessThan(3 * 750_000 * maxCarriedShare);
+    expect(pair.down.carriedBytes).toBeLessThan(3 * 750_000 * 1.05);
     expect(pair.servers.complaints(1)).toEqual([]);
   },
   60_000,

@@ -48,6 +48,11 @@ const resetTimeoutMillis = 5_000;
 const silenceMillis = 4_000;
 /** The same limit for a consumer that the user created, whose heartbeat interval may differ. */
 const namedSilenceMillis = 10_000;
+/**
+ * The same after a durable consumer has announced a large message, which a new request would make it send again. Such a consumer
+ * resumes by itself after a break.
+ */
+const announcedSilenceMillis = 120_000;
 const checkMillis = 1_000;
 const firstWaitMillis = 10;
 /** The time allowed for subscription interest to propagate after a link reconnects. */
@@ -131,6 +136,8 @@ export class SourceReader implements Subscriber {
   /** The flow control request with which a paced consumer begins, or "". */
   #firstFlowRequest = "";
   #asksForPacing = true;
+  /** The last thing received was a heartbeat that announces a message. */
+  #isAnnounced = false;
   /** Why the next message could not be stored, and since when. */
   #refusal: { readonly error: ApiError; readonly sinceMillis: number } | null = null;
   readonly #createdAt: number;
@@ -358,6 +365,7 @@ export class SourceReader implements Subscriber {
     this.#isDurable = consumer.ackPolicy === "flow_control";
     this.#stopSeeking();
     this.#firstFlowRequest = "";
+    this.#isAnnounced = false;
     this.#lag.messages = consumer.pending;
     this.#consumer = byteTextOf(consumer.name);
     this.#delivered = 0;
@@ -410,7 +418,8 @@ export class SourceReader implements Subscriber {
     if (this.#lag.isFlowing) {
       contact.relax();
     }
-    const maxMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
+    const usualMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
+    const maxMillis = this.#isDurable && this.#isAnnounced ? announcedSilenceMillis : usualMillis;
     const isReading = this.#subscription !== null && this.#retry === null;
     if (isReading && contact.isOverdue(contact.lastSeenAt ?? 0, maxMillis)) {
       // The messages may be queued beyond this server's link. They then arrive before the response, which ends the search.
@@ -482,6 +491,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     this.#contact.heard(message);
+    this.#isAnnounced = false;
     if (this.#retry !== null) {
       this.#stopSeeking();
     }
@@ -569,6 +579,7 @@ export class SourceReader implements Subscriber {
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
     if (Number.isSafeInteger(pending) && pending >= 0) {
       this.#lag.messages = pending;
+      this.#isAnnounced = pending > 0 && stalled === "";
     } else if (
       stalled === "" &&
       Number(headerValue(message.headers, "Nats-Last-Stream")) > this.#position
