@@ -153,7 +153,8 @@ export class Leadership {
         progress.tick();
       }
     }
-    if (--this.#transferTicks <= 0) {
+    const isLost = this.#silent.has(this.#transferee) && !this.transferLeadership(noMember);
+    if (isLost || --this.#transferTicks <= 0) {
       this.#transferee = noMember;
     }
   }

@@ -60,6 +60,10 @@ export class ApiCall {
    * any error reply, so `refuse` sends none.
    */
   isObserved = false;
+  /** Whether the request may be executed again from its start, without another effect. */
+  isRepeatable = false;
+  /** Whether this server has lost the leadership under which it began the request. */
+  isSuperseded: () => boolean = () => false;
 
   constructor(
     context: ApiContext,
@@ -231,6 +235,10 @@ export class ApiCall {
   refuse(error: ApiError, headers?: HeaderLines): void {
     if (this.isObserved) {
       this.drop();
+      return;
+    }
+    if (error === apiErrors.clusterNotAvail && this.isRepeatable && this.isSuperseded()) {
+      this.decline();
       return;
     }
     this.account.rejections.note(causeOf(error));

@@ -196,12 +196,12 @@ export class ApiRouter {
       route.isAnnounced ||
       watch.isOn ||
       account.accountClient.hasInterest(auditSubject);
-    const { scope = "stream", isInfo = false } = route;
+    const { scope = "stream", isInfo = false, isReadOnly = isInfo } = route;
     const request: ApiRequest = {
       scope,
       account: name,
       stream: tokens[route.pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "",
-      isReadOnly: isInfo,
+      isReadOnly,
       operation: {
         kind: "api",
         subject,
@@ -332,9 +332,11 @@ export class ApiRouter {
         const call = new ApiCall(this.#context, account, route, operation, (result) =>
           execution.finish(result),
         );
+        call.isRepeatable = isReadOnly;
+        call.isSuperseded = (): boolean => !execution.isCurrent();
         let hasBegun = false;
         execution.onAbandoned = (): void =>
-          hasBegun && !isReadOnly ? call.refuse(apiErrors.clusterNotAvail) : call.decline();
+          hasBegun ? call.refuse(apiErrors.clusterNotAvail) : call.decline();
         const serve = this.#slow.watch(call, () => {
           // Leadership may have moved while the request was queued.
           hasBegun = !call.isEnded && execution.isCurrent();

@@ -49,6 +49,8 @@ export interface Route extends ReplyForm {
   readonly serve: Serve;
   /** A read-only request. It is executed only when no other requests are queued. */
   readonly isInfo?: boolean;
+  /** A read-only request with the usual priority. */
+  readonly isReadOnly?: boolean;
   /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
@@ -112,7 +114,7 @@ export const routes: readonly Route[] = [
     scope: "meta",
   }),
   route("STREAM.PURGE.*", "stream_purge", purgeStream, { always: { purged: 0 } }),
-  route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, withBody),
+  route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, { ...withBody, isReadOnly: true }),
   route("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMessage, withBody),
   route("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream, { ...withBody, isAnnounced: true }),
   route("STREAM.RESTORE.*", "stream_restore", restoreStream, {

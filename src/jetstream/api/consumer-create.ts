@@ -66,6 +66,7 @@ function create(call: ApiCall, named: RequestSubject): void {
   if (stream === null) {
     return;
   }
+  call.isRepeatable = true;
   if (call.context.catalog.awaitsConsumerLimits(stream)) {
     call.decline();
   } else if (request.config.deliverPolicy === "last") {
@@ -117,6 +118,8 @@ function createOn(
     return;
   }
   const { action, isPedantic } = request;
+  // The next leader either creates the consumer, or finds it by its name.
+  call.isRepeatable = former === null && config.name !== "";
   stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, (failure, consumer) => {
     if (failure !== null) {
       call.refuse(failure);

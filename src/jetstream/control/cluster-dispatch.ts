@@ -11,7 +11,9 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
+import { framesPrefix } from "../meta-group/system-transport.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
+import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";
 
 /** Followed by a peer id. Servers of the previous release do not subscribe, which is how they are recognised. */
@@ -41,6 +43,7 @@ export interface ClusterDispatchDeps extends ControlDeps {
   /** A subject token for a server name in this JetStream domain. */
   readonly tokenOf: (serverName: string) => string;
   readonly routing: RequestRouting;
+  readonly pauses: RequestPauses;
   readonly execute: (request: RoutedRequest, execution: Execution) => void;
 }
 
@@ -156,7 +159,9 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       const current = destination.peers.filter((one) => this.#takesOffers(one));
       const peer = current[owned.attempts++ % current.length];
       if (peer === undefined) {
-        this.#settle(owned, { kind: destination.isProbe ? "retry" : "legacy" });
+        const isLegacy =
+          !destination.isProbe && destination.peers.some((one) => this.#isLegacy(one));
+        this.#settle(owned, { kind: isLegacy ? "legacy" : "retry" });
       } else {
         this.#offer(owned, peer, false);
       }
@@ -190,7 +195,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     } else if (this.#takesOffers(leader)) {
       this.#offer(owned, leader, true);
     } else {
-      this.#finish(owned, { kind: "legacy" });
+      this.#settle(owned, this.#isLegacy(leader) ? { kind: "legacy" } : response);
     }
   }
 
@@ -223,6 +228,11 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     return this.#deps.systemClient.hasListener(peerPrefix + peer);
   }
 
+  /** A server whose route has closed in this turn takes no offers either, although it still counts as reachable. */
+  #isLegacy(peer: PeerId): boolean {
+    return !this.#takesOffers(peer) && this.#deps.systemClient.hasListener(framesPrefix + peer);
+  }
+
   // --- as the executor
 
   #consider(request: RoutedRequest, isLate: boolean, respond: (response: Response) => void): void {
@@ -246,6 +256,11 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     respond: (response: Response) => void,
   ): void {
     const { clock, routing, execute } = this.#deps;
+    const pauses = isOfStream(request) ? this.#deps.pauses : null;
+    if (pauses?.isPaused(request)) {
+      respond({ kind: "retry" });
+      return;
+    }
     const execution: Execution = {
       isCurrent: () => {
         const now = routing.destinationOf(request, isLate);
@@ -253,6 +268,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       },
       finish: (result) => {
         if (this.#running.delete(running)) {
+          pauses?.count(request, -1);
           respond(result as Response);
         }
       },
@@ -260,6 +276,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     };
     const running = { request, epoch, execution, currentMillis: clock.monotonicMillis() };
     this.#running.add(running);
+    pauses?.count(request, 1);
     execute(request, execution);
     if (this.#running.has(running)) {
       this.#watch();
@@ -307,8 +324,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   #checkRunning(): void {
     const now = this.#deps.clock.monotonicMillis();
     for (const running of this.#running) {
-      const { scope } = running.request;
-      if ((scope !== "stream" && scope !== "show") || running.execution.isCurrent()) {
+      if (!isOfStream(running.request) || running.execution.isCurrent()) {
         running.currentMillis = now;
       } else if (now - running.currentMillis > graceMillis) {
         running.execution.onAbandoned();
@@ -336,6 +352,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       );
     }
   }
+}
+
+function isOfStream({ scope }: RoutedRequest): boolean {
+  return scope === "stream" || scope === "show";
 }
 
 function timeoutOf({ operation }: RoutedRequest): number {

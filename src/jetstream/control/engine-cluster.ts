@@ -21,12 +21,14 @@ import { type DecodedStream, StreamIndex } from "./cluster-streams.ts";
 import { ClusterUsage } from "./cluster-usage.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { AssignmentReads } from "./hosting/assignment-reads.ts";
+import { CarriedBatches } from "./hosting/carried-batches.ts";
 import { LeadershipTransfer } from "./hosting/leadership-transfer.ts";
 import { LocalReplicas } from "./hosting/local-replicas.ts";
 import { ReplicaMarkers } from "./hosting/replica-markers.ts";
 import { LeaderBalancer } from "./leader-balancer.ts";
 import { MetaCatalog } from "./meta-catalog.ts";
 import { ReplicaRebalancing } from "./replica-rebalancing.ts";
+import { RequestPauses } from "./request-pauses.ts";
 import { RequestRouting } from "./request-routing.ts";
 import { StreamPlacement } from "./stream-placement.ts";
 
@@ -51,6 +53,8 @@ export class EngineCluster {
   readonly #stored: StoredReplicas;
   readonly #replicas: LocalReplicas;
   readonly #transfer: LeadershipTransfer;
+  readonly #pauses: RequestPauses;
+  readonly #batches: CarriedBatches;
   readonly #balancer: LeaderBalancer;
   readonly #advisories: ClusterAdvisories;
   readonly #administration: ClusterAdministration;
@@ -66,20 +70,16 @@ export class EngineCluster {
     const { storage, accountDeps } = deps;
     this.#deps = deps;
     this.#markers = new ReplicaMarkers(accountDeps.stores);
-    this.#transfer = new LeadershipTransfer(storage.clock, storage.timers, deps.holding);
-    this.#replicas = new LocalReplicas(
-      {
-        ...deps,
-        markers: this.#markers,
-        service: () => this.#service,
-        onLead: () => this.#scheduleReconcile(),
-        onChanged: () => {
-          this.#service.scheduleReconcile();
-          this.#scheduleReconcile();
-        },
-      },
-      this.#transfer,
-    );
+    this.#pauses = new RequestPauses(storage.timers);
+    this.#batches = new CarriedBatches(deps.systemClient, storage.timers);
+    this.#transfer = new LeadershipTransfer({
+      clock: storage.clock,
+      timers: storage.timers,
+      holding: deps.holding,
+      pauses: this.#pauses,
+      batches: this.#batches,
+    });
+    this.#replicas = this.#makeReplicas();
     this.#service = new ClusterService({
       ...deps,
       host: this.#replicas,
@@ -132,6 +132,24 @@ export class EngineCluster {
     this.catalog = this.#makeCatalog(shared, routing, placement, usage);
   }
 
+  #makeReplicas(): LocalReplicas {
+    return new LocalReplicas(
+      {
+        ...this.#deps,
+        markers: this.#markers,
+        pauses: this.#pauses,
+        batches: this.#batches,
+        service: () => this.#service,
+        onLead: () => this.#scheduleReconcile(),
+        onChanged: () => {
+          this.#service.scheduleReconcile();
+          this.#scheduleReconcile();
+        },
+      },
+      this.#transfer,
+    );
+  }
+
   #makeUsage(shared: ControlDeps): ClusterUsage {
     const isLocalLeader = (account: string, stream: string): boolean =>
       this.status.leads(account, stream);
@@ -169,6 +187,7 @@ export class EngineCluster {
       self: this.#service.replicator.peer,
       tokenOf: (name) => accountDeps.hashOf(`${accountDeps.settings.domain} ${name}`),
       routing,
+      pauses: this.#pauses,
       execute: ({ operation, ...request }, execution) =>
         operation.kind === "api"
           ? execute({ ...request, operation }, execution)
@@ -245,6 +264,7 @@ export class EngineCluster {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
     this.dispatch.start();
+    this.#batches.listen(this.#service.replicator.peer);
     this.#service.start();
     this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
@@ -298,7 +318,9 @@ export class EngineCluster {
     await this.#transfer.holdAll([...this.#replicas.standalone(), ...replicas]);
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
+      replicated.stream.readGate.stop?.();
     }
+    this.#batches[Symbol.dispose]();
     this.#deps.frames[Symbol.dispose]();
     this.#deps.messages[Symbol.dispose]();
     this.dispatch[Symbol.dispose]();

@@ -329,7 +329,7 @@ export class PlacedReplicas {
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
     const hasCaughtUp = (id: ReplicaId): boolean =>
-      group.matchOf(id) + maxLagEntries > group.log.lastIndex;
+      group.matchOf(id) > Math.max(0, group.log.lastIndex - maxLagEntries);
     const step = nextMembership(group.members, replicas, hasCaughtUp);
     if (step.kind === "change" && this.#deps.meta.currency.isCurrentFor(group)) {
       if (step.voters.includes(group.id) || this.#mayLeave(group.id)) {

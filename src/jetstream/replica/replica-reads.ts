@@ -74,7 +74,7 @@ export class ReplicaReads implements ReadGate {
     const now = this.#now;
     if (group?.isServed) {
       this.#leaderSeenMillis = now;
-      this.#isServing ||= !this.#isLeaving && group.isWhole && group.isUpToDate;
+      this.#isServing ||= !this.#isLeaving && group.hasCaughtUp && group.isUpToDate;
     }
     if (this.#isSuspended) {
       this.#isSuspended = !this.#hasAppliedRecentIndex(now);
@@ -126,7 +126,7 @@ export class ReplicaReads implements ReadGate {
     }
   }
 
-  /** The replica is halted, or a snapshot is replacing its contents. */
+  /** The replica is halted or closed, or a snapshot is replacing its contents. */
   stop(): void {
     this.#isServing = false;
     this.#confirmed = null;

@@ -391,6 +391,7 @@ export class Stream implements StreamCore {
     this.ages.clock.nowMicros();
     this.#isClosed = true;
     this.direct.end();
+    this.readGate.stop?.();
     this.scans.failAll();
     this.#later[Symbol.dispose]();
     this.#tiering?.[Symbol.dispose]();

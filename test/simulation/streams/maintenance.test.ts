@@ -17,6 +17,9 @@ import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
 import { Server } from "../../../src/server/server.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
+import { PlannedRun, plannedEvents } from "./planned-run.ts";
+import { runWithHistory } from "./stories.ts";
+import { seeds } from "../../support/seeds.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -128,6 +131,16 @@ async function expectUnnoticed(
 const clientsAt = (cluster: StreamCluster, servers: readonly number[]): SimulatedClient[] =>
   servers.map((at) => cluster.client(at));
 
+test.each([...plannedEvents])(
+  "no batch, watch or API request fails or pauses during a planned %s",
+  async (event) => {
+    for (const seed of seeds(1)) {
+      await runWithHistory(new PlannedRun(seed, [event]));
+    }
+  },
+  600_000,
+);
+
 test.each([
   ["a plain stream", {}, {}],
   ["a stream with linearizable reads", { metadata: { "midge.reads": "linearizable" } }, {}],
@@ -209,6 +222,22 @@ test("no client of a leaf node or of a server without JetStream notices a step-d
       await stepDown(cluster);
       await stepDown(cluster);
     });
+  });
+}, 120_000);
+
+test("clients on both sides can publish after a stream has moved between a hub and a leaf cluster", async () => {
+  const cluster = new StreamCluster(587, [0, 1, 2, 3, 4], {}, ["C", "C", "C", "L", "L"], "leafnodes");
+  await cluster.play(async () => {
+    await prepare(cluster, { num_replicas: 2 });
+    const clients = clientsAt(cluster, [0, 3]);
+    for (const to of ["L", "C"]) {
+      await update(cluster, { num_replicas: 2, placement: { cluster: to } });
+      await cluster.pause(maxHoldMillis);
+      expect((await leaderOf(cluster)) > 2).toBe(to === "L");
+      for (const client of clients) {
+        expect((await client.request("s.a", to))?.body).toStartWith('{"stream":"S"');
+      }
+    }
   });
 }, 120_000);
 

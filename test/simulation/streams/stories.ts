@@ -1,9 +1,10 @@
 // Names the stories of the whole-server seeds, and decides which one a seed plays in a mixed run.
 
 import { RestartOracle } from "../api/restart-oracle.ts";
+import { PlannedRun } from "./planned-run.ts";
 import { ClusterRun, type Story } from "./stream-cluster-run.ts";
 
-export type AnyStory = Story | "restarts";
+export type AnyStory = Story | "restarts" | "planned";
 
 export interface StoryRun {
   readonly history: readonly string[];
@@ -35,6 +36,7 @@ const cycle: readonly AnyStory[] = [
   "reads-unreplicated",
   "restarts",
   "leafnodes",
+  "planned",
 ];
 
 export function storyOf(seed: number): AnyStory {
@@ -42,6 +44,9 @@ export function storyOf(seed: number): AnyStory {
 }
 
 export function runOf(seed: number, story: AnyStory = storyOf(seed)): StoryRun {
+  if (story === "planned") {
+    return new PlannedRun(seed);
+  }
   return story === "restarts" ? new RestartOracle(seed) : new ClusterRun(seed, story);
 }
 

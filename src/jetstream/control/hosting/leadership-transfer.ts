@@ -9,6 +9,8 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { Holding } from "../../holding/holding.ts";
 import { nameOf } from "../../stream/stream-name.ts";
+import type { RequestPauses } from "../request-pauses.ts";
+import type { CarriedBatches } from "./carried-batches.ts";
 
 /** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
@@ -28,17 +30,29 @@ interface Handover {
   onQuiet: (() => void) | null;
 }
 
+export interface LeadershipTransferDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly holding: Holding;
+  readonly pauses: RequestPauses;
+  readonly batches: CarriedBatches;
+}
+
 export class LeadershipTransfer {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #holding: Holding;
+  readonly #pauses: RequestPauses;
+  readonly #batches: CarriedBatches;
   readonly #keptUntil: WeakMap<object, number> = new WeakMap();
   readonly #handovers: WeakMap<AccountStream, Handover> = new WeakMap();
 
-  constructor(clock: Clock, timers: Timers, holding: Holding) {
+  constructor({ clock, timers, holding, pauses, batches }: LeadershipTransferDeps) {
     this.#clock = clock;
     this.#timers = timers;
     this.#holding = holding;
+    this.#pauses = pauses;
+    this.#batches = batches;
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
@@ -52,7 +66,10 @@ export class LeadershipTransfer {
     ) {
       return false;
     }
-    this.whenQuiet(replica, () => group.transferLeadership(transferee));
+    this.whenQuiet(
+      replica,
+      () => group.transferLeadership(transferee) || group.transferLeadership(),
+    );
     return true;
   }
 
@@ -80,7 +97,7 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Calls `onQuiet` when no more messages arrive for the stream, or at once if that is so already. It replaces an earlier callback
+   * Calls `onQuiet` when the stream has finished its API requests and gets no more messages, or at once if that is so already. It replaces an earlier callback
    * that still waits. The stream resumes if this server still leads it `transferMillis` later.
    */
   whenQuiet({ local, replicated }: LocalReplica, onQuiet: () => void): void {
@@ -94,14 +111,21 @@ export class LeadershipTransfer {
     const isCurrent = (): boolean =>
       this.#handovers.get(local) === handover && replicated.group?.term === term;
     this.#handovers.set(local, handover);
-    this.#quieten(local, () => {
+    const { stream, group } = replicated;
+    const proceed = (): void => {
       const action = handover.onQuiet;
       handover.onQuiet = null;
       if (isCurrent()) {
+        this.#batches.send(stream, group?.peers ?? []);
         action?.();
         this.#timers.after(transferMillis, () => isCurrent() && this.#resume(local));
       }
-    });
+    };
+    this.#pauses.pause(
+      { account: stream.account, stream: stream.name },
+      () => isCurrent() && stream.ingest.isListening,
+      () => this.#quieten(local, proceed),
+    );
   }
 
   #quieten(local: AccountStream, onQuiet: () => void): void {

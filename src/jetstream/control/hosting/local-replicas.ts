@@ -4,7 +4,7 @@
 import { equalBytes } from "../../../base/bytes.ts";
 import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import type { ReplicaId } from "../../../replication/replica-id.ts";
+import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../../replication/replicated-state.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { sameStreamConfig } from "../../assets/account-checks.ts";
@@ -36,6 +36,9 @@ import { UnassignedStreams } from "./unassigned-streams.ts";
 
 /** The time that the other initial members get to open their replicas before the first one campaigns. */
 const campaignDelayMillis = 40;
+/** A campaign fails while the others have not opened their replicas. It is repeated sooner than an election timeout would. */
+const campaignRetryMillis = 100;
+const campaignAttempts = 10;
 
 export class LocalReplicas implements ReplicaHost {
   readonly unassigned: UnassignedStreams;
@@ -182,7 +185,7 @@ export class LocalReplicas implements ReplicaHost {
       const { state } = replica;
       // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
       const { isCurrent } = this.#deps.service().meta;
-      if (isCurrent && isIdle(state) && state.local.stream !== null) {
+      if (isCurrent && isIdle(state) && state.local.stream !== null && this.#mayReopen(replica)) {
         void promote(this.#registry, replica, state.local, stream);
       }
       return state.kind === "replicated" && state.replicated.group === null
@@ -210,13 +213,28 @@ export class LocalReplicas implements ReplicaHost {
     }
     if (voters.length === 1 && voters[0] === group.id) {
       group.withNode((node) => node.campaign());
-    } else if (stream?.initialMembers[0] === group.id && group.term === 0) {
-      this.#deps.storage.timers.after(campaignDelayMillis, () => {
-        if (group.leader.length === 0) {
-          group.withNode((node) => node.campaign());
-        }
-      });
+    } else if (stream?.initialMembers.includes(group.id) && group.term === 0) {
+      this.#deps.storage.timers.after(campaignDelayMillis, () =>
+        this.#electFirstLeader(group, stream.initialMembers, campaignAttempts),
+      );
     }
+  }
+
+  /** The first initial member whose server is up campaigns, unless an election with a live candidate is under way. */
+  #electFirstLeader(group: ReplicaGroup, members: readonly ReplicaId[], attempts: number): void {
+    const { replicator } = this.#deps.service();
+    if (attempts === 0 || group.leader.length > 0 || replicator.group(group.name) !== group) {
+      return;
+    }
+    const live = members.filter(
+      (id) => id === group.id || !replicator.silenceOf(peerOf(id)).isSilent,
+    );
+    if (live[0] === group.id && !live.includes(group.vote)) {
+      group.withNode((node) => node.campaign());
+    }
+    this.#deps.storage.timers.after(campaignRetryMillis, () =>
+      this.#electFirstLeader(group, members, attempts - 1),
+    );
   }
 
   /** The assignments of these groups changed; null is all groups. */
@@ -288,9 +306,30 @@ export class LocalReplicas implements ReplicaHost {
     const replica = this.#registry.get(id);
     const state = replica?.state;
     const isOnDisk = state?.kind === "replicated" && state.local.access.config.storage === "file";
-    if (replica !== null && isOnDisk && this.#deps.markers.canBeUnreplicated(id)) {
+    if (
+      replica !== null &&
+      isOnDisk &&
+      this.#deps.markers.canBeUnreplicated(id) &&
+      this.#mayReopen(replica)
+    ) {
       void demote(this.#registry, replica, state, onReady);
     }
+  }
+
+  /** While API requests are running, further ones are paused, and the assignment is checked again when they have finished. */
+  #mayReopen({ location }: Replica): boolean {
+    const { pauses, storage, onChanged } = this.#deps;
+    if (!(pauses.isDrained(location) || pauses.isPaused(location))) {
+      let isWanted = true;
+      const onDrained = (): void => {
+        onChanged();
+        storage.timers.after(1, () => {
+          isWanted = false;
+        });
+      };
+      pauses.pause(location, () => isWanted, onDrained);
+    }
+    return pauses.isDrained(location);
   }
 
   // --- halting and erasing

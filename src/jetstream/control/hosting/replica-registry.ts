@@ -22,6 +22,8 @@ import type { StreamLocation } from "../../store/stores.ts";
 import type { Stream } from "../../stream/stream.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
+import type { RequestPauses } from "../request-pauses.ts";
+import type { CarriedBatches } from "./carried-batches.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps
@@ -29,6 +31,8 @@ export interface LocalReplicasDeps
   readonly accountDeps: AccountDeps;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;
+  readonly pauses: RequestPauses;
+  readonly batches: CarriedBatches;
   /** A replica became its group's leader. */
   readonly onLead: () => void;
   /** A transition ended, which assignments and requests may be waiting for. */
@@ -168,11 +172,15 @@ export class ReplicaRegistry {
     if (stream === null || stream.ingest.onChanged !== null) {
       return;
     }
-    const { holding } = this.deps;
-    stream.ingest.onChanged = (): void =>
-      stream.ingest.isListening
-        ? holding.serving(heldStreamOf(stream))
-        : holding.stopped(nameOf(stream), stream.isReplicated);
+    const { holding, batches } = this.deps;
+    stream.ingest.onChanged = (): void => {
+      if (stream.ingest.isListening) {
+        batches.restore(stream);
+        holding.serving(heldStreamOf(stream));
+      } else {
+        holding.stopped(nameOf(stream), stream.isReplicated);
+      }
+    };
     if (stream.ingest.isListening) {
       stream.ingest.onChanged();
     }
@@ -182,6 +190,7 @@ export class ReplicaRegistry {
   stopAndHold(id: ReplicaId, stream: Stream | null): void {
     if (stream !== null && !this.#held.has(id)) {
       this.#held.set(id, this.deps.holding.reopen(heldStreamOf(stream)));
+      this.deps.batches.keep(stream);
     }
     stream?.stop();
   }

@@ -18,15 +18,19 @@ const noBytes: Uint8Array = new Uint8Array(0);
 type AbandonReason = "timeout" | "large" | "incomplete" | "unsupported";
 type Commit = "none" | "withMessage" | "endOfBatch" | "invalid";
 
-interface StagedMessage {
+export interface StagedMessage {
   readonly subject: string;
   /** The header block, then the body. */
   readonly bytes: Uint8Array;
   readonly headerLength: number;
 }
 
-interface AtomicBatch {
+export interface StagedBatch {
   readonly id: string;
+  readonly staged: readonly StagedMessage[];
+}
+
+interface AtomicBatch extends StagedBatch {
   readonly staged: StagedMessage[];
   stagedBytes: number;
   /** The batch sequence of the last message received. */
@@ -59,6 +63,25 @@ export class AtomicBatches {
   stop(): void {
     this.#batches.clear();
     this.#stagedBytes = 0;
+  }
+
+  /** The open batches that fit into `maxBytes` together. */
+  unfinished(maxBytes: number): readonly StagedBatch[] {
+    let left = maxBytes;
+    return [...this.#batches.byId.values()].filter(({ stagedBytes }) => {
+      const fits = stagedBytes <= left;
+      left -= fits ? stagedBytes : 0;
+      return fits;
+    });
+  }
+
+  /** Continues a batch that the former leader had admitted. */
+  adopt({ id, staged }: StagedBatch): void {
+    const stagedBytes = staged.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    this.#remove(id);
+    this.#batches.add(id, { id, staged: [...staged], stagedBytes, last: staged.length });
+    this.#batches.extend(id);
+    this.#stagedBytes += stagedBytes;
   }
 
   /** Runs the checks that do not depend on the state of the batch. */

@@ -8,9 +8,14 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { BatchTotals } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import { AtomicBatches } from "./atomic-batch.ts";
-import { FastBatches } from "./fast-batch.ts";
+import { AtomicBatches, type StagedBatch } from "./atomic-batch.ts";
+import { FastBatches, type FastBatchState } from "./fast-batch.ts";
 import { isFastBatchReply } from "./fast-batch-reply.ts";
+
+export interface UnfinishedBatches {
+  readonly atomic: readonly StagedBatch[];
+  readonly fast: readonly FastBatchState[];
+}
 
 export class Batches {
   readonly #core: StreamCore;
@@ -42,12 +47,31 @@ export class Batches {
 
   /**
    * Followers only track fast batches. An atomic batch enters the log only when complete, and an incomplete one must be
-   * restarted.
+   * restarted after a crash.
    */
   followed(entry: StreamEntry): void {
     if (entry.kind === "append" && entry.hasReply) {
       this.#fast ??= new FastBatches(this.#core, this.#totals);
       this.#fast.followed(entry);
+    }
+  }
+
+  /** `maxBytes` limits the staged messages of the atomic batches. */
+  unfinished(maxBytes: number): UnfinishedBatches {
+    return {
+      atomic: this.#atomic?.unfinished(maxBytes) ?? [],
+      fast: this.#fast?.unfinished() ?? [],
+    };
+  }
+
+  adopt({ atomic, fast }: UnfinishedBatches): void {
+    this.#atomic ??= new AtomicBatches(this.#core, this.#totals);
+    this.#fast ??= new FastBatches(this.#core, this.#totals);
+    for (const batch of atomic) {
+      this.#atomic.adopt(batch);
+    }
+    for (const batch of fast) {
+      this.#fast.adopt(batch);
     }
   }
 

@@ -27,7 +27,7 @@ import {
 /** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
 const flowShared = 500;
 
-interface FastBatch {
+export interface FastBatchState {
   readonly id: string;
   readonly allowsGaps: boolean;
   readonly maxFlow: number;
@@ -38,6 +38,9 @@ interface FastBatch {
   storedSequence: number;
   /** The batch sequence last acknowledged to the publisher. */
   ackedSequence: number;
+}
+
+interface FastBatch extends FastBatchState {
   /** On a follower, the reply subject to acknowledge to if this server becomes the leader. */
   publisher: Uint8Array | null;
 }
@@ -97,6 +100,17 @@ export class FastBatches {
 
   stop(): void {
     this.#batches.clear();
+  }
+
+  unfinished(): readonly FastBatchState[] {
+    return [...this.#batches.byId.values()];
+  }
+
+  /** Continues a batch exactly where the former leader left it. The log does not show duplicates and rejected messages. */
+  adopt(state: FastBatchState): void {
+    this.#batches.remove(state.id);
+    this.#batches.add(state.id, { ...state, publisher: null });
+    this.#batches.extend(state.id);
   }
 
   #join(draft: MessageDraft, reply: string): ApiError | null {

@@ -18,6 +18,8 @@ export interface ReadGate {
   wait(size: WaitingSize, onDone: (mayServe: boolean) => void): void;
   /** Says whether the replica is to be removed from its group. */
   setLeaving?(isLeaving: boolean): void;
+  /** The replica stops serving gets, and passes the waiting ones on. */
+  stop?(): void;
 }
 
 export interface ReadStream {

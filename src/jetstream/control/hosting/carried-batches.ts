@@ -1,0 +1,118 @@
+// Carries a stream's open batches across a planned change of leader or a scaling, so that their publishers can complete them. They are not
+// in the Raft log. The leader sends them to the other replicas when no more messages arrive, before it gives up the leadership.
+
+import type { Timers } from "../../../ports/timers.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
+import type { AccountClient } from "../../client/account-client.ts";
+import { bytes, decode, encode, flag, list, number, record, text } from "../../codec.ts";
+import type { StagedBatch, StagedMessage } from "../../stream/batch/atomic-batch.ts";
+import type { UnfinishedBatches } from "../../stream/batch/batch.ts";
+import type { FastBatchState } from "../../stream/batch/fast-batch.ts";
+import type { Stream } from "../../stream/stream.ts";
+import { idOf, nameOf } from "../../stream/stream-name.ts";
+
+/** Followed by a peer id. Servers of older releases do not subscribe. */
+const prefix = "$MIDGE.BATCHES.";
+/** The staged messages of a stream's atomic batches that are carried to its next leader. Batches that do not fit fail. */
+const maxCarriedBytes = 8 * 1024 * 1024;
+const keepMillis = 10_000;
+
+interface Carried extends UnfinishedBatches {
+  readonly stream: string;
+  /** If the stream has grown since, its former leader has resumed and may have completed the batches. */
+  readonly lastSequence: number;
+}
+
+const codec = record<Carried>({
+  stream: text(),
+  lastSequence: number,
+  atomic: list(
+    record<StagedBatch>({
+      id: text(),
+      staged: list(record<StagedMessage>({ subject: text(), bytes, headerLength: number })),
+    }),
+  ),
+  fast: list(
+    record<FastBatchState>({
+      id: text(),
+      allowsGaps: flag,
+      maxFlow: number,
+      flow: number,
+      last: number,
+      storedSequence: number,
+      ackedSequence: number,
+    }),
+  ),
+});
+
+export class CarriedBatches implements Disposable {
+  readonly #systemClient: AccountClient;
+  readonly #timers: Timers;
+  /** By stream id. */
+  readonly #kept: Map<string, { readonly carried: Carried; readonly timer: Disposable }> =
+    new Map();
+  #subscription: Disposable | null = null;
+
+  constructor(systemClient: AccountClient, timers: Timers) {
+    this.#systemClient = systemClient;
+    this.#timers = timers;
+  }
+
+  listen(self: PeerId): void {
+    this.#subscription = this.#systemClient.subscribe(prefix + self, {
+      deliver: ({ body }) => this.#keep(decode(codec, body)),
+    });
+  }
+
+  send(stream: Stream, replicas: readonly ReplicaId[]): void {
+    const carried = carriedOf(stream);
+    if (carried !== null) {
+      const body = encode(codec, carried);
+      for (const replica of replicas) {
+        this.#systemClient.publish(prefix + peerOf(replica), body);
+      }
+    }
+  }
+
+  /** For a stream that is about to stop and to start again on this server. */
+  keep(stream: Stream): void {
+    this.#keep(carriedOf(stream));
+  }
+
+  /** Call when the stream starts to serve here. */
+  restore(stream: Stream): void {
+    const carried = this.#take(idOf(nameOf(stream)));
+    if (carried?.lastSequence === stream.view.lastSequence) {
+      stream.batches.adopt(carried);
+    }
+  }
+
+  #keep(carried: Carried | null): void {
+    if (carried !== null) {
+      const id = carried.stream;
+      this.#take(id);
+      this.#kept.set(id, { carried, timer: this.#timers.after(keepMillis, () => this.#take(id)) });
+    }
+  }
+
+  #take(id: string): Carried | null {
+    const kept = this.#kept.get(id);
+    kept?.timer[Symbol.dispose]();
+    this.#kept.delete(id);
+    return kept?.carried ?? null;
+  }
+
+  [Symbol.dispose](): void {
+    this.#subscription?.[Symbol.dispose]();
+    for (const id of this.#kept.keys()) {
+      this.#take(id);
+    }
+  }
+}
+
+function carriedOf(stream: Stream): Carried | null {
+  const { atomic, fast } = stream.batches.unfinished(maxCarriedBytes);
+  return atomic.length + fast.length === 0
+    ? null
+    : { stream: idOf(nameOf(stream)), lastSequence: stream.view.lastSequence, atomic, fast };
+}

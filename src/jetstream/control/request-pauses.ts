@@ -1,0 +1,74 @@
+// Pauses the API requests of a stream that is about to stop on this server, and waits for those that are running. A request that the stop
+// interrupted would have an unknown outcome. The owners of paused requests offer them again (cluster-dispatch.ts).
+
+import type { Timers } from "../../ports/timers.ts";
+import type { StreamLocation } from "../store/stores.ts";
+import { keyOf } from "./hosting/replica-markers.ts";
+
+const pollMillis = 4;
+/** A stream that is handed over or scaled waits this long for its running API requests. */
+const maxDrainMillis = 500;
+
+interface Pause {
+  readonly isWanted: () => boolean;
+  /** Null once it has been called. */
+  onDrained: (() => void) | null;
+  waitedMillis: number;
+}
+
+export class RequestPauses {
+  readonly #timers: Timers;
+  /** The number of running requests of each stream that has any. */
+  readonly #running: Map<string, number> = new Map();
+  readonly #pauses: Map<string, Pause> = new Map();
+  #timer: Disposable | null = null;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  /** A request for the stream has begun or ended. */
+  count(stream: StreamLocation, change: 1 | -1): void {
+    const key = keyOf(stream);
+    const count = (this.#running.get(key) ?? 0) + change;
+    count === 0 ? this.#running.delete(key) : this.#running.set(key, count);
+  }
+
+  isPaused(stream: StreamLocation): boolean {
+    return this.#pauses.get(keyOf(stream))?.isWanted() === true;
+  }
+
+  /** Whether no request is running, or a pause has waited for them long enough. */
+  isDrained(stream: StreamLocation): boolean {
+    const key = keyOf(stream);
+    return !this.#running.has(key) || this.#pauses.get(key)?.onDrained === null;
+  }
+
+  /** Replaces an earlier pause, and lasts while `isWanted`. Calls `onDrained`, at once if possible, unless the pause ends first. */
+  pause(stream: StreamLocation, isWanted: () => boolean, onDrained: () => void): void {
+    const key = keyOf(stream);
+    const pause = { isWanted, onDrained, waitedMillis: 0 };
+    this.#pauses.set(key, pause);
+    this.#timer ??= this.#timers.every(pollMillis, () => this.#poll());
+    this.#review(key, pause);
+  }
+
+  #poll(): void {
+    for (const [key, pause] of this.#pauses) {
+      pause.waitedMillis += pollMillis;
+      pause.isWanted() ? this.#review(key, pause) : this.#pauses.delete(key);
+    }
+    if (this.#pauses.size === 0) {
+      this.#timer?.[Symbol.dispose]();
+      this.#timer = null;
+    }
+  }
+
+  #review(key: string, pause: Pause): void {
+    const { onDrained, waitedMillis } = pause;
+    if (!this.#running.has(key) || waitedMillis >= maxDrainMillis) {
+      pause.onDrained = null;
+      onDrained?.();
+    }
+  }
+}
