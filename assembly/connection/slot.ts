@@ -47,6 +47,8 @@ export const LINK_IS_ONLY: u32 = 8;
 export const LINK_TAKES_TRACES: u32 = 16;
 /** The route leads to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
 export const LINK_IS_NATS_SERVER: u32 = 32;
+/** On this leaf node link, the frames from the hub carry the keys of held messages. */
+export const LINK_TAKES_HOLDS: u32 = 64;
 
 /**
  * A connection. `pending` is the number of bytes in its outbox. `kept` buffers incomplete input; when `bodyNeed` is not 0, that

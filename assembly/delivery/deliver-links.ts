@@ -8,6 +8,7 @@ import {
   FLAG_STUCK,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
+  LINK_TAKES_HOLDS,
   Slot,
   slotAt,
 } from "../connection/slot";
@@ -29,7 +30,15 @@ import {
   Subscription,
 } from "../subject/subscription";
 import { deliverTo, fitsShown, isAvoided, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
-import { endHeld, entersHere, held, isHoldGroup, isWithheld, offerToGate } from "./holds";
+import {
+  endHeld,
+  entersHere,
+  held,
+  isHeldForLeaf,
+  isHoldGroup,
+  isWithheld,
+  offerToGate,
+} from "./holds";
 import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayGo } from "./hops";
 import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
@@ -223,8 +232,18 @@ export function isOfMesh(slot: Slot): bool {
   return slot.kind == KIND_ROUTE || slot.kind == KIND_GATEWAY;
 }
 
+/** Whether a frame on this link carries the keys of the current message. */
+function getsKeys(slot: Slot): bool {
+  return isOfMesh(slot) || isHeldForLeaf(slot);
+}
+
+/** Whether the keys in a frame from this link count. */
+export function sendsKeys(slot: Slot): bool {
+  return isOfMesh(slot) || (slot.kind == KIND_HUB && (slot.linkFlags & LINK_TAKES_HOLDS) != 0);
+}
+
 function mayHave(subscription: Subscription, slot: Slot): bool {
-  if (held.isReleased != 0 && (held.isLocal != 0 || !isOfMesh(slot))) {
+  if (held.isReleased != 0 && (held.isLocal != 0 || !getsKeys(slot))) {
     return false;
   }
   if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
@@ -511,7 +530,7 @@ function sendTo(slot: Slot, first: u32): bool {
       queues++;
     }
   }
-  const namesHolds = held.count != 0 && isOfMesh(slot);
+  const namesHolds = held.count != 0 && getsKeys(slot);
   if (queues < 2 && !namesHolds && writtenWhole(slot, origin, queue)) {
     return true;
   }

@@ -1,7 +1,8 @@
 // Keeps a message from a stream while a gate holds a copy of it, and later delivers the copy to that stream alone. A stream is known
 // by its key. Frames to routes and gateways carry the keys in the list of queue groups, as `$HELD.<key>`, and a released copy also
-// carries `$HELD.0`.
+// carries `$HELD.0`. Frames to a leaf node carry only the keys of streams in leaf clusters.
 
+import { LINK_TAKES_HOLDS, Slot } from "../connection/slot";
 import { writeDecimal } from "../memory/copy";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { SUB_AT_ENTRY, SUB_GATE, SUB_OBSERVER, Subscription } from "../subject/subscription";
@@ -18,7 +19,9 @@ const MAX_KEYS: u32 = 16;
 const PREFIX: u64 = 0x2e444c454824;
 const SIX_BYTES: u64 = 0xffffffffffff;
 const PREFIX_BYTES: usize = 6;
-const MAX_DIGITS: usize = 9;
+const MAX_DIGITS: usize = 10;
+/** It matches `minLeafHoldKey` in src/base/holds.ts. */
+const MIN_LEAF_KEY: u32 = 1 << 30;
 
 /** What is known about the current message. All fields are 0 between messages. */
 @unmanaged
@@ -96,7 +99,7 @@ export function readHoldName(start: usize, length: usize): void {
   if (length > PREFIX_BYTES + MAX_DIGITS) {
     return;
   }
-  let key: u32 = 0;
+  let key: u64 = 0;
   for (let offset = PREFIX_BYTES; offset < length; offset++) {
     const digit = <u32>load<u8>(start + offset) - 48;
     if (digit > 9) {
@@ -104,13 +107,42 @@ export function readHoldName(start: usize, length: usize): void {
     }
     key = key * 10 + digit;
   }
-  addKey(key);
+  if (key < 2 * <u64>MIN_LEAF_KEY) {
+    addKey(<u32>key);
+  }
 }
 
-/** Writes the name of one of the message's keys to `holdName`, and returns its length. */
-export function writeHoldName(index: u32): usize {
+/** Whether the message has a key that the leaf node at this link must be told. */
+export function isHeldForLeaf(slot: Slot): bool {
+  let all: u32 = 0;
+  for (let index: u32 = 0; index < held.count; index++) {
+    all |= keyAt(index);
+  }
+  return all >= MIN_LEAF_KEY && slot.kind == KIND_LEAF && (slot.linkFlags & LINK_TAKES_HOLDS) != 0;
+}
+
+/** See `leafHoldKey` in src/base/holds.ts. */
+function keyAtLeaf(key: u32, cluster: QueueName | null): u32 {
+  let hash: u32 = 0x811c9dc5;
+  if (cluster != null) {
+    for (let offset: usize = 0; offset < <usize>cluster.length; offset++) {
+      hash = (hash ^ load<u8>(queueBytes(cluster) + offset)) * 0x01000193;
+    }
+  }
+  return (key ^ hash) & (MIN_LEAF_KEY - 1);
+}
+
+/** Writes the name of one of the message's keys to `holdName`, and returns its length, or 0 if the link does not get it. */
+export function writeHoldName(index: u32, slot: Slot): usize {
+  let key = keyAt(index);
+  if (slot.kind == KIND_LEAF && key != 0) {
+    if (key < MIN_LEAF_KEY) {
+      return 0;
+    }
+    key = keyAtLeaf(key, slot.cluster);
+  }
   store<u64>(holdName, PREFIX);
-  return PREFIX_BYTES + writeDecimal(holdName + PREFIX_BYTES, keyAt(index));
+  return PREFIX_BYTES + writeDecimal(holdName + PREFIX_BYTES, key);
 }
 
 /** Whether a message from this kind of source enters the cluster at this server. */

@@ -166,7 +166,10 @@ export function putQueue(slot: Slot, queue: QueueName): void {
 /** Writes the keys of a held or released message, as if they were queue groups. */
 export function putHoldNames(slot: Slot): void {
   for (let index: u32 = 0; index < held.count; index++) {
-    putWord(slot, holdName, writeHoldName(index));
+    const length = writeHoldName(index, slot);
+    if (length > 0) {
+      putWord(slot, holdName, length);
+    }
   }
 }
 

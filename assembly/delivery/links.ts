@@ -28,6 +28,7 @@ import {
   mappedRequest,
   rerouted,
   returnedResponse,
+  sendsKeys,
   source,
 } from "./deliver-links";
 import { countIn } from "./fast-publish";
@@ -182,7 +183,7 @@ function markQueues(slot: Slot, start: usize, length: usize): void {
       stop++;
     }
     const name = findQueueName(place, stop - place);
-    if (isHoldName(place, stop - place) && isOfMesh(slot)) {
+    if (isHoldName(place, stop - place) && sendsKeys(slot)) {
       readHoldName(place, stop - place);
     } else if (name != null) {
       name.namedBy = source.count;

@@ -15,9 +15,13 @@ const SLACK_BYTES: u32 = 64;
 const MAX_SUBJECT_BYTES: usize = 1024;
 /** The longest body of an acknowledgement that is logged: `+TERM`. */
 const MAX_BODY_BYTES: u32 = 5;
+/** A direct get with a longer body is not logged. */
+const MAX_GET_BYTES: u32 = 256;
 
 // Text as little-endian words.
 const STREAMS: u32 = 0x2e534a24; // $JS.
+const API: u64 = 0x2e4950412e534a24; // $JS.API.
+const DIRECT: u64 = 0x472e544345524944; // DIRECT.G
 const STORED: u64 = 0x6d6165727473227b; // {"stream
 const REFUSED: u64 = 0x22726f727265227b; // {"error"
 const UNDERSCORE: u8 = 95;
@@ -104,19 +108,30 @@ export function logForwarded(): void {
       add(replyLength, bodyLength, 0);
     }
   } else if (replyLength > 0 && (replyLength < 4 || load<u32>(message.reply) != STREAMS)) {
-    add(replyLength, 0, 0);
+    const logged: u32 = isDirectGet() ? bodyLength : 0;
+    if (logged <= MAX_GET_BYTES) {
+      add(replyLength, logged, 0);
+    }
   }
 }
 
-/** The current message came from a route or gateway. A stream responds with JSON, or to an inbox with an empty body. */
+function isDirectGet(): bool {
+  const subject = message.subject;
+  return (
+    message.subjectLength >= 16 && load<u64>(subject) == API && load<u64>(subject, 8) == DIRECT
+  );
+}
+
+/** The current message came from a route or gateway. A stream responds with JSON, or to an inbox with headers or an empty body. */
 export function logArrived(): void {
   if (message.replyLength > 0) {
     return;
   }
   const bodyLength = message.payloadLength - message.headerLength;
   const opening: u64 = bodyLength < 8 ? 0 : load<u64>(message.payload + message.headerLength);
-  const isEmpty = bodyLength == 0 && load<u8>(message.subject) == UNDERSCORE;
-  if (opening == STORED || opening == REFUSED || isEmpty) {
+  const isForInbox =
+    (bodyLength == 0 || message.headerLength > 0) && load<u8>(message.subject) == UNDERSCORE;
+  if (opening == STORED || opening == REFUSED || isForInbox) {
     add(0, 0, 1);
   }
 }

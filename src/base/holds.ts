@@ -14,8 +14,28 @@ export const holdRole = {
 } as const;
 export type HoldRole = (typeof holdRole)[keyof typeof holdRole];
 
-/** Keys are whole numbers from 1 to this, so that they have at most nine digits. */
+/** The keys of streams are whole numbers from 1 to this, so that they have at most nine digits. */
 export const maxHoldKey = 999_999_999;
+
+/** Keys from this one on, up to twice as much, are for streams in leaf clusters. Only they cross a link to a leaf node. */
+export const minLeafHoldKey: number = 2 ** 30;
+
+/** The FNV-1a hash. */
+export function holdHashOf(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < text.length; at++) {
+    hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  }
+  return hash >>> 0;
+}
+
+/**
+ * Converts between a stream's key in its leaf cluster and its key at the hub, in either direction. Streams of the hub, and streams with
+ * the same name in other leaf clusters, are therefore not affected. `cluster` is byte text.
+ */
+export function leafHoldKey(key: number, cluster: string): number {
+  return key ^ minLeafHoldKey ^ (holdHashOf(cluster) % minLeafHoldKey);
+}
 
 /** The traffic log keeps between one and two times this many bytes of the latest messages. */
 export const maxTrafficLogBytes: number = 1024 * 1024;
@@ -28,6 +48,6 @@ export interface LoggedMessage {
   readonly isResponse: boolean;
   readonly subject: string;
   readonly reply: string;
-  /** Empty except for an acknowledgement. */
+  /** Empty except for an acknowledgement or a direct get. */
   readonly body: string;
 }

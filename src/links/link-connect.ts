@@ -29,6 +29,8 @@ export interface LinkConnect
   readonly jetstream: boolean;
   /** Midge only: the hub's meta group that the leaf node extends, or "". */
   readonly streamGroup: string;
+  /** Midge only: the leaf node asks its hub to hold messages, and understands the frames of held messages. */
+  readonly takesHolds: boolean;
   /** The subjects that the hub must not send to the leaf node. */
   readonly denyPublish: readonly string[];
   readonly isIsolated: boolean;
@@ -63,6 +65,7 @@ const table: WireTable<LinkConnect> = {
   isHub: ["is_hub", false],
   jetstream: ["jetstream", false],
   streamGroup: ["midge_group", ""],
+  takesHolds: ["midge_holds", false],
   denyPublish: ["deny_pub", []],
   isIsolated: ["isolate", false],
   compression: ["compress_mode", ""],

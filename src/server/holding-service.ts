@@ -7,6 +7,8 @@ import { Holding } from "../jetstream/holding/holding.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
+import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
+import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll } from "../links/link-session.ts";
 import { linkKind } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
@@ -16,6 +18,7 @@ import type { ServerParts, Service } from "./service.ts";
 export interface HoldingServiceDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly gateways: Gateways;
+  readonly leafnodes: LeafnodeService;
   readonly jetStream: JetStreamService;
 }
 
@@ -45,9 +48,15 @@ export class HoldingService implements Service {
           !!account && deps.broker.fabric.linkCounters(account.index, linkKind.hub).inMessages > 0
         );
       },
+      hubLinksOf: (name) =>
+        [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
+      leafLinkOf: ({ origin }) => {
+        const session = deps.broker.connections.at(origin)?.session;
+        return session instanceof LeafnodeSession ? session : null;
+      },
       isSilent: (server) => this.#silentIds().includes(server),
       flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
-      exists: (stream) => this.#exists(stream),
+      exists: (stream, lastLeader) => this.#exists(stream, lastLeader),
     });
   }
 
@@ -57,6 +66,8 @@ export class HoldingService implements Service {
     broker.internals.closeListeners.add((client) =>
       this.holding.dropAccount(this.#names.get(client) ?? "", client),
     );
+    this.#deps.leafnodes.leafnodes.onNotice = (link, notice): void =>
+      this.holding.onLinkNotice(link, notice);
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
     }
@@ -102,10 +113,13 @@ export class HoldingService implements Service {
     );
   }
 
-  #exists({ domain, account, name }: StreamName): boolean | null {
-    const { engine } = this.#deps.jetStream;
+  #exists({ domain, account, name }: StreamName, lastLeader?: Sender): boolean | null {
+    const { jetStream, clusterName, gateways } = this.#deps;
+    const { engine } = jetStream;
+    const others = [...gateways.mesh.outbound, ...(lastLeader ? [lastLeader] : [])];
+    const clusters = [clusterName.text, ...others.map(({ cluster }) => cluster)];
     return engine?.settings.domain === domain
-      ? (engine.cluster?.hasStream(account, name) ?? null)
+      ? (engine.cluster?.hasStream(account, name, clusters) ?? null)
       : null;
   }
 }

@@ -308,6 +308,8 @@ export interface LinkOptions {
   readonly isOnly?: boolean;
   /** The remote server emits its own events for traced messages. */
   readonly takesTraces?: boolean;
+  /** A leaf node link whose frames from the hub carry the keys of held messages: see `leafHoldKey`. */
+  readonly takesHolds?: boolean;
   /**
    * For a leaf cluster's link to its hub: service imports and mappings are advertised as members of this queue group, so
    * that the hub picks one server of the cluster to apply them. Without it, each server applies them for its own subscribers.

@@ -29,6 +29,7 @@ const flagIsIsolated = 4;
 const flagIsOnly = 8;
 const flagTakesTraces = 16;
 const flagIsNatsServer = 32;
+const flagTakesHolds = 64;
 
 export class WasmLinks implements Links {
   readonly #exports: FabricExports;
@@ -59,6 +60,7 @@ export class WasmLinks implements Links {
       (options.isIsolated ? flagIsIsolated : 0) |
       (options.isOnly ? flagIsOnly : 0) |
       (options.takesTraces ? flagTakesTraces : 0) |
+      (options.takesHolds ? flagTakesHolds : 0) |
       (options.isNatsServer ? flagIsNatsServer : 0);
     this.#exports.makeLink(slot, options.kind, flags, start | 0, length);
     const peer = this.#stage.text(options.peer ?? "");

@@ -1,7 +1,7 @@
 // Decides which gates take one message, and which subscriptions must then not receive it.
 
-import { holdRole } from "../../src/base/holds.ts";
-import { interestSource, linkKind } from "../../src/wasm/fabric.ts";
+import { holdRole, leafHoldKey, minLeafHoldKey } from "../../src/base/holds.ts";
+import { interestSource, type LinkOptions, linkKind } from "../../src/wasm/fabric.ts";
 import type { PlainSubscription } from "./plain-interest.ts";
 
 const prefix = "$HELD.";
@@ -13,8 +13,9 @@ export function isHoldName(name: string): boolean {
 
 /** The keys among the queue group names of a frame. */
 export function heldKeysIn(names: readonly string[]): readonly number[] {
-  const valid = names.filter((name) => /^\$HELD\.\d{1,9}$/.test(name));
-  return [...new Set(valid.map((name) => Number(name.slice(prefix.length))))].slice(0, maxKeys);
+  const valid = names.filter((name) => /^\$HELD\.\d{1,10}$/.test(name));
+  const keys = valid.map((name) => Number(name.slice(prefix.length)));
+  return [...new Set(keys.filter((key) => key < 2 * minLeafHoldKey))].slice(0, maxKeys);
 }
 
 export class HeldMessage {
@@ -37,8 +38,18 @@ export class HeldMessage {
     return this.#keys.has(0);
   }
 
-  get names(): readonly string[] {
-    return [...this.#keys].map((key) => prefix + key);
+  /** The names of the keys that a frame on this link carries. */
+  namesFor(link: LinkOptions | null): readonly string[] {
+    const keys = [...this.#keys];
+    if (link?.kind === linkKind.route || link?.kind === linkKind.gateway) {
+      return keys.map((key) => prefix + key);
+    }
+    const isOfLeaf = (key: number): boolean => key >= minLeafHoldKey;
+    return link?.kind === linkKind.leaf && link.takesHolds && keys.some(isOfLeaf)
+      ? keys
+          .filter((key) => key === 0 || isOfLeaf(key))
+          .map((key) => prefix + (key && leafHoldKey(key, link.cluster)))
+      : [];
   }
 
   get #entersHere(): boolean {

@@ -259,7 +259,8 @@ export class LinkDelivery {
       permissions?.deniesDelivery(subject) &&
       !wasAskedFor(this.#state, this.#state.slot(one.slot), subject);
     return (
-      (!this.#held.isReleased || (isOfMesh(this.#link(one)) && this.#from.isLocal !== true)) &&
+      (!this.#held.isReleased ||
+        (this.#held.namesFor(this.#link(one)).length > 0 && this.#from.isLocal !== true)) &&
       one.slot !== this.#message.origin &&
       !this.#goesBack(one) &&
       !isDenied &&
@@ -359,7 +360,7 @@ export class LinkDelivery {
       const headers = this.#headersFor(slot);
       if (headers !== null && !this.#state.refusesFrames(slot)) {
         const queues = [first, ...others].map(({ queue }) => queue).filter((queue) => queue !== "");
-        const names = isOfMesh(slot.link) ? [...this.#held.names, ...queues] : queues;
+        const names = [...this.#held.namesFor(slot.link), ...queues];
         this.#state.write(slot, this.#frame(slot, this.#messageFor(first), names, headers));
         this.#count(slot, first);
         sent += 1;
@@ -751,5 +752,6 @@ function sourceOf(
     state.gatewayReplies.rememberForHub(account, reply, slot.index);
   }
   const first = kind === leaf || kind === hub ? (slot.link?.cluster ?? "") : cluster;
-  return { kind, cluster: first, queues, heldKeys: isOfMesh(slot.link) ? heldKeysIn(queues) : [] };
+  const sendsKeys = isOfMesh(slot.link) || (kind === hub && slot.link?.takesHolds === true);
+  return { kind, cluster: first, queues, heldKeys: sendsKeys ? heldKeysIn(queues) : [] };
 }

@@ -5,11 +5,13 @@ import { type LoggedMessage, maxTrafficLogBytes } from "../../src/base/holds.ts"
 
 const entryHeadBytes = 24;
 const maxSubjectBytes = 1024;
+const maxGetBytes = 256;
 
 interface Seen {
   readonly account: number;
   readonly subject: string;
   readonly reply: string;
+  readonly headers: string;
   readonly body: string;
 }
 
@@ -27,14 +29,20 @@ export class PlainTrafficLog {
         this.#add(message, millis, false);
       }
     } else if (reply !== "" && !reply.startsWith("$JS.")) {
-      this.#add({ ...message, body: "" }, millis, false);
+      const logged = subject.startsWith("$JS.API.DIRECT.G") ? body : "";
+      if (logged.length <= maxGetBytes) {
+        this.#add({ ...message, body: logged }, millis, false);
+      }
     }
   }
 
   arrived(message: Seen, millis: number): void {
     const { subject, reply, body } = message;
     const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
-    if (reply === "" && (isJson || (body === "" && subject.startsWith("_")))) {
+    if (
+      reply === "" &&
+      (isJson || ((body === "" || message.headers !== "") && subject.startsWith("_")))
+    ) {
       this.#add({ ...message, body: "" }, millis, true);
     }
   }

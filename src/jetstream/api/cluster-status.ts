@@ -58,8 +58,8 @@ export interface ClusterStatus {
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
   /** The name of the stream's Raft group; undefined if the meta state has no such stream. */
   groupOf(account: string, stream: string): string | undefined;
-  /** Whether the meta state has the stream. Null while that state may be out of date. */
-  hasStream(account: string, stream: string): boolean | null;
+  /** Whether the meta state assigns the stream to one of these clusters. Null while that state may be out of date. */
+  hasStream(account: string, stream: string, clusters: readonly string[]): boolean | null;
   /** Whether this server is the stream's leader. */
   leads(account: string, stream: string): boolean;
   /** The meta group, in the format of `meta_cluster`. */

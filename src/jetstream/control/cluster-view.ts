@@ -47,8 +47,13 @@ export class ClusterView implements ClusterStatus {
 
   // --- streams
 
-  hasStream(account: string, stream: string): boolean | null {
-    return this.#deps.meta.isCurrent ? this.#find(account, stream) !== undefined : null;
+  hasStream(account: string, stream: string, clusters: readonly string[]): boolean | null {
+    const { isCurrent, state } = this.#deps.meta;
+    const isThere = (id: ReplicaId): boolean => {
+      const server = state?.servers.get(peerOf(id));
+      return server === undefined || clusters.includes(server.cluster);
+    };
+    return isCurrent ? this.#find(account, stream)?.placed.replicas.some(isThere) === true : null;
   }
 
   clusterInfo(account: string, stream: string): object | undefined {

@@ -10,7 +10,7 @@ import { type LostTenure, lostRequests } from "./lost-requests.ts";
 import { refusePublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
-const graceMillis = 200;
+export const graceMillis = 200;
 
 export interface Failover extends LostTenure {
   readonly pulls: ForwardedPulls | null;
@@ -47,7 +47,7 @@ export class Failovers implements Disposable {
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
       const client = clientOf(account);
       if (client !== null) {
-        makeUp(failovers, client);
+        makeUp(failovers, client, this.#deps);
       }
     }
   }
@@ -59,7 +59,7 @@ export class Failovers implements Disposable {
 }
 
 /** The acknowledgements come first, so that the new pull requests do not get their messages again. */
-function makeUp(failovers: readonly Failover[], client: InternalClient): void {
+function makeUp(failovers: readonly Failover[], client: InternalClient, deps: HoldingDeps): void {
   for (const { kind, tenure, logged } of lostRequests(client, failovers)) {
     const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
@@ -68,7 +68,7 @@ function makeUp(failovers: readonly Failover[], client: InternalClient): void {
       tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
     }
   }
-  for (const { pulls, noticedMillis } of failovers) {
-    pulls?.expire(noticedMillis);
+  for (const { pulls, noticedMillis, stream } of failovers) {
+    pulls?.expire(noticedMillis, deps, stream.account);
   }
 }

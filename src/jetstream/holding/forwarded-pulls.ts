@@ -4,9 +4,12 @@
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
 
 /** Per stream. The oldest requests are forgotten first. */
-const maxForwardedPulls = 16_384;
+const maxForwardedPulls = 131_072;
+/** The forwarded pull requests of one stream that are ended in one turn. */
+const maxExpiredPerTurn = 1024;
 /** A client that gives each request its own reply subject under one wildcard has only its latest requests ended. */
 const maxPullsPerWildcard = 8;
 const minPrunedPulls = 64;
@@ -45,13 +48,21 @@ export class ForwardedPulls {
   }
 
   /** Ends the requests as if they had expired. Only after that status do all clients pull again at once. */
-  expire(nowMillis: number): void {
+  expire(nowMillis: number, { timers, clientOf }: HoldingDeps, account: string): void {
     const waiting = this.#waiting(nowMillis);
     this.#pulls = new Map();
-    for (const [reply, { wanted }] of waiting) {
-      const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
-      this.#client.publish(reply, "", { headers });
-    }
+    const expireFrom = (first: number): void => {
+      const end = first + maxExpiredPerTurn;
+      for (const [reply, { wanted }] of waiting.slice(first, end)) {
+        const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
+        this.#client.publish(reply, "", { headers });
+      }
+      if (end < waiting.length) {
+        // The account may be closed meanwhile.
+        timers.after(0, () => clientOf(account) === this.#client && expireFrom(end));
+      }
+    };
+    expireFrom(0);
   }
 
   /** The requests that may still wait, oldest first. */

@@ -1,5 +1,6 @@
 // Describes a stream as every server must know it in order to hold its messages, even a server without JetStream.
 
+import { type Codec, flag, list, record, text } from "../codec.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { type NamedStream, nameOf, type StreamName } from "../stream/stream-name.ts";
 
@@ -9,6 +10,15 @@ export interface HeldStream extends StreamName {
   readonly acknowledges: boolean;
   readonly allowsDirect: boolean;
 }
+
+export const heldStreamCodec: Codec<HeldStream> = record<HeldStream>({
+  domain: text(),
+  account: text(),
+  name: text(),
+  subjects: list(text()),
+  acknowledges: flag,
+  allowsDirect: flag,
+});
 
 export function heldStreamOf(stream: NamedStream & { readonly config: StreamConfig }): HeldStream {
   const { subjects, noAck, allowDirect } = stream.config;

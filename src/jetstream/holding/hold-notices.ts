@@ -10,8 +10,8 @@
 
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { decode, encode, flag, list, number, record, text, variants } from "../codec.ts";
-import type { HeldStream } from "./held-stream.ts";
+import { type Codec, decode, encode, list, number, record, text, variants } from "../codec.ts";
+import { type HeldStream, heldStreamCodec } from "./held-stream.ts";
 
 /** Followed by a server id. Leaf node links do not carry these subjects. */
 const prefix = "$MIDGE.HOLD.";
@@ -39,21 +39,14 @@ export type Notice =
   | { readonly kind: "gone"; readonly id: string }
   | { readonly kind: "wanted"; readonly id: string };
 
-const stream = record<HeldStream>({
-  domain: text(),
-  account: text(),
-  name: text(),
-  subjects: list(text()),
-  acknowledges: flag,
-  allowsDirect: flag,
-});
+export const senderCodec: Codec<Sender> = record<Sender>({ id: text(/^[\w-]+$/), cluster: text() });
 
 const codec = record<{ readonly from: Sender; readonly notices: readonly Notice[] }>({
-  from: record<Sender>({ id: text(/^[\w-]+$/), cluster: text() }),
+  from: senderCodec,
   notices: list(
     variants<Notice>({
-      leading: [0, { stream, tenure: number }],
-      leaving: [1, { stream, tenure: number, round: number }],
+      leading: [0, { stream: heldStreamCodec, tenure: number }],
+      leaving: [1, { stream: heldStreamCodec, tenure: number, round: number }],
       holding: [2, { id: text(), round: number }],
       left: [3, { id: text(), tenure: number }],
       gone: [4, { id: text() }],

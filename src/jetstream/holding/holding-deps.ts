@@ -1,11 +1,13 @@
 // Declares what the holding of messages needs from the server.
 
 import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { StreamName } from "../stream/stream-name.ts";
 import type { Sender } from "./hold-notices.ts";
+import type { NoticeLink } from "./leaf/link-notices.ts";
 
 export interface HoldingDeps {
   readonly clock: Clock;
@@ -18,14 +20,20 @@ export interface HoldingDeps {
   readonly clientOf: (account: string) => InternalClient | null;
   /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */
   readonly isSupported: () => boolean;
-  /** Whether the account has received messages from a hub. They are not held, because the hub sends each server its own copy. */
+  /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
   readonly isFedByHub: (account: string) => boolean;
+  readonly hubLinksOf: (account: string) => readonly NoticeLink[];
+  /** The leaf node link that the message came from, if any. */
+  readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
   readonly isSilent: (server: string) => boolean;
   /**
    * Calls back when the links that lead to the server have answered a PING, and never if one of them closes first. Null stands for
    * all servers of this cluster that are not silent.
    */
   readonly flushLinks: (server: Sender | null, onFlushed: () => void) => void;
-  /** Whether the meta group has the stream. Null if this server cannot tell. */
-  readonly exists: (stream: StreamName) => boolean | null;
+  /**
+   * Whether the meta group assigns the stream to servers whose notices arrive here, which excludes those across a leaf node link. Null if
+   * this server cannot tell.
+   */
+  readonly exists: (stream: StreamName, lastLeader?: Sender) => boolean | null;
 }

@@ -3,11 +3,15 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import { decode } from "../codec.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
 import { HoldNotices, type Notice, type NoticeListener, type Sender } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { KnownStreams } from "./known-streams.ts";
+import { HubRequests } from "./leaf/hub-requests.ts";
+import { LeafHolds } from "./leaf/leaf-holds.ts";
+import { linkNoticeCodec, type NoticeLink } from "./leaf/link-notices.ts";
 import { LedStreams } from "./led-streams.ts";
 
 const reviewMillis = 1000;
@@ -19,6 +23,9 @@ export class Holding implements NoticeListener, Disposable {
   readonly #notices: HoldNotices;
   readonly #led: LedStreams;
   readonly #known: KnownStreams;
+  readonly #hubs: HubRequests;
+  readonly #leaves: LeafHolds;
+  readonly #total = { bytes: 0 };
   /** The ids of the streams that this server is reopening, with the timer of each. */
   readonly #reopening: Map<string, Disposable> = new Map();
   readonly #resources: DisposableStack = new DisposableStack();
@@ -28,29 +35,43 @@ export class Holding implements NoticeListener, Disposable {
     this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, this));
     this.#led = new LedStreams(deps, this.#notices);
     this.#resources.defer(() => this.#led.dropPlaceholders());
-    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices));
+    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#total));
+    this.#hubs = new HubRequests(deps);
+    this.#leaves = this.#resources.use(new LeafHolds(deps, this.#notices.servers, this.#total));
   }
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
+    this.#leaves.listen(systemClient);
     this.#notices.listen(systemClient);
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
   }
 
   get heldBytes(): number {
-    return this.#known.heldBytes;
+    return this.#total.bytes;
   }
 
   // --- for the streams of this server
 
-  /** Whether no client would notice a handover of one of the account's streams. */
+  /** Whether no client would notice a handover of one of the account's streams, even without the help of a hub. */
   hidesHandovers(account: string): boolean {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
+  }
+
+  /** Call before `handOver`. Calls back once, possibly at once, with whether no client will notice the handover. */
+  holdAtHubs(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
+    const { isFedByHub, exists } = this.#deps;
+    if (isFedByHub(stream.account) && this.#leaves.isSupported && exists(stream) !== false) {
+      this.#hubs.hold(stream, onDone);
+    } else {
+      onDone(this.hidesHandovers(stream.account));
+    }
   }
 
   /** See `LedStreams.serving`. */
   serving(stream: HeldStream): void {
     this.#led.serving(stream);
+    this.#hubs.serving(stream);
     if (this.#reopening.delete(idOf(stream))) {
       this.#known.reopened(idOf(stream), true);
     }
@@ -58,6 +79,7 @@ export class Holding implements NoticeListener, Disposable {
 
   /** See `LedStreams.stopped`. */
   stopped(stream: StreamName, hasSuccessor: boolean): void {
+    this.#hubs.ended(stream);
     if (!this.#reopening.has(idOf(stream))) {
       this.#led.stopped(stream, hasSuccessor);
     }
@@ -69,6 +91,8 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   resume(stream: StreamName): void {
+    this.#hubs.ended(stream);
+    this.#hubs.serving(stream);
     this.#led.resume(stream);
   }
 
@@ -101,6 +125,19 @@ export class Holding implements NoticeListener, Disposable {
   dropAccount(name: string, client: InternalClient): void {
     this.#led.dropPlaceholders();
     this.#known.dropAccount(name, client);
+    this.#leaves.dropAccount(name, client);
+  }
+
+  /** A notice that is malformed, or meant for the other end of a link, is ignored. */
+  onLinkNotice(link: NoticeLink, bytes: Uint8Array): void {
+    const notice = this.#resources.disposed ? null : decode(linkNoticeCodec, bytes);
+    if (notice?.kind === "holding") {
+      this.#hubs.onHolding(link, notice.round, notice.isHeld);
+    } else if (notice?.kind === "leaving" && !link.isSpoke) {
+      this.#leaves.onLeaving(link, notice.stream, notice.round);
+    } else if (notice?.kind === "leading" && !link.isSpoke) {
+      this.#leaves.onLeading(link, notice.id);
+    }
   }
 
   onJoined(server: string): void {

@@ -11,6 +11,7 @@ import { ForwardedPulls } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldNotices, Sender } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { LostGets } from "./lost-gets.ts";
 import { StreamHold } from "./stream-hold.ts";
 
 const tickMillis = 100;
@@ -54,21 +55,21 @@ export class KnownStreams implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #notices: HoldNotices;
   readonly #failovers: Failovers;
+  readonly #lostGets: LostGets;
   readonly #known: Map<string, Known> = new Map();
   readonly #holding: Set<Known> = new Set();
   readonly #watches: Map<string, Watch> = new Map();
-  readonly #total = { bytes: 0 };
+  readonly #total: { bytes: number };
   #timer: Disposable | null = null;
   #ticks = 0;
 
-  constructor(deps: HoldingDeps, notices: HoldNotices) {
+  /** `total` is shared by all holds of this server. */
+  constructor(deps: HoldingDeps, notices: HoldNotices, total: { bytes: number }) {
     this.#deps = deps;
     this.#notices = notices;
     this.#failovers = new Failovers(deps);
-  }
-
-  get heldBytes(): number {
-    return this.#total.bytes;
+    this.#lostGets = new LostGets(deps);
+    this.#total = total;
   }
 
   // --- notices
@@ -133,6 +134,7 @@ export class KnownStreams implements Disposable {
 
   /** A link to the server has closed, or the server has stopped answering. */
   lost(server: string): void {
+    this.#lostGets.serverLost([...this.#watches.keys()]);
     for (const known of this.#known.values()) {
       if (known.tenure.leader.id === server) {
         this.#failed(known);
@@ -291,6 +293,7 @@ export class KnownStreams implements Disposable {
       ...this.#deps,
       client,
       stream: known.stream,
+      key: holdKeyOf(known.stream),
       isReopening,
       total: this.#total,
       onPullRefused: ({ reply, body }) => {
@@ -308,7 +311,7 @@ export class KnownStreams implements Disposable {
   #expireRefusedPulls(known: Known): void {
     const pulls = known.refusedPulls;
     known.refusedPulls = null;
-    pulls?.expire(this.#deps.clock.monotonicMillis());
+    pulls?.expire(this.#deps.clock.monotonicMillis(), this.#deps, known.stream.account);
   }
 
   #tick(): void {
@@ -321,7 +324,8 @@ export class KnownStreams implements Disposable {
         continue;
       }
       const isThere =
-        hold.ageMillis < metaLagMillis || (exists(stream) ?? hold.ageMillis < maxLeaderlessMillis);
+        hold.ageMillis < metaLagMillis ||
+        (exists(stream, known.tenure.leader) ?? hold.ageMillis < maxLeaderlessMillis);
       if (!(isThere && mayHold)) {
         this.#forget(known);
         continue;
@@ -356,6 +360,7 @@ export class KnownStreams implements Disposable {
 
   [Symbol.dispose](): void {
     this.#failovers[Symbol.dispose]();
+    this.#lostGets[Symbol.dispose]();
     for (const known of this.#known.values()) {
       this.#forget(known);
     }

@@ -6,8 +6,8 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 
-/** Acknowledgements are repeated from this long before the failure was noticed, which takes up to three seconds. */
-const maxRepeatedAckMillis = 4000;
+/** Acknowledgements and direct gets are repeated from this long before the failure was noticed, which takes up to three seconds. */
+export const maxRepeatedMillis = 4000;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
 
@@ -41,16 +41,19 @@ export function lostRequests<Tenure extends LostTenure>(
       wanted.add(pattern, { kind: "ack", tenure });
     }
   }
+  return unansweredRequests(client, from)
+    .flatMap((logged) => wanted.match(logged.subject).map((found) => ({ ...found, logged })))
+    .filter(isLost);
+}
+
+export function unansweredRequests(client: InternalClient, from: number): readonly LoggedMessage[] {
   const all = client.readLog(from);
   const answeredAt = new Map(
     all.flatMap(({ isResponse, subject, position }) => (isResponse ? [[subject, position]] : [])),
   );
-  return all
-    .filter(
-      ({ isResponse, reply, position }) => !isResponse && (answeredAt.get(reply) ?? -1) < position,
-    )
-    .flatMap((logged) => wanted.match(logged.subject).map((found) => ({ ...found, logged })))
-    .filter(isLost);
+  return all.filter(
+    ({ isResponse, reply, position }) => !isResponse && (answeredAt.get(reply) ?? -1) < position,
+  );
 }
 
 function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {
@@ -60,6 +63,5 @@ function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {
   // Most messages of a fast batch get no response of their own.
   return kind === "publish"
     ? !logged.reply.endsWith(".$FI")
-    : logged.millis >= tenure.noticedMillis - maxRepeatedAckMillis &&
-        finalAcks.includes(logged.body);
+    : logged.millis >= tenure.noticedMillis - maxRepeatedMillis && finalAcks.includes(logged.body);
 }

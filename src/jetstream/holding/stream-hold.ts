@@ -17,8 +17,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
-import { holdKeyOf } from "../stream/stream-name.ts";
-import { ackPatternsOf, getPatternsOf, type HeldStream, pullPrefix } from "./held-stream.ts";
+import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import { refusePublish, sendNoResponders } from "./refusals.ts";
 
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
@@ -29,6 +28,8 @@ export const maxHeldBytes: number = 64 * 1024 * 1024;
 const overheadBytes = 256;
 /** The held messages of one stream that are forwarded or refused in one turn. */
 const maxSliceBytes = 1024 * 1024;
+/** The held pull requests of one stream that are forwarded or refused in one turn. */
+const maxSlicePulls = 512;
 
 type HeldKind = "publish" | "ack" | "pull" | "get";
 
@@ -46,6 +47,11 @@ interface Held {
 export interface StreamHoldDeps {
   readonly client: InternalClient;
   readonly stream: HeldStream;
+  readonly key: number;
+  /** Pull requests do not reach the stream from here. */
+  readonly skipsPulls?: boolean;
+  /** Whether a message would not have gone to the stream from here. */
+  readonly skips?: (message: PassingMessage) => boolean;
   /** The stream is being reopened on this server, which keeps its subscription interest and takes the messages of all servers. */
   readonly isReopening: boolean;
   /** Shared by all holds of the server. */
@@ -80,10 +86,10 @@ export class StreamHold implements Backlog {
     const { stream, clock } = deps;
     this.#deps = deps;
     this.isReopening = deps.isReopening;
-    this.#key = holdKeyOf(stream);
+    this.#key = deps.key;
     this.#sinceMillis = clock.monotonicMillis();
     this.#gates.use(this.#openGates(stream.subjects, "publish"));
-    this.#gates.use(this.#openGates([`${pullPrefix}${stream.name}.*`], "pull"));
+    this.#gates.use(this.#openGates(deps.skipsPulls ? [] : [pullPatternOf(stream)], "pull"));
     this.hold();
   }
 
@@ -165,6 +171,9 @@ export class StreamHold implements Backlog {
   }
 
   #take(kind: HeldKind, passing: PassingMessage): void {
+    if (this.#deps.skips?.(passing)) {
+      return;
+    }
     // The row has the subject as it was published, which a stream import may have renamed.
     this.#add(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row) });
     if (this.isHigh) {
@@ -242,7 +251,13 @@ export class StreamHold implements Backlog {
     this.#nextSlice = null;
     const state = this.#state;
     const end = this.#bytes - maxSliceBytes;
-    for (let held = this.#next; held !== undefined && this.#bytes > end; held = this.#next) {
+    let pulls = 0;
+    for (
+      let held = this.#next;
+      held && this.#bytes > end && pulls < maxSlicePulls;
+      held = this.#next
+    ) {
+      pulls += held.kind === "pull" ? 1 : 0;
       if (this.#state === "refusing") {
         this.#shift(held);
         this.#refuse(held.kind, held.message);

@@ -1,6 +1,6 @@
 // Names a stream across domains and accounts, and derives the key by which the fabric holds its messages.
 
-import { holdRole, maxHoldKey } from "../../base/holds.ts";
+import { holdHashOf, holdRole, maxHoldKey } from "../../base/holds.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 
 /** Identifies a stream among those that a supercluster can reach. */
@@ -25,14 +25,9 @@ export function idOf({ domain, account, name }: StreamName): string {
   return `${domain} ${account} ${name}`;
 }
 
-/** The FNV-1a hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
+/** A hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
 export function holdKeyOf(stream: StreamName): number {
-  const id = idOf(stream);
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < id.length; at++) {
-    hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193);
-  }
-  return 1 + ((hash >>> 0) % maxHoldKey);
+  return 1 + (holdHashOf(idOf(stream)) % maxHoldKey);
 }
 
 /** Marks a subscriber as the stream's own, so that it skips what a gate holds for the stream. */

@@ -224,7 +224,11 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.extension = this.#context.extension();
     const streamGroup = this.#wantedGroup;
     this.#extendedGroup = streamGroup;
-    this.connection.write(linkConnectLine({ ...connect, compression, streamGroup }, true));
+    const takesHolds = info.holdsMessages && this.isSpoke && this.own.isClustered;
+    this.takesHolds = takesHolds;
+    this.connection.write(
+      linkConnectLine({ ...connect, compression, streamGroup, takesHolds }, true),
+    );
     this.log("debug", "Remote leafnode connect msg sent");
     const spentMillis = this.deps.clock.monotonicMillis() - this.connection.startMillis;
     this.connection.dueAfter(answerMillis + spentMillis);

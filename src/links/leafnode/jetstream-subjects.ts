@@ -14,13 +14,15 @@ const ofFormedClusters: readonly string[] = [
   "$NRG.>",
   "$MIDGE.*",
   "$MIDGE.API.>",
+  "$MIDGE.BATCHES.>",
   "$MIDGE.HOLD.>",
+  "$MIDGE.LEAFHOLD.>",
   "$MIDGE.META.>",
   "$MIDGE.REPLICA.>",
 ];
 
 /** The notices about stream leaders, which concern only servers joined by routes and gateways. */
-const ofMeshes: readonly string[] = ["$MIDGE.HOLD.>"];
+const ofMeshes: readonly string[] = ["$MIDGE.HOLD.>", "$MIDGE.LEAFHOLD.>"];
 
 export interface StreamsLinked {
   readonly isSystem: boolean;

@@ -81,11 +81,17 @@ export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: strin
 
 /** Whether every subject that the pattern matches may cross the link in both directions. */
 export function carriesAll({ incoming, outgoing }: LeafnodePermissions, pattern: string): boolean {
-  const wanted = byteTextOf(pattern);
-  return [incoming, outgoing].every(
-    ({ allow, deny }) =>
-      (allow === null || subjectsOf(allow).some((allowed) => isSubset(wanted, allowed))) &&
-      !subjectsOf(deny).some((denied) => collide(denied, wanted)),
+  return [incoming, outgoing].every((lists) => allowsAll(lists, byteTextOf(pattern)));
+}
+
+/** The same for one direction, and a pattern that is byte text. */
+export function allowsAll(
+  { allow, deny }: LeafnodePermissions["outgoing"],
+  pattern: string,
+): boolean {
+  return (
+    (allow === null || subjectsOf(allow).some((allowed) => isSubset(pattern, allowed))) &&
+    !subjectsOf(deny).some((denied) => collide(denied, pattern))
   );
 }
 

@@ -39,6 +39,7 @@ import {
   type StreamsLinked,
 } from "./jetstream-subjects.ts";
 import {
+  allowsAll,
   allowsIncoming,
   allowsOutgoing,
   carriesAll,
@@ -63,6 +64,11 @@ const alwaysAllowed = /^(?:\$LDS|_GR_|\$GR)\./;
 
 /** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
 const mqttPrefix = "$MQTT.";
+
+/** Followed by a notice about held messages, in hexadecimal. */
+const noticeVerb = "NOTICE ";
+/** A hub does not hold the messages of a stream whose subjects need a longer notice. */
+const maxNoticeBytes = 8 * 1024;
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes<LeafnodeSession>;
@@ -120,6 +126,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   #takesHeaders = false;
   /** The peer announced `midge_imports`. Only the dialling side knows this. */
   protected peerNegotiatesImports = false;
+  /** Both ends announced `midge_holds`, so the hub can hold messages for the streams of the leaf cluster. */
+  protected takesHolds = false;
   /** Null until the link is joined to its account. */
   #imports: LinkImports | null = null;
   /** See `LinkOptions.importGroup`. Empty for none. */
@@ -204,6 +212,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       takesOrigin: false,
       isIsolated: this.isIsolated,
       takesTraces: this.takesTraces,
+      takesHolds: this.takesHolds,
       importGroup: this.#importGroup,
     });
   }
@@ -374,12 +383,32 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.connection.write(utf8Bytes(`${line}\r\n`));
   }
 
+  sendNotice(notice: Uint8Array): boolean {
+    const maySend = this.takesHolds && notice.length <= maxNoticeBytes && !this.connection.isClosed;
+    if (maySend) {
+      this.sendLine(noticeVerb + notice.toHex());
+    }
+    return maySend;
+  }
+
+  #takeNotice(hex: string): boolean {
+    const isValid =
+      hex.length % 2 === 0 && hex.length <= 2 * maxNoticeBytes && !/[^0-9a-f]/.test(hex);
+    if (isValid) {
+      this.own.leafnodes.onNotice?.(this, Uint8Array.fromHex(hex));
+    }
+    return isValid;
+  }
+
   // --- the peer's interest
 
   protected onLine(line: string): boolean {
     if (this.#imports !== null && isImportLine(line)) {
       this.#imports.receive(line);
       return true;
+    }
+    if (this.takesHolds && this.isRegistered && line.startsWith(noticeVerb)) {
+      return this.#takeNotice(line.slice(noticeVerb.length));
     }
     const [verb = "", subject = "", queue = "", weight = "1"] = line.trim().split(/[ \t]+/);
     if (!/^LS[+-]$/i.test(verb)) {
@@ -453,6 +482,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   /** Whether the permissions of the link let a message on this subject, which is byte text, go to the peer. */
   maySend(subject: string): boolean {
     return allowsOutgoing(this.#inForce, subject);
+  }
+
+  maySendAll(pattern: string): boolean {
+    return allowsAll(this.#inForce.outgoing, pattern);
   }
 
   protected override mayAskFor(subject: string): boolean {

@@ -15,9 +15,12 @@ interface JoinedLink {
 }
 
 export class Leafnodes<Link extends JoinedLink> {
+  /** Receives the notices about held messages. */
+  onNotice: ((link: Link, notice: Uint8Array) => void) | null = null;
   readonly #random: Random;
   readonly #joined: Set<Link> = new Set();
   readonly #dialled: Set<Link> = new Set();
+  readonly #toHubs: Set<Link> = new Set();
   readonly #loopSubjects: WeakMap<Account, string> = new WeakMap();
 
   constructor(random: Random) {
@@ -33,8 +36,15 @@ export class Leafnodes<Link extends JoinedLink> {
     return this.#dialled;
   }
 
+  get toHubs(): Iterable<Link> {
+    return this.#toHubs;
+  }
+
   join(session: Link): void {
     this.#joined.add(session);
+    if (session.isSpoke) {
+      this.#toHubs.add(session);
+    }
     if (session.isDialled) {
       this.#dialled.add(session);
     }
@@ -43,6 +53,7 @@ export class Leafnodes<Link extends JoinedLink> {
   leave(session: Link): void {
     this.#joined.delete(session);
     this.#dialled.delete(session);
+    this.#toHubs.delete(session);
   }
 
   countOf(account: Account): number {

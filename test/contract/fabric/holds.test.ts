@@ -1,7 +1,12 @@
 // Tests the holding of a stream's messages: what a gate takes, how frames mark it, who gets a released message, and the traffic log.
 
 import { beforeEach, expect, test } from "bun:test";
-import { type HoldRole, holdRole, maxTrafficLogBytes } from "../../../src/base/holds.ts";
+import {
+  type HoldRole,
+  holdRole,
+  leafHoldKey,
+  maxTrafficLogBytes,
+} from "../../../src/base/holds.ts";
 import {
   type InternalSource,
   interestSource,
@@ -23,7 +28,7 @@ describeFabrics("holds", ({ create }) => {
     here.fabric.links.nameAccount(here.account, "A");
   });
 
-  function link(kind: LinkKind, subject = "s", queue = ""): Client {
+  function link(kind: LinkKind, subject = "s", queue = "", takesHolds = false): Client {
     const { fabric, account } = here;
     const client = here.client({ echo: false, noResponders: false });
     const namesAccount = kind === route || kind === gateway;
@@ -32,6 +37,7 @@ describeFabrics("holds", ({ create }) => {
       cluster: namesAccount ? "" : `c${kind}`,
       namesAccount,
       takesOrigin: false,
+      takesHolds,
     });
     fabric.links.subscribe({ link: client.slot, account, subject, queue, weight: 1, cluster: "" });
     return client;
@@ -52,7 +58,7 @@ describeFabrics("holds", ({ create }) => {
     return here.rows.splice(0).map(({ receiver }) => receiver);
   }
 
-  function release(isLocal: boolean): number {
+  function release(isLocal: boolean, key = 7): number {
     const message = {
       account: here.account,
       origin: noSlot,
@@ -61,7 +67,7 @@ describeFabrics("holds", ({ create }) => {
       headers: bytes(""),
       body: bytes("x"),
     };
-    return here.fabric.holds.release(message, 7, isLocal);
+    return here.fabric.holds.release(message, key, isLocal);
   }
 
   test("a gate takes a message from its stream only, and tells routes and gateways", () => {
@@ -136,6 +142,46 @@ describeFabrics("holds", ({ create }) => {
     link(leaf, "t").send("LMSG s | $HELD.7 1\r\nx\r\n");
     here.client().send("PUB s 1\r\nx\r\n");
     expect([receivers(), other.received()]).toEqual([[stream, stream], ""]);
+  });
+
+  test("a leaf node that takes holds is told only the keys of leaf clusters, in its own form", () => {
+    const key = leafHoldKey(7, `c${leaf}`);
+    listen(otherStream, holdRole.stream, 7);
+    listen(gate, holdRole.gate, key, interestSource.route);
+    listen(gate, holdRole.gate, 8, interestSource.route);
+    const [current, older] = [link(leaf, "s", "", true), link(leaf)];
+    here.client().send("PUB s 1\r\nx\r\n");
+    expect(receivers()).toEqual([gate, gate, otherStream]);
+    expect([release(false, 8), release(false, key)]).toEqual([0, 1]);
+    link(route, "t").send(`RMSG A s | $HELD.0 $HELD.${key} 1\r\ny\r\n`);
+    expect([current.received(), older.received(), receivers()]).toEqual([
+      "LMSG s | $HELD.7 1\r\nx\r\nLMSG s + r $HELD.0 $HELD.7 1\r\nx\r\nLMSG s | $HELD.0 $HELD.7 1\r\ny\r\n",
+      "LMSG s 1\r\nx\r\n",
+      [],
+    ]);
+  });
+
+  test("on a leaf node link, only the keys from a hub that takes holds count", () => {
+    listen(stream, holdRole.stream, 7);
+    const reached = [link(hub, "t", "", true), link(hub, "t"), link(leaf, "t", "", true)].map(
+      (from) => {
+        from.send("LMSG s | $HELD.7 1\r\nx\r\n");
+        return receivers();
+      },
+    );
+    expect(reached).toEqual([[], [stream], [stream]]);
+  });
+
+  test("the log has the body of a direct get unless it is long, and the response", () => {
+    const { holds } = here.fabric;
+    const [other, client] = [link(route, ">"), here.client()];
+    holds.setLogsTraffic(here.account, true);
+    client.send("SUB _r 1\r\n");
+    for (const body of ["{}", "x".repeat(257)]) {
+      client.send(`PUB $JS.API.DIRECT.GET.S _r ${body.length}\r\n${body}\r\n`);
+    }
+    other.send("HMSG A _r 12 13\r\nNATS/1.0\r\n\r\nx\r\n");
+    expect(holds.readLog(here.account, 0)).toMatchObject([{ body: "{}" }, { isResponse: true }]);
   });
 
   test("an observer sees only forwarded messages, and is no responder", () => {

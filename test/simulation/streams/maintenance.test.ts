@@ -15,13 +15,13 @@ import {
 } from "../../../src/jetstream/holding/stream-hold.ts";
 import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
 import { Server } from "../../../src/server/server.ts";
+import { seeds } from "../../support/seeds.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
 import { PlannedRun, plannedEvents } from "./planned-run.ts";
-import { runWithHistory } from "./stories.ts";
-import { seeds } from "../../support/seeds.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
+import { runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const stream = {
@@ -225,8 +225,63 @@ test("no client of a leaf node or of a server without JetStream notices a step-d
   });
 }, 120_000);
 
+test("no client of a hub notices a step-down, a restart or a scaling in a leaf cluster", async () => {
+  const regions = ["C", "C", "C", "L", "L", "L"];
+  const cluster = new StreamCluster(588, [...regions.keys()], {}, regions, "leafnodes");
+  await cluster.play(async () => {
+    const placement = { cluster: "L" };
+    cluster.delay(10);
+    await prepare(cluster, { placement });
+    const first = await leaderOf(cluster);
+    const [atLeaf = 0] = [3, 4, 5].filter((at) => at !== first);
+    await expectUnnoticed(cluster, clientsAt(cluster, [atLeaf, 0, 1]), async () => {
+      await cluster.stop(first);
+      cluster.kill(first);
+      cluster.start(first);
+      await untilHealthy(cluster);
+      await stepDown(cluster);
+      await update(cluster, { placement, num_replicas: 1 });
+    });
+  });
+}, 120_000);
+
+test.each(["kill", "freeze"])(
+  "every direct get has one response after the %s of a follower",
+  async (fault) => {
+    const cluster = new StreamCluster(589);
+    await cluster.play(async () => {
+      await prepare(cluster);
+      const follower = ((await leaderOf(cluster)) + 1) % 3;
+      cluster.start(3);
+      const client = cluster.client(3);
+      await untilHealthy(cluster);
+      cluster.delayAll(20);
+      const responses: string[] = [];
+      client.subscribe("_INBOX.get.*", ({ subject, body }) => responses.push(`${subject} ${body}`));
+      const inboxes = Array.from({ length: 100 }, (_, at) => `_INBOX.get.${at}`);
+      for (const [at, inbox] of inboxes.entries()) {
+        const [suffix, body] = at % 2 === 0 ? [".s.fixed", ""] : ["", '{"seq":1}'];
+        client.publish(`$JS.API.DIRECT.GET.S${suffix}`, body, inbox);
+        await cluster.pause(2);
+        if (at === 70) {
+          fault === "kill" ? cluster.kill(follower) : cluster.machine(follower).freeze();
+        }
+      }
+      await cluster.pause(fault === "kill" ? 1000 : 4000);
+      expect(responses.sort()).toEqual(inboxes.map((inbox) => `${inbox} fixed`).sort());
+    });
+  },
+  120_000,
+);
+
 test("clients on both sides can publish after a stream has moved between a hub and a leaf cluster", async () => {
-  const cluster = new StreamCluster(587, [0, 1, 2, 3, 4], {}, ["C", "C", "C", "L", "L"], "leafnodes");
+  const cluster = new StreamCluster(
+    587,
+    [0, 1, 2, 3, 4],
+    {},
+    ["C", "C", "C", "L", "L"],
+    "leafnodes",
+  );
   await cluster.play(async () => {
     await prepare(cluster, { num_replicas: 2 });
     const clients = clientsAt(cluster, [0, 3]);

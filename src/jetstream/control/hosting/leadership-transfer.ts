@@ -7,6 +7,7 @@ import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
+import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { Holding } from "../../holding/holding.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
@@ -121,16 +122,20 @@ export class LeadershipTransfer {
         this.#timers.after(transferMillis, () => isCurrent() && this.#resume(local));
       }
     };
-    this.#pauses.pause(
-      { account: stream.account, stream: stream.name },
-      () => isCurrent() && stream.ingest.isListening,
-      () => this.#quieten(local, proceed),
-    );
+    const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
+    const quieten = (isHidden: boolean): unknown =>
+      isCurrent() && this.#quieten(local, isHidden, proceed);
+    if (stream.ingest.isListening) {
+      this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, () =>
+        this.#holding.holdAtHubs(heldStreamOf(stream), quieten),
+      );
+    } else {
+      quieten(this.#holding.hidesHandovers(stream.account));
+    }
   }
 
-  #quieten(local: AccountStream, onQuiet: () => void): void {
+  #quieten(local: AccountStream, isHidden: boolean, onQuiet: () => void): void {
     const { stream } = local;
-    const isHidden = this.#holding.hidesHandovers(local.access.account);
     if (stream !== null) {
       stream.publishing.isHeldElsewhere = isHidden;
     }
@@ -174,7 +179,7 @@ export class LeadershipTransfer {
     for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
         running.add(local);
-        this.#quieten(local, () => running.delete(local));
+        this.#quieten(local, true, () => running.delete(local));
       }
     }
     return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));

@@ -1,0 +1,73 @@
+// On a server of a leaf cluster, asks the hubs to hold and to release the messages of the streams that it leads (link-notices.ts).
+
+import { encode } from "../../codec.ts";
+import { idOf, type StreamName } from "../../stream/stream-name.ts";
+import type { HeldStream } from "../held-stream.ts";
+import type { HoldingDeps } from "../holding-deps.ts";
+import { linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
+
+/** A leader in a leaf cluster waits this long for its hubs to confirm that they hold a stream's messages. */
+const maxHubConfirmMillis = 1000;
+
+interface Request {
+  readonly awaited: Set<NoticeLink>;
+  readonly timer: Disposable;
+  readonly onDone: (isHeld: boolean) => void;
+}
+
+export class HubRequests {
+  readonly #deps: HoldingDeps;
+  /** By round. */
+  readonly #requests: Map<number, Request> = new Map();
+  /** The ids of the streams that this server is handing over. */
+  readonly #leaving: Set<string> = new Set();
+  #lastRound = 0;
+
+  constructor(deps: HoldingDeps) {
+    this.#deps = deps;
+  }
+
+  /** Calls `onDone` once, with true if no more messages will arrive from any hub. */
+  hold(stream: HeldStream, onDone: (isHeld: boolean) => void): void {
+    const { hubLinksOf, timers } = this.#deps;
+    const links = hubLinksOf(stream.account);
+    const round = ++this.#lastRound;
+    const notice = encode(linkNoticeCodec, { kind: "leaving", stream, round });
+    this.#leaving.add(idOf(stream));
+    if (links.length > 0 && links.every((link) => link.sendNotice(notice))) {
+      const timer = timers.after(maxHubConfirmMillis, () => this.#conclude(round, false));
+      this.#requests.set(round, { awaited: new Set(links), timer, onDone });
+    } else {
+      onDone(links.length === 0);
+    }
+  }
+
+  onHolding(link: NoticeLink, round: number, isHeld: boolean): void {
+    const awaited = this.#requests.get(round)?.awaited;
+    if (awaited?.delete(link) && (awaited.size === 0 || !isHeld)) {
+      this.#conclude(round, isHeld);
+    }
+  }
+
+  #conclude(round: number, isHeld: boolean): void {
+    const request = this.#requests.get(round);
+    this.#requests.delete(round);
+    request?.timer[Symbol.dispose]();
+    request?.onDone(isHeld);
+  }
+
+  /** The notice follows the stream's subscription interest, which is written at the end of the turn. */
+  serving(stream: StreamName): void {
+    const { hubLinksOf, timers } = this.#deps;
+    const id = idOf(stream);
+    for (const link of hubLinksOf(stream.account)) {
+      const notice = encode(linkNoticeCodec, { kind: "leading", id });
+      timers.after(0, () => this.#leaving.has(id) || link.sendNotice(notice));
+    }
+  }
+
+  /** The handover has ended, with or without success. */
+  ended(stream: StreamName): void {
+    this.#leaving.delete(idOf(stream));
+  }
+}

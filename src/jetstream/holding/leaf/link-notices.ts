@@ -1,0 +1,34 @@
+// Defines the notices with which a stream's leader in a leaf cluster has its hub hold the stream's messages during a planned change.
+//
+//   leaf cluster                            hub
+//   wants to hand over      -- leaving -->  all its servers hold the stream's messages
+//                          <-- holding --   after all earlier messages
+//   the next leader serves  -- leading -->  all its servers release them
+
+import { type Codec, flag, number, text, variants } from "../../codec.ts";
+import { type HeldStream, heldStreamCodec } from "../held-stream.ts";
+
+/** Streams and their ids have the account names of the leaf cluster. */
+export type LinkNotice =
+  | { readonly kind: "leaving"; readonly stream: HeldStream; readonly round: number }
+  /** Without `isHeld`, the hub cannot hold the messages. */
+  | { readonly kind: "holding"; readonly round: number; readonly isHeld: boolean }
+  | { readonly kind: "leading"; readonly id: string };
+
+export const linkNoticeCodec: Codec<LinkNotice> = variants<LinkNotice>({
+  leaving: [0, { stream: heldStreamCodec, round: number }],
+  holding: [1, { round: number, isHeld: flag }],
+  leading: [2, { id: text() }],
+});
+
+/** Either end of a leaf node link. */
+export interface NoticeLink {
+  readonly account: { readonly name: string } | null;
+  readonly remoteCluster: string;
+  /** The peer is this server's hub. */
+  readonly isSpoke: boolean;
+  /** Whether the link's permissions let every subject of the pattern go to the peer. */
+  maySendAll(pattern: string): boolean;
+  /** Returns false if the peer does not understand notices, or if this one is too long. */
+  sendNotice(notice: Uint8Array): boolean;
+}
