@@ -21,6 +21,7 @@ var (
 	speed      = flag.Float64("speed", 1, "multiplies the pace of the applications: more hits rare moments, 0.5 suits a busy machine")
 	patience   = flag.Duration("patience", 35*time.Second, "how long to wait for applications to recover")
 	verbose    = flag.Bool("v", false, "log each step, error and long pause, and keep the servers' logs and stores")
+	backlog    = flag.Int("backlog", 0, "the number of messages, on 100,000 subjects, with which the stream LOG begins")
 	jsCommand  = flag.String("js", "bun nats-js.ts", "the command of the js- applications")
 	pyCommand  = flag.String("py", "python3 nats_py.py", "the command of the py- applications")
 

@@ -59,6 +59,13 @@ func createAssets(c *cluster) {
 	files := insist("creating an object store", func() (jetstream.ObjectStore, error) {
 		return o.js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "FILES", Replicas: 3, Placement: placement})
 	})
+	for i := range *backlog {
+		subject := fmt.Sprint("log.backlog.", i%100_000)
+		check(o.js.Conn().Publish(subject, fixedObject[:100]))
+		if i%5000 == 0 {
+			insist("filling LOG", func() (*jetstream.PubAck, error) { return o.js.Publish(ctx, subject, nil) })
+		}
+	}
 	fixed := openBucket(o.js, "FIXED")
 	for i := range fixedKeys {
 		insist("putting a key", func() (uint64, error) { return fixed.PutString(ctx, fmt.Sprint(i), fmt.Sprint(i)) })
