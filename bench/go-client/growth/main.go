@@ -16,21 +16,23 @@ import (
 )
 
 var shapes = map[string]func(size int){
-	"subjects":  subjects,
-	"restart":   restartWithSubjects,
-	"rare":      rare,
-	"bucket":    bucket,
-	"consumers": consumers,
-	"watchers":  watchers,
-	"lagging":   lagging,
-	"pending":   pending,
-	"schedules": schedules,
-	"ttl":       ttl,
-	"ids":       ids,
-	"memory":    memory,
-	"slowsubs":  slowSubscribers,
-	"slowdisk":  slowDisk,
-	"stopped":   stoppedFollower,
+	"subjects":   subjects,
+	"restart":    restartWithSubjects,
+	"rare":       rare,
+	"bucket":     bucket,
+	"consumers":  consumers,
+	"watchers":   watchers,
+	"lagging":    lagging,
+	"pending":    pending,
+	"schedules":  schedules,
+	"ttl":        ttl,
+	"ids":        ids,
+	"memory":     memory,
+	"slowsubs":   slowSubscribers,
+	"slowdisk":   slowDisk,
+	"stopped":    stoppedFollower,
+	"operations": operations,
+	"overdue":    overdue,
 }
 
 var (

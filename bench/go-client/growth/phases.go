@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"syscall"
 	"time"
 
@@ -80,6 +81,9 @@ func rest() {
 
 // idle first lets the server finish what the load has left, such as syncing the files of new consumers.
 func idle() {
+	if os.Getenv("NO_IDLE") != "" {
+		return
+	}
 	phase("settle", func() { time.Sleep(20 * time.Second) })
 	phase("idle", func() { time.Sleep(10 * time.Second) })
 }

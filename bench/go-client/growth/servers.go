@@ -38,6 +38,7 @@ func startServers() {
 	for _, s := range servers {
 		config := fmt.Sprintf("server_name: %s\nlisten: %s\nhttp: %s\njetstream { store_dir: %q, limits { default_max_consumers: 1000000 }, %s }\n",
 			s.name, s.address, s.monitor, s.path(""), os.Getenv("JETSTREAM"))
+		config += os.Getenv("CONFIG") + "\n"
 		if replicas > 1 {
 			config += fmt.Sprintf("cluster { name: c, listen: %s, routes: [%s] }\n", s.route, strings.Join(routes, ", "))
 		}
