@@ -13,6 +13,8 @@ import type { SyncGate } from "./sync-gate.ts";
 /** The header holds the magic number "MDG1" (little-endian) and the content length. */
 const headBytes = 8;
 const tailBytes = 8;
+/** Longer content is written without being copied into its frame. */
+const maxCopiedBytes = 256 * 1024;
 const magic = 0x3147444d;
 /** The suffix of the temporary file that holds the new content until it is durable. */
 export const temporarySuffix = ".tmp";
@@ -65,7 +67,7 @@ function startReplace(
 ): void {
   const temporary = `${directory}/${name}${temporarySuffix}`;
   const above = directories.make(directory);
-  const file = writeTemporary(disk, temporary, framed(content, checksum));
+  const file = writeTemporary(disk, temporary, content, checksum);
   file.sync((failure) => {
     file[Symbol.dispose]();
     gate.leave();
@@ -90,7 +92,7 @@ export function replaceUnsynced(
 ): void {
   directories.make(path.slice(0, path.lastIndexOf("/")));
   const temporary = `${path}${temporarySuffix}`;
-  writeTemporary(disk, temporary, framed(content, checksum))[Symbol.dispose]();
+  writeTemporary(disk, temporary, content, checksum)[Symbol.dispose]();
   disk.rename(temporary, path);
 }
 
@@ -103,7 +105,7 @@ export function replaceFileNow(
 ): void {
   const temporary = `${directory}/${name}${temporarySuffix}`;
   directories.make(directory);
-  const file = writeTemporary(disk, temporary, framed(content, checksum));
+  const file = writeTemporary(disk, temporary, content, checksum);
   try {
     file.syncNow();
   } finally {
@@ -113,10 +115,21 @@ export function replaceFileNow(
   directories.settleNow(directory);
 }
 
-function writeTemporary(disk: Disk, path: string, bytes: Uint8Array): DiskFile {
+function writeTemporary(
+  disk: Disk,
+  path: string,
+  content: Uint8Array,
+  checksum: RecordChecksum,
+): DiskFile {
+  const parts =
+    content.length > maxCopiedBytes ? frameParts(content, checksum) : [framed(content, checksum)];
   const file = disk.openFile(path, "create");
   try {
-    file.write(bytes, 0, bytes.length, 0);
+    let position = 0;
+    for (const part of parts) {
+      file.write(part, 0, part.length, position);
+      position += part.length;
+    }
   } catch (failure) {
     file[Symbol.dispose]();
     throw failure;
@@ -153,12 +166,15 @@ export function unframed(bytes: Uint8Array, checksum: RecordChecksum): Uint8Arra
 }
 
 export function framed(content: Uint8Array, checksum: RecordChecksum): Uint8Array {
+  return concatBytes(frameParts(content, checksum));
+}
+
+function frameParts(content: Uint8Array, checksum: RecordChecksum): readonly Uint8Array[] {
   const head = new Uint8Array(headBytes);
   const headView = new DataView(head.buffer);
   headView.setUint32(0, magic, true);
   headView.setUint32(4, content.length, true);
-  const bytes = concatBytes([head, content, new Uint8Array(tailBytes)]);
-  const end = bytes.length - tailBytes;
-  new DataView(bytes.buffer).setBigUint64(end, checksum.of(bytes.subarray(0, end)), true);
-  return bytes;
+  const tail = new Uint8Array(tailBytes);
+  new DataView(tail.buffer).setBigUint64(0, checksum.ofParts([head, content]), true);
+  return [head, content, tail];
 }

@@ -21,6 +21,8 @@ const maxCount = 1 << 26;
 
 /** A sync is started after this many bytes, and awaited before the next one, so that syncs of the log never wait for much more. */
 const maxUnsyncedBytes = 1 << 24;
+/** The bytes that a turn writes while the log is being closed. */
+const finalStepBytes = 1 << 23;
 
 /** Writes a checkpoint in steps. No method throws; a disk error is the result of the final sync. */
 export class CheckpointWriter {
@@ -88,9 +90,14 @@ export class CheckpointWriter {
     });
   }
 
-  /** Writes the rest at once and syncs it. Resolves to the reason for a failure, or null. */
-  complete(): Promise<string | null> {
-    this.#attempt(() => this.#writeSome(Number.POSITIVE_INFINITY));
+  /** Writes the rest and syncs it. Other streams are served during the syncs in between. Resolves to the reason for a failure, or null. */
+  async complete(): Promise<string | null> {
+    this.#attempt(() => this.#writeSome(finalStepBytes));
+    while (!this.isWritten) {
+      this.#startSync();
+      await new Promise<void>((resolve) => this.#whenIdle(resolve));
+      this.#attempt(() => this.#writeSome(finalStepBytes));
+    }
     return new Promise((resolve) => this.sync(resolve));
   }
 
