@@ -116,6 +116,20 @@ export class VarintReader {
     return start;
   }
 
+  /** Skips up to `max` copies of the input that was read from `start` on, and returns their number. */
+  skipRepeats(start: number, max: number): number {
+    const bytes = this.#bytes;
+    const length = this.#at - start;
+    const end = Math.min(bytes.length, this.#at + length * max) | 0;
+    let at = this.#at;
+    while (at < end && bytes[at] === bytes[at - length]) {
+      at++;
+    }
+    const copies = ((at - this.#at) / length) | 0;
+    this.#at += copies * length;
+    return copies;
+  }
+
   text(): string {
     const start = this.skip(this.size());
     return byteTextAt(this.#bytes, start, this.#at - start);

@@ -72,14 +72,14 @@ export class VarintWriter {
   }
 
   byte(value: number): void {
-    this.#reserve(1);
+    this.reserve(1);
     this.#bytes[this.#length] = value;
     this.#length++;
   }
 
   /** Writes `length` bytes that alternate between two values. */
   repeat(even: number, odd: number, length: number): void {
-    this.#reserve(length);
+    this.reserve(length);
     const bytes = this.#bytes;
     const start = this.#length;
     for (let offset = 0; offset < length; offset++) {
@@ -88,9 +88,20 @@ export class VarintWriter {
     this.#length += length;
   }
 
+  /** Appends so many copies of the output from `start` on. */
+  repeatFrom(start: number, copies: number): void {
+    const end = this.#length + (this.#length - start) * copies;
+    this.reserve(end - this.#length);
+    while (this.#length < end) {
+      const length = Math.min(this.#length - start, end - this.#length);
+      this.#bytes.copyWithin(this.#length, start, start + length);
+      this.#length += length;
+    }
+  }
+
   /** Writes a non-negative integer. */
   number(value: number): void {
-    this.#reserve(8);
+    this.reserve(8);
     let rest = value;
     let at = this.#length;
     const bytes = this.#bytes;
@@ -126,7 +137,7 @@ export class VarintWriter {
       this.#borrowed.push({ at: this.#length, bytes });
       return;
     }
-    this.#reserve(length);
+    this.reserve(length);
     if (start === 0 && length === bytes.length) {
       this.#bytes.set(bytes, this.#length);
     } else {
@@ -137,7 +148,7 @@ export class VarintWriter {
 
   /** Starts a range whose length is not known yet. Returns the value to pass to `endRange` after its content is written. */
   beginRange(): number {
-    this.#reserve(paddedBytes);
+    this.reserve(paddedBytes);
     this.#length += paddedBytes;
     return this.#length;
   }
@@ -159,7 +170,7 @@ export class VarintWriter {
   text(byteText: string): void {
     const { length } = byteText;
     this.number(length);
-    this.#reserve(length);
+    this.reserve(length);
     for (let at = 0; at < length; at++) {
       this.#bytes[this.#length + at] = byteText.charCodeAt(at);
     }
@@ -169,7 +180,7 @@ export class VarintWriter {
   /** Like `text`. */
   textBytes(text: TextBytes): void {
     this.number(text.length);
-    this.#reserve(text.length);
+    this.reserve(text.length);
     text.writeTo(this.#bytes, this.#length);
     this.#length += text.length;
   }
@@ -187,7 +198,8 @@ export class VarintWriter {
     }
   }
 
-  #reserve(length: number): void {
+  /** Makes space for this many more bytes. */
+  reserve(length: number): void {
     const wanted = this.#length + length;
     if (wanted > this.#bytes.length) {
       this.moveTo(new Uint8Array(Math.max(firstCapacity, this.#bytes.length * 2, wanted)));

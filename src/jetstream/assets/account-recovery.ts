@@ -78,6 +78,10 @@ export function* recoverStream(
   }
   for (const consumer of found.consumers) {
     recoverConsumer(local, consumer, where, log);
+    // Under another policy, an acknowledgement could remove a message that one of the remaining consumers needs.
+    if (description.config.retention === "limits") {
+      yield;
+    }
   }
   // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
   if (local.offlineReason === "") {

@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
+import type { TurnWork } from "../../base/turn-work.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
@@ -18,7 +19,11 @@ import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
+/** A new leader starts this many consumers even if the turn has no time left, so most streams serve at once. */
+const startBatchSize = 32;
+
 export interface LeaderConsumersDeps {
+  readonly longWork: TurnWork;
   /** Creates an empty consumer set. */
   readonly make: (log: ConsumerLog) => AccountConsumers;
   /** Called when consumers have changes in this turn, which are appended to the log at its end. */
@@ -46,7 +51,9 @@ export class LeaderConsumers implements ConsumerHost {
       isLogged: (name) => this.replica?.consumers.has(name) === true,
       adopt: (description, snapshot) => {
         const { current } = this;
-        if (current?.closedError === null && current.find(description.name) === null) {
+        const { name } = description;
+        const exists = current?.find(name) !== null || this.replica?.consumers.has(name) === true;
+        if (current?.closedError === null && !exists) {
           current.adopt(description, snapshot);
         }
       },
@@ -92,19 +99,30 @@ export class LeaderConsumers implements ConsumerHost {
     return count;
   }
 
-  lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease): void {
+  lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease, onStarted: () => void): void {
     const log = new LeadershipLog(entries, lease, this.announced, this.#deps.onTurnEnded);
     const consumers = this.#deps.make(log);
     this.#leadership = { log, consumers };
-    for (const [name, consumer] of replica.consumers) {
-      const { config, createdNanos } = consumer;
-      if (config !== null) {
-        consumers
-          .adopt({ name, config, createdNanos }, consumer.snapshot())
-          .inherit(consumer.activity, consumer.movedMillis);
+    const { longWork } = this.#deps;
+    const waiting = replica.consumers.entries();
+    const startSome = replica.stream.guarded(() => {
+      for (let count = 0; consumers.closedError === null; count++) {
+        if (count >= startBatchSize && longWork.isSpent) {
+          return true;
+        }
+        const next = waiting.next();
+        if (next.done === true) {
+          this.announced.lead();
+          onStarted();
+          break;
+        }
+        takeOver({ log, consumers }, ...next.value);
       }
+      return false;
+    });
+    if (startSome() === true) {
+      longWork.add(startSome);
     }
-    this.announced.lead();
   }
 
   stopLeading(): void {
@@ -113,6 +131,33 @@ export class LeaderConsumers implements ConsumerHost {
     leadership?.log.end();
     void leadership?.consumers.stop("leadership");
   }
+}
+
+function takeOver({ log, consumers }: Leadership, name: string, replica: ConsumerReplica): void {
+  const { config, createdNanos } = replica;
+  // An announced consumer may have been started and logged between two steps.
+  if (config !== null && consumers.find(name) === null) {
+    log.inherited = replica;
+    consumers
+      .adopt({ name, config, createdNanos }, replica.snapshot())
+      .inherit(replica.activity, replica.movedMillis);
+    log.inherited = null;
+  }
+}
+
+/** Whether a consumer that was started from this replica still has its state. Starting may drop messages and move the position. */
+function isUnchanged({ ledger, resume }: LoggedConsumer, replica: ConsumerReplica): boolean {
+  const logged = replica.ledger;
+  return (
+    resume === replica.resume &&
+    ledger.order === null &&
+    ledger.deliveredConsumer === logged.deliveredConsumer &&
+    ledger.deliveredStream === logged.deliveredStream &&
+    ledger.floorConsumer === logged.floorConsumer &&
+    ledger.floorStream === logged.floorStream &&
+    ledger.pending.size === logged.pending.size &&
+    ledger.exceeded.size === logged.exceeded.size
+  );
 }
 
 /** Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated. */
@@ -164,6 +209,8 @@ export class FollowerConsumer implements ApiConsumer {
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
+  /** The replica of the consumer that is being taken over. */
+  inherited: ConsumerReplica | null = null;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
   readonly #announced: AnnouncedConsumers;
@@ -187,7 +234,10 @@ class LeadershipLog implements ConsumerLog {
 
   began(consumer: LoggedConsumer): LedgerRecorder {
     assert(this.#log !== null, "a consumer cannot start after leadership has ended");
-    return this.#log.began(consumer);
+    return this.#log.began(
+      consumer,
+      this.inherited !== null && isUnchanged(consumer, this.inherited),
+    );
   }
 
   moved(consumer: LoggedConsumer): void {

@@ -66,6 +66,7 @@ export function hostReplica(
       return made.local.consumersWith(log);
     },
     onTurnEnded,
+    longWork: deps.longWork,
     group: () => replicated.group,
   });
   const replicated: ReplicatedStream = new ReplicatedStream({
@@ -88,10 +89,12 @@ export function hostReplica(
       },
     },
     consumers: {
-      lead: (replica, log, lease) => {
+      lead: (replica, log, lease, onStarted) => {
         made.local?.forgetUpdate();
-        consumers.lead(replica, log, lease);
-        onLead();
+        consumers.lead(replica, log, lease, () => {
+          onLead();
+          onStarted();
+        });
       },
       stopLeading: () => consumers.stopLeading(),
       announced: consumers.announced,

@@ -41,7 +41,7 @@ const graceMillis = 100;
 const graceRangeMillis = 900;
 
 /** The most due messages handled when the timer fires. The rest are left for a later turn. */
-const dueBatchSize = 65_536;
+const dueBatchSize = 8192;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;

@@ -1,6 +1,8 @@
 // Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and server removals. A group's
 // leader publishes for it. Without a leader, the reachable voter with the lowest ID does.
 
+import { forEachInBatches, inTurns } from "../../base/gradual.ts";
+import type { TurnWork } from "../../base/turn-work.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
@@ -16,8 +18,11 @@ const checkMillis = 1000;
 /** The ticks without a leader after which the quorum counts as lost, and the number of checks before the advisory is repeated. */
 const lostTicks = 100;
 const repeatChecks = 13;
+/** The advisories about consumers that one step sends. */
+const consumerBatchSize = 32;
 
 export interface ClusterAdvisoriesDeps extends ControlDeps {
+  readonly longWork: TurnWork;
   readonly domain: () => string;
   readonly view: ClusterView;
   /** Publishes advisories in the system account. */
@@ -35,6 +40,7 @@ export class ClusterAdvisories implements Disposable {
   /** The number of checks since the last quorum-lost advisory of each group. */
   readonly #lost: Map<ReplicaGroup, number> = new Map();
   #metaLeader = "";
+  #isDisposed = false;
 
   constructor(deps: ClusterAdvisoriesDeps) {
     this.#deps = deps;
@@ -42,6 +48,7 @@ export class ClusterAdvisories implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#isDisposed = true;
     this.#ticker[Symbol.dispose]();
   }
 
@@ -115,15 +122,26 @@ export class ClusterAdvisories implements Disposable {
       stream,
       ...members,
     });
-    for (const { name: consumer } of local.consumers()) {
-      this.#announceConsumerLeader(group, account, stream, consumer);
-    }
+    this.#eachConsumer(local, (consumer) =>
+      this.#announceConsumerLeader(group, account, stream, consumer),
+    );
     const { log, term } = group;
     if (log.marker.index === 0 && log.termAt(1) === term) {
       ofAccount(account)?.stream(stream, "create");
     } else if (log.marker.index === 1 && log.termAt(2) === term) {
       // The stream was scaled up from one replica, which had no log.
       ofAccount(account)?.stream(stream, "modify");
+    }
+  }
+
+  #eachConsumer(local: AccountStream, announce: (consumer: string) => void): void {
+    const announcing = forEachInBatches([...local.consumers()], consumerBatchSize, ({ name }) => {
+      if (!this.#isDisposed) {
+        announce(name);
+      }
+    });
+    if (announcing.next().done !== true) {
+      inTurns(announcing, this.#deps.longWork);
     }
   }
 
@@ -199,10 +217,10 @@ export class ClusterAdvisories implements Disposable {
       `JetStream cluster stream '${account} > ${stream}' has NO quorum, stalled: a majority of its replicas must be running`,
     );
     const members = { replicas: view.membersOf(group), domain: this.#domain };
-    for (const { name: consumer } of local.consumers()) {
+    this.#eachConsumer(local, (consumer) => {
       const subject = `CONSUMER.QUORUM_LOST.${stream}.${consumer}`;
       this.#send(account, subject, "consumer_quorum_lost", { stream, consumer, ...members });
-    }
+    });
     const subject = `STREAM.QUORUM_LOST.${stream}`;
     this.#send(account, subject, "stream_quorum_lost", { stream, ...members });
   }

@@ -19,7 +19,7 @@ export type Destination =
   | { readonly kind: "wait" | "unavailable" | "offline" };
 
 export interface RequestRoutingDeps extends ControlDeps {
-  /** Whether the stream's replica here is being opened, promoted or demoted. */
+  /** Whether the stream's replica here is being opened, promoted or demoted, or is starting its consumers. */
   readonly isInTransition: (account: string, stream: string) => boolean;
 }
 

@@ -40,7 +40,7 @@ export class ConsumerRecorder implements ConsumerLog {
     return this.#changes.has(name);
   }
 
-  began(consumer: LoggedConsumer): LedgerRecorder {
+  began(consumer: LoggedConsumer, isLogged = false): LedgerRecorder {
     const { clock } = consumer;
     const changes = new ChangeWriter(
       consumer.ledger,
@@ -58,8 +58,10 @@ export class ConsumerRecorder implements ConsumerLog {
     const { name } = consumer;
     changes.onFirstChange = (): void => void this.#changed.add(name);
     this.#changes.set(name, changes);
-    this.configured(consumer);
-    this.moved(consumer);
+    if (!isLogged) {
+      this.configured(consumer);
+      this.moved(consumer);
+    }
     return changes;
   }
 
@@ -161,12 +163,17 @@ export function consumerEntry(
   bytes: Uint8Array,
 ): Uint8Array {
   writer.clear();
+  beginConsumerEntry(writer, name, change);
+  writer.range(bytes, 0, bytes.length);
+  return writer.copy();
+}
+
+/** The change's bytes must follow as a range. */
+export function beginConsumerEntry(writer: VarintWriter, name: string, change: number): void {
   writer.byte(entryVersion);
   writer.byte(entryKind.consumer);
   writer.text(name);
   writer.byte(change);
-  writer.range(bytes, 0, bytes.length);
-  return writer.bytes.slice();
 }
 
 /** Returns the log entries that recreate these consumers, with their current state, on another server. */

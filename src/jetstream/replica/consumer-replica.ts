@@ -21,6 +21,8 @@ import { consumerChange } from "./entry-layout.ts";
 export class ConsumerReplica implements StreamListener {
   filter: SubjectFilter = SubjectFilter.all;
   config: ConsumerConfig | null = null;
+  /** The log entry that set `config`. Encoding thousands of them for every save would stall the server. */
+  configEntry: Uint8Array | null = null;
   createdNanos = 0n;
   /** The consumer is running on this server, so the running instance decides which messages are still needed. */
   isLocalLeader = false;

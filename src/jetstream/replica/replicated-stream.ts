@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -34,6 +35,7 @@ import {
   removeFlag,
 } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
+import { originEntries } from "./entry-writer.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
@@ -43,8 +45,8 @@ import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
 
 /** Runs a stream's consumers while this server is the stream leader. */
 export interface ConsumerHost {
-  /** Starts the consumers from the state that the log gives them. */
-  lead(replica: StreamReplica, log: ConsumerLog, lease: Lease): void;
+  /** Starts the consumers from the state that the log gives them. Many take several turns; `stopLeading` cancels that. */
+  lead(replica: StreamReplica, log: ConsumerLog, lease: Lease, onStarted: () => void): void;
   /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
   readonly announced?: AnnouncedConsumers;
@@ -69,6 +71,8 @@ export interface ReplicatedStreamDeps {
 
 /** A replica that missed more erasures than this removes the older messages without overwriting them. */
 const maxErasures = 10_000;
+/** Each second counts as this many applied bytes towards the next save. A smaller progress file is saved whenever the log asks. */
+const savedBytesPerSecond = 512 * 1024;
 
 export class ReplicatedStream implements ReplicatedState {
   readonly stream: Stream;
@@ -98,7 +102,11 @@ export class ReplicatedStream implements ReplicatedState {
   /** Synced message ids were missing at startup, and no snapshot has brought them since. */
   #hasLostIds = false;
   #isSaving = false;
+  /** The size of the last progress file, and the bytes to apply before writing it again is worth its cost. */
+  #savedBytes = 0;
+  #bytesUntilSave = 0;
   #isLeading = false;
+  #isStarting = false;
 
   constructor(deps: ReplicatedStreamDeps) {
     this.#deps = deps;
@@ -125,8 +133,22 @@ export class ReplicatedStream implements ReplicatedState {
     this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
   }
 
+  /** Loads the saved consumers and source positions. It must end before the replica joins its group. */
+  *recoverEntries({ entries, index }: SavedProgress): Gradual<void> {
+    try {
+      yield* this.replica.take(entries, index);
+    } catch (error) {
+      this.contain(error);
+    }
+  }
+
   get isLeading(): boolean {
-    return this.#isLeading;
+    return this.#isLeading && !this.#isStarting;
+  }
+
+  /** This replica has been elected and is starting its consumers. The stream does not serve clients yet. */
+  get isStarting(): boolean {
+    return this.#isStarting;
   }
 
   /** Periodic maintenance, called once a second. */
@@ -137,6 +159,7 @@ export class ReplicatedStream implements ReplicatedState {
       return;
     }
     this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
+    this.#bytesUntilSave -= savedBytesPerSecond;
     this.#repair?.tick();
     this.#deps.consumers.announced?.maintain();
     this.#reads.checkVerified();
@@ -219,6 +242,7 @@ export class ReplicatedStream implements ReplicatedState {
         return false;
       }
       this.#note(at, bytes);
+      this.#bytesUntilSave -= bytes.length;
     }
     this.#applied = index;
     this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
@@ -250,6 +274,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.#erased.add(entry);
       // The entry that stored the erased message must not stay readable in the journal.
       this.group?.purge(index);
+      this.#bytesUntilSave = 0;
     } else if (isConfiguration(entry)) {
       this.#configuration = { entry: entry.slice(), index };
     }
@@ -257,10 +282,16 @@ export class ReplicatedStream implements ReplicatedState {
 
   lead(_term: number): void {
     this.#isLeading = true;
-    this.replica.isLocalLeader = true;
+    this.#isStarting = true;
     const lease = this.group?.lease ?? null;
     assert(lease !== null, "the leader has no lease");
-    this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease);
+    this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease, () => this.#serve());
+  }
+
+  #serve(): void {
+    this.#isStarting = false;
+    // Until now, the replicas of the consumers have kept the messages that they need.
+    this.replica.isLocalLeader = true;
     this.stream.start();
     if (this.#configuration === null) {
       // Each replica was opened with the assignment that its server had then, and those may differ.
@@ -275,6 +306,7 @@ export class ReplicatedStream implements ReplicatedState {
   stopLeading(): void {
     if (this.#isLeading) {
       this.#isLeading = false;
+      this.#isStarting = false;
       this.replica.isLocalLeader = false;
       this.#committer.abandon();
       this.stream.stop();
@@ -318,7 +350,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   makeDurable(): void {
-    if (!this.#isSaving) {
+    if (!this.#isSaving && this.#bytesUntilSave <= 0) {
       this.#save(() => undefined);
     }
   }
@@ -367,7 +399,9 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   #content(): Uint8Array {
-    return progressOf({
+    const writer = new VarintWriter();
+    writer.reserve(2 * this.#savedBytes);
+    writeProgress(writer, {
       index: this.#applied,
       stored: this.#stored,
       lastSequence: this.#storedSequence,
@@ -376,19 +410,22 @@ export class ReplicatedStream implements ReplicatedState {
       tier: this.#storedTier,
       isUnverified: this.#repair?.isVerified === false,
       configuration: this.#configuration?.entry ?? null,
-      entries: [...this.#erased.entries, ...this.replica.entries()],
+      entries: [...this.#erased.entries, ...originEntries(this.stream)],
     });
+    this.replica.writeConsumers(writer);
+    this.#savedBytes = writer.length;
+    this.#bytesUntilSave = writer.length - savedBytesPerSecond;
+    return writer.bytes;
   }
 
   #recover(saved: SavedProgress): void {
-    const { index, stored, lastSequence, idsIndex, removals, entries, erasures } = saved;
+    const { index, stored, lastSequence, idsIndex, removals, erasures } = saved;
     this.#configuration = saved.configuration && { entry: saved.configuration, index };
     const { state } = this.stream.store;
     this.hasLostRemovals = saved.isUnverified || state.lastSequence - state.messages < removals;
     for (const erasure of erasures) {
       this.#erased.add(erasure);
     }
-    this.replica.take(entries, index);
     this.#hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
     const { epoch, uploadedSequence } = tierProgressOf(this.stream);
     const hasLostTier = epoch < saved.tier.epoch || uploadedSequence < saved.tier.uploadedSequence;
@@ -451,7 +488,7 @@ export class ReplicatedStream implements ReplicatedState {
       },
       finish: (onDone) => {
         if (isWhole) {
-          isWhole = replica.take(last, index);
+          isWhole = atOnce(replica.take(last, index));
         }
         if (isWhole) {
           this.#applied = index;
@@ -543,6 +580,12 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
 
 /** Encodes the contents of a replica's progress file. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
+  const writer = new VarintWriter();
+  writeProgress(writer, progress);
+  return writer.bytes;
+}
+
+function writeProgress(writer: VarintWriter, progress: ReplicaProgress): void {
   const { index, stored, configuration, entries } = progress;
   const sequence = new VarintWriter();
   sequence.byte(sequenceRecordTag);
@@ -554,14 +597,12 @@ export function progressOf(progress: ReplicaProgress): Uint8Array {
     sequence.number(progress.tier.epoch);
     sequence.number(progress.tier.uploadedSequence);
   }
-  const writer = new VarintWriter();
   writer.number(index);
   writer.number(stored);
   writer.range(sequence.bytes, 0, sequence.length);
   for (const entry of configuration === null ? entries : [configuration, ...entries]) {
     writer.range(entry, 0, entry.length);
   }
-  return writer.bytes.slice();
 }
 
 /**

@@ -1,22 +1,26 @@
 // Applies log entries to a replica of a stream and its consumers. On a follower, the log is the only source of changes.
 
+import { equalBytes } from "../../base/bytes.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import type { StateClock } from "../consumer/state/consumer-state.ts";
+import { type StateClock, writeSnapshot } from "../consumer/state/consumer-state.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
-import { consumerEntry } from "./consumer-recorder.ts";
+import { beginConsumerEntry, consumerEntry } from "./consumer-recorder.ts";
 import { ConsumerReplica } from "./consumer-replica.ts";
 import { consumerChange, entryKind } from "./entry-layout.ts";
 import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
+
+/** The entries that one step of `take` applies. */
+const takeBatchSize = 32;
 
 export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
   readonly #reader: ChangesReader = new ChangesReader();
-  /** Each consumer's last configuration entry. Encoding thousands of them for every save would stall the server. */
-  readonly #configured: WeakMap<ConsumerReplica, Uint8Array> = new WeakMap();
   #isLocalLeader = false;
 
   /** The stream must not be running. */
@@ -69,29 +73,40 @@ export class StreamReplica {
 
   consumerEntries(): readonly Uint8Array[] {
     const writer = new VarintWriter();
+    this.writeConsumers(writer);
     const entries: Uint8Array[] = [];
-    for (const [name, consumer] of this.consumers) {
-      const configured = this.#configured.get(consumer);
-      if (configured !== undefined) {
-        entries.push(
-          configured,
-          consumerEntry(writer, name, consumerChange.moved, consumer.snapshot()),
-        );
-      }
+    for (const reader = new VarintReader(writer.bytes); !reader.isAtEnd; ) {
+      entries.push(reader.range());
     }
     return entries;
   }
 
+  /** Appends each of the `consumerEntries` as a range, without an allocation per consumer. */
+  writeConsumers(writer: VarintWriter): void {
+    const clock = { now: this.clock.now, wallMillis: this.clock.wallMillis };
+    for (const [name, { configEntry, ledger, resume }] of this.consumers) {
+      if (configEntry !== null) {
+        writer.range(configEntry, 0, configEntry.length);
+        const entry = writer.beginRange();
+        beginConsumerEntry(writer, name, consumerChange.moved);
+        const snapshot = writer.beginRange();
+        writeSnapshot(writer, ledger, clock, resume);
+        writer.endRange(snapshot);
+        writer.endRange(entry);
+      }
+    }
+  }
+
   /**
    * Restores the state from `entries()` of this or another replica, taken at log index `index`. Returns false if an entry is
-   * invalid.
+   * invalid. No entry may be applied between the steps.
    */
-  take(entries: readonly Uint8Array[], index: number): boolean {
+  *take(entries: readonly Uint8Array[], index: number): Gradual<boolean> {
     const isOfConsumer = (entry: Uint8Array): boolean => entry[1] === entryKind.consumer;
     const others = entries.filter((entry) => !isOfConsumer(entry));
     return (
       others.every((entry) => this.apply(index, entry)) &&
-      this.#takeConsumers(entries.filter(isOfConsumer), index)
+      (yield* this.#takeConsumers(entries.filter(isOfConsumer), index))
     );
   }
 
@@ -119,19 +134,28 @@ export class StreamReplica {
     return !reader.isBroken;
   }
 
-  #takeConsumers(entries: readonly Uint8Array[], index: number): boolean {
-    for (const consumer of this.consumers.values()) {
-      consumer.stop();
-    }
-    this.consumers.clear();
-    const isTaken = entries.every((bytes) => {
+  /** A consumer whose configuration is unchanged only gets a new ledger, which is much cheaper than creating it. */
+  *#takeConsumers(entries: readonly Uint8Array[], index: number): Gradual<boolean> {
+    const deleted = new Map(this.consumers);
+    for (const [at, bytes] of entries.entries()) {
       const entry = readEntry(bytes);
-      return entry?.kind === "consumer" && this.#change(0, entry);
-    });
-    for (const consumer of this.consumers.values()) {
-      consumer.index = index;
+      if (entry?.kind !== "consumer") {
+        return false;
+      }
+      const known = deleted.get(entry.name)?.configEntry;
+      deleted.delete(entry.name);
+      if (!((known && equalBytes(known, bytes)) || this.#change(index, entry))) {
+        return false;
+      }
+      if (at % takeBatchSize === takeBatchSize - 1) {
+        yield;
+      }
     }
-    return isTaken;
+    for (const [name, consumer] of deleted) {
+      consumer.stop();
+      this.consumers.delete(name);
+    }
+    return true;
   }
 
   #change(index: number, { name, change, bytes }: ConsumerEntry): boolean {
@@ -147,7 +171,7 @@ export class StreamReplica {
     consumer.index = index;
     const isValid = consumer.apply(change, bytes);
     if (isValid && change === consumerChange.configured) {
-      this.#configured.set(consumer, consumerEntry(new VarintWriter(), name, change, bytes));
+      consumer.configEntry = consumerEntry(new VarintWriter(), name, change, bytes);
     }
     return isValid;
   }

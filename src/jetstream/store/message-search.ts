@@ -11,7 +11,7 @@ import type { MessageSource, RemoteSearch, SubjectMatcher } from "./message-sour
 import type { StoreSearch } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { RecentResults } from "./recent-results.ts";
-import { maxStepCost, recordCost } from "./search-costs.ts";
+import { linkCost, maxStepCost, recordCost } from "./search-costs.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
 
@@ -170,13 +170,17 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const { index } = this.#source;
     const hops = index.messagesOf(subject) - 1;
     const isShorter = hops < maxHops && hops * maxHops < to - from;
-    this.cost += isShorter ? hops : 0;
-    const linked = isShorter ? messageBefore(this.#source, subject, to, hops) : 0;
-    if (linked > 0) {
-      return linked;
-    }
+    // A long history is scanned only until following its links would have been cheaper.
+    let untilLinks = isShorter ? 0 : Math.max(hops, maxHops) * linkCost;
     let left = singleSubjectScanLimit;
     for (let at = index.nextPresent(from); at <= to; at = index.nextPresent(at + 1)) {
+      if (untilLinks-- === 0) {
+        this.cost += hops;
+        const linked = messageBefore(this.#source, subject, to, hops);
+        if (linked > 0) {
+          return linked;
+        }
+      }
       const remote = left-- === 0 ? this.#remoteAt(at) : null;
       if (remote !== null) {
         at = index.nextPresent(remote.nextMatch(index, matcherOf(subject), at, none));

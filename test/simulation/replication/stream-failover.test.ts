@@ -76,7 +76,10 @@ class StreamCluster {
           return clock.wallMillis();
         },
       },
-      consumers: { lead: () => undefined, stopLeading: () => undefined },
+      consumers: {
+        lead: (_replica, _log, _lease, onStarted) => onStarted(),
+        stopLeading: () => undefined,
+      },
       openFile: null,
       saved: null,
       onHalted: () => undefined,

@@ -44,6 +44,19 @@ async function atBothSizes(
   expect(tooLong).toEqual([]);
 }
 
+/** Moves the leadership of stream S away from the first server, which the clients use, and returns its server. */
+async function remoteLeader(cluster: StreamCluster): Promise<number> {
+  for (;;) {
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+    const leader = cluster.at(JSON.parse(info).cluster.leader);
+    if (leader !== 0) {
+      return leader;
+    }
+    await cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+    await cluster.pause(1000);
+  }
+}
+
 test("every route of the API has a request that is measured", () => {
   expect(Object.keys(routeRequests).sort()).toEqual(routes.map(({ pattern }) => pattern).sort());
 });
@@ -71,16 +84,9 @@ test(
       { num_replicas: 3 },
       async (stream, measure) => {
         const { cluster, size } = stream;
-        const leaderOf = async (): Promise<number> => {
-          const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
-          return cluster.at(JSON.parse(info).cluster.leader);
-        };
-        while ((await leaderOf()) === 0) {
-          await stream.api("STREAM.LEADER.STEPDOWN.S");
-          await cluster.pause(1000);
-        }
+        const leader = await remoteLeader(cluster);
         const total = await measure("failover", async () => {
-          cluster.kill(await leaderOf());
+          cluster.kill(leader);
           await stream.checkConsumers();
         });
         // Half of the records, and the subject tree once.
@@ -125,5 +131,78 @@ test.each(["stop", "kill"] as const)(
         });
       },
     ),
+  300_000,
+);
+
+test("many consumers are taken over and recovered in steps, and keep their messages", async () => {
+  const count = 800;
+  const stream = new LargeStream(new StreamCluster(1), 0, {
+    num_replicas: 3,
+    retention: "interest",
+  });
+  const { cluster } = stream;
+  using meter = new VisitMeter(cluster.simulation.time);
+  await cluster.play(async () => {
+    await stream.fill();
+    for (let at = 0; at < count; at++) {
+      await stream.consumer(`C${at}`, { filter_subject: `s.${at}` });
+    }
+    await cluster.ask(0, `s.${count - 1}`, "x", succeeded);
+    const leader = await remoteLeader(cluster);
+    // An idle replica saves its consumers.
+    await cluster.pause(15_000);
+    meter.reset();
+    cluster.kill(leader);
+    await cluster.pause(50);
+    const [listed, fetched] = await Promise.all([
+      stream.api("CONSUMER.NAMES.S"),
+      stream.fetch(`C${count - 1}`, 1),
+    ]);
+    expect([listed["total"], fetched]).toEqual([count, [`s.${count - 1}`]]);
+    expect(meter.longest).toBeLessThan(maxVisits);
+    cluster.start(leader);
+    await untilHealthy(cluster);
+    // The first slice of a replica's recovery is longer.
+    expect(meter.longest).toBeLessThan(2 * maxVisits);
+  });
+}, 300_000);
+
+test.each([1, 3])(
+  "with %d replicas, no scan follows from one acknowledgement or from the limit of a subject with a long pause",
+  async (replicas) => {
+    const [size, history] = [24_000, 260];
+    const config = { num_replicas: replicas, retention: "interest", max_msgs_per_subject: history };
+    const stream = new LargeStream(new StreamCluster(1), 0, config);
+    const { cluster } = stream;
+    using meter = new VisitMeter(cluster.simulation.time);
+    const publish = async (count: number, subjectOf: (at: number) => string): Promise<void> => {
+      cluster.client(0).publishAll(
+        Array.from({ length: count }, (_, at) => subjectOf(at)),
+        "x",
+      );
+      await cluster.pause(200);
+    };
+    const state = async (): Promise<unknown> => (await stream.api("STREAM.INFO.S"))["state"];
+    await cluster.play(async () => {
+      await stream.fill();
+      await stream.consumer("C", { ack_policy: "all", max_ack_pending: -1 });
+      await publish(1, () => "s.status");
+      for (let first = 0; first < size; first += 1000) {
+        await publish(1000, (at) => `s.${first + at}`);
+      }
+      await publish(history - 1, () => "s.status");
+      meter.reset();
+      await publish(3, () => "s.status");
+      expect(await state()).toMatchObject({ messages: size + history, first_seq: 2 });
+      expect(meter.longest).toBeLessThan(maxVisits);
+      await stream.fetch("C", size);
+      await cluster.pause(200);
+      meter.reset();
+      await cluster.client(0).request(`$JS.ACK.S.C.1.${size + 1}.${size}.0.0`, "");
+      await cluster.pause(2000);
+      expect(await state()).toMatchObject({ messages: history });
+      expect(meter.longest).toBeLessThan(maxVisits);
+    });
+  },
   300_000,
 );

@@ -1,16 +1,21 @@
 // Counts the records and subject tree nodes that each callback of a simulation visits. Every visit takes simulated time, so that the
 // servers' turn budgets work as on a real machine.
 
+import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
+import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
 import { SubjectBytes } from "../../../src/subjects/subject-walk.ts";
 import type { SimulatedTime } from "../host/simulated-time.ts";
 
 const millisPerVisit = 0.001;
 
-const visits: readonly (readonly [object, readonly string[]])[] = [
+/** The methods that are counted, and how many visits one call is worth. */
+const visits: readonly (readonly [object, readonly string[], number?])[] = [
+  [Consumer.prototype, ["start"], 40],
+  [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "backLink"]],
   [MemoryStore.prototype, ["describePresent", "backLink"]],
   [MessageIndex.prototype, ["added", "removed"]],
@@ -29,11 +34,13 @@ export class VisitMeter implements Disposable {
   readonly #patches: DisposableStack = new DisposableStack();
 
   constructor(time: SimulatedTime) {
-    for (const [owner, names] of visits) {
+    for (const [owner, names, weight = 1] of visits) {
       for (const name of names) {
         this.#patch(owner, name, (parameters) => {
-          this.#visit();
-          time.spend(millisPerVisit);
+          for (let left = weight; left > 0; left--) {
+            this.#visit();
+          }
+          time.spend(millisPerVisit * weight);
           return parameters;
         });
       }

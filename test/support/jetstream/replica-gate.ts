@@ -3,6 +3,7 @@
 // set this up, so tests need to do nothing.
 
 import { onTestFinished } from "bun:test";
+import { atOnce } from "../../../src/base/gradual.ts";
 import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/assets/account-stream.ts";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
@@ -98,7 +99,7 @@ class Follower {
     const { stream } = this.#replica;
     const consumers = this.#replica.entries();
     this.#replica = this.#open(stream.config, stream.store);
-    this.#replica.take(consumers, this.#dropped + this.#entries.length);
+    atOnce(this.#replica.take(consumers, this.#dropped + this.#entries.length));
     this.#rewind(0);
   }
 

@@ -18,6 +18,8 @@ const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
 /** Longer than the time for which other servers hold or repeat acknowledgements after a leader has failed (holding/). */
 const lostDeliveryMillis = 5000;
+/** The messages that one acknowledgement removes from the stream at once. Further ones are removed in steps. */
+const maxRemovedAtOnce = 2048;
 /** All consumers in the process share one parser, because its result is only used while one message is handled. */
 const numbers: AckNumbers = new AckNumbers();
 
@@ -35,6 +37,7 @@ export class AckHandler {
   readonly #core: ConsumerCore;
   readonly #requests: NextHandler;
   #onAcknowledged: ((sequence: number) => void) | undefined;
+  #removalsLeft = 0;
   #samplePercent = 0;
   #restoresUntil = 0;
   /** When the consumer was created or last reset, or a later time if that is not known. */
@@ -200,12 +203,22 @@ export class AckHandler {
     const { ledger } = core;
     core.hasAcknowledged = true;
     const wasFull = core.isFull;
+    const { stream } = core.deps;
+    const { floorStream } = ledger;
+    this.#removalsLeft = maxRemovedAtOnce;
     if (core.keepsUntilAcknowledged) {
-      this.#onAcknowledged ??= (other): void => core.deps.stream.acknowledged(core.owner, other);
+      this.#onAcknowledged ??= (other): void => {
+        if (--this.#removalsLeft >= 0) {
+          stream.acknowledged(core.owner, other);
+        }
+      };
     }
     const onAcknowledged = this.#onAcknowledged;
     if (ledger.acknowledgeAll(sequence, consumerSequence, onAcknowledged)) {
       onAcknowledged?.(sequence);
+      if (this.#removalsLeft < 0) {
+        stream.reconcile(floorStream + 1);
+      }
       core.owner.touch();
       if (wasFull) {
         core.owner.wantPump();

@@ -118,6 +118,32 @@ export class Pending {
     );
   }
 
+  /** The number of entries directly after this one that continue both of its sequences, with the same time and deliveries. */
+  rangeAfter(index: number): number {
+    const sequences = this.#sequences;
+    const consumerSequences = this.#consumerSequences;
+    const times = this.#times;
+    const deliveries = this.#deliveries;
+    const flags = this.#flags;
+    const sequence = (sequences[index] ?? 0) - index;
+    const consumerSequence = (consumerSequences[index] ?? 0) - index;
+    const time = times[index];
+    const count = deliveries[index];
+    const end = this.#end;
+    let next = index + 1;
+    while (
+      next < end &&
+      ((flags[next] ?? 0) & isRemoved) === 0 &&
+      sequences[next] === sequence + next &&
+      consumerSequences[next] === consumerSequence + next &&
+      times[next] === time &&
+      deliveries[next] === count
+    ) {
+      next++;
+    }
+    return next - index - 1;
+  }
+
   /** Removes the entries that `beginsWith` has confirmed. */
   removeFirst(count: number): void {
     this.#head += count - 1;
@@ -298,6 +324,9 @@ export class Pending {
   }
 
   #closeHoles(): void {
+    if (this.#size === this.#end) {
+      return;
+    }
     let to = 0;
     for (let from = this.#head; from < this.#end; from++) {
       if (((this.#flags[from] ?? 0) & isRemoved) !== 0) {

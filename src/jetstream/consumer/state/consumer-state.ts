@@ -12,6 +12,7 @@
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
+import type { Pending } from "../ack/pending.ts";
 import type { ConsumerLedger, LedgerRecorder, OrderChange } from "./consumer-ledger.ts";
 import { OrderState } from "./order-state.ts";
 
@@ -45,6 +46,8 @@ const signedOne = 2;
 /** Deliveries within this many milliseconds share one timestamp. */
 const timeGrainMillis = 50;
 const keptChangeBytes = 4096;
+/** The size of a pending message in a snapshot, if it is up to 17 minutes old and near the previous one. */
+const usualEntryBytes = 6;
 
 export interface StateClock {
   /** The current time on the clock that the ledger uses. */
@@ -287,6 +290,17 @@ export class ChangeWriter implements LedgerRecorder {
  */
 export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: number): Uint8Array {
   const writer = new VarintWriter();
+  writeSnapshot(writer, ledger, clock, resume);
+  return writer.bytes;
+}
+
+/** Like `snapshotOf`, but appends to a writer. */
+export function writeSnapshot(
+  writer: VarintWriter,
+  ledger: ConsumerLedger,
+  clock: StateClock,
+  resume: number,
+): void {
   const { pending, exceeded, order } = ledger;
   writer.byte(order === null ? snapshotVersion : orderedVersion);
   writer.number(Math.max(0, Math.round(clock.wallMillis)));
@@ -295,17 +309,7 @@ export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: nu
   writer.number(ledger.deliveredStream);
   writer.number(ledger.floorConsumer);
   writer.number(ledger.floorStream);
-  writer.number(pending.size);
-  let sequence = 0;
-  let consumerSequence = 0;
-  for (let index = pending.first(); index !== -1; index = pending.after(index)) {
-    writer.number(pending.sequence(index) - sequence);
-    writer.signed(pending.consumerSequence(index) - consumerSequence);
-    writer.signed(Math.round(clock.now - pending.time(index)));
-    writer.number(pending.deliveries(index));
-    sequence = pending.sequence(index);
-    consumerSequence = pending.consumerSequence(index);
-  }
+  writePending(writer, pending, clock.now);
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -317,7 +321,62 @@ export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: nu
       writer.range(bytes, 0, bytes.length);
     }
   }
-  return writer.bytes;
+}
+
+/** The messages of one batch have equal entries, which are copied instead of being encoded again. */
+function writePending(writer: VarintWriter, pending: Pending, now: number): void {
+  writer.number(pending.size);
+  writer.reserve(pending.size * usualEntryBytes);
+  let sequence = 0;
+  let consumerSequence = 0;
+  for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+    const start = writer.length;
+    const step = pending.sequence(index) - sequence;
+    const consumerStep = pending.consumerSequence(index) - consumerSequence;
+    writer.number(step);
+    writer.signed(consumerStep);
+    writer.signed(Math.round(now - pending.time(index)));
+    writer.number(pending.deliveries(index));
+    const copies = step === 1 && consumerStep === 1 ? pending.rangeAfter(index) : 0;
+    writer.repeatFrom(start, copies);
+    index += copies;
+    sequence += step + copies;
+    consumerSequence += consumerStep + copies;
+  }
+}
+
+/** `savedAt` is the time of the snapshot on the ledger's clock. Returns false if an entry is invalid. */
+function readPending(reader: VarintReader, pending: Pending, savedAt: number): boolean {
+  let sequence = 0;
+  let consumerSequence = 0;
+  let inOrderTime = Number.NEGATIVE_INFINITY;
+  const count = reader.number();
+  // An entry takes at least four bytes.
+  pending.reserve(Math.min(count, Math.floor(reader.bytesLeft / 4)));
+  for (let left = count; left > 0; left--) {
+    const start = reader.offset;
+    const step = reader.number();
+    const consumerStep = reader.signed();
+    const time = savedAt - reader.signed();
+    const deliveries = reader.number();
+    if (reader.isBroken || step === 0) {
+      return false;
+    }
+    sequence += step;
+    consumerSequence += consumerStep;
+    // First deliveries whose times ascend need no entry in the redelivery heap.
+    const isInOrder = deliveries === 1 && time >= inOrderTime && time <= savedAt;
+    inOrderTime = isInOrder ? time : inOrderTime;
+    pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), !isInOrder);
+    if (isInOrder && step === 1 && consumerStep === 1) {
+      const copies = reader.skipRepeats(start, left - 1);
+      pending.addRange(sequence + 1, consumerSequence + 1, copies, time);
+      sequence += copies;
+      consumerSequence += copies;
+      left -= copies;
+    }
+  }
+  return true;
 }
 
 /**
@@ -340,26 +399,8 @@ export function readSnapshot(
   ledger.deliveredStream = reader.number();
   ledger.floorConsumer = reader.number();
   ledger.floorStream = reader.number();
-  const { pending } = ledger;
-  let sequence = 0;
-  let consumerSequence = 0;
-  let inOrderTime = Number.NEGATIVE_INFINITY;
-  const count = reader.number();
-  // An entry takes at least four bytes.
-  pending.reserve(Math.min(count, Math.floor(snapshot.length / 4)));
-  for (let left = count; left > 0 && !reader.isBroken; left--) {
-    const step = reader.number();
-    sequence += step;
-    consumerSequence += reader.signed();
-    const time = clock.now - gone - reader.signed();
-    const deliveries = reader.number();
-    if (reader.isBroken || step === 0) {
-      return null;
-    }
-    // First deliveries whose times ascend need no entry in the redelivery heap.
-    const isInOrder = deliveries === 1 && time >= inOrderTime && time <= clock.now - gone;
-    inOrderTime = isInOrder ? time : inOrderTime;
-    pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), !isInOrder);
+  if (!readPending(reader, ledger.pending, clock.now - gone)) {
+    return null;
   }
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     ledger.exceeded.set(reader.number(), reader.number());

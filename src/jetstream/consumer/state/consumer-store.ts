@@ -78,8 +78,11 @@ export interface LoggedConsumer extends ConsumerDescription {
 export interface ConsumerLog {
   /** Absent if no other server can take over the consumers. */
   readonly lease?: Lease;
-  /** The consumer has started with its current state. The returned recorder receives every change to the ledger. */
-  began(consumer: LoggedConsumer): LedgerRecorder;
+  /**
+   * The consumer has started with its current state, which the log already has if `isLogged`. The returned recorder receives every
+   * change to the ledger.
+   */
+  began(consumer: LoggedConsumer, isLogged?: boolean): LedgerRecorder;
   /** The consumer's position was reset. */
   moved(consumer: LoggedConsumer): void;
   configured(consumer: LoggedConsumer): void;

@@ -87,7 +87,11 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   isInTransition(account: string, stream: string): boolean {
-    const kind = this.#registry.named({ account, stream })?.state.kind;
+    const state = this.#registry.named({ account, stream })?.state;
+    if (state?.kind === "replicated") {
+      return state.replicated.isStarting;
+    }
+    const kind = state?.kind;
     return kind === "opening" || kind === "promoting" || kind === "demoting";
   }
 

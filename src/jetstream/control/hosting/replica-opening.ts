@@ -24,8 +24,9 @@ import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts
 
 /** Holds the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";
-/** The time per turn for recovering a replica. Most replicas are open after the first slice. */
-const openingSliceMillis = 20;
+/** The time per turn for recovering a replica. Most replicas are open after the first slice, which is longer. */
+const firstSliceMillis = 20;
+const openingSliceMillis = 5;
 
 export function createStandalone(
   registry: ReplicaRegistry,
@@ -98,7 +99,7 @@ export function openReplicated(
 ): Replicated | null {
   const { clock, timers } = registry.deps.accountDeps;
   const opening = recoverReplicated(registry, id, account, stream);
-  const first = runFor(opening, clock, openingSliceMillis);
+  const first = runFor(opening, clock, firstSliceMillis);
   if (first.done === true) {
     return first.value;
   }
@@ -180,6 +181,9 @@ function* recoverReplicated(
       onTurnEnded: () => registry.active.add(id),
       onHalted: (reason) => registry.logError(location, reason),
     });
+    if (saved !== null) {
+      yield* local.replicated.recoverEntries(saved);
+    }
     local.replicated.onStarted = (): void => registry.endHold(id);
     opened = { kind: "replicated", followed: null, ...local };
     if (isNew) {
