@@ -5,7 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { base62, newToken } from "../../base/ids.ts";
 import type { Host } from "../../ports/host.ts";
-import { matches } from "../../subjects/overlap.ts";
+import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { Fabric, InterestChange, SlotIndex } from "../../wasm/fabric.ts";
@@ -19,7 +19,7 @@ export const maxPending: number = 1 << 19;
 /**
  * With a table larger than this, the scan for responses that lost interest is delayed instead of running at the end of the turn.
  */
-const scanLimit = 16_384;
+const scanLimit = 2048;
 const busyScanMillis = 100;
 
 const base = base62.length;
@@ -51,7 +51,8 @@ interface Awaiting {
 
 interface Lost {
   readonly subjects: Set<string>;
-  readonly patterns: string[];
+  readonly patterns: PatternTrie<true>;
+  patternCount: number;
 }
 
 /** The pending responses of one export, least recently used first. */
@@ -462,8 +463,8 @@ class LostListeners {
       this.#isAnywhere ||
       (lost !== undefined &&
         (lost.subjects.has(reply) ||
-          lost.patterns.length > maxPatterns ||
-          lost.patterns.some((pattern) => matches(pattern, reply))))
+          lost.patternCount > maxPatterns ||
+          (lost.patternCount > 0 && lost.patterns.match(reply).length > 0)))
     );
   }
 
@@ -484,12 +485,16 @@ class LostListeners {
   }
 
   #add(account: Account, subject: string): void {
-    const lost = this.#lost.get(account) ?? { subjects: new Set(), patterns: [] };
+    const lost = this.#lost.get(account) ?? {
+      subjects: new Set(),
+      patterns: new PatternTrie(),
+      patternCount: 0,
+    };
     this.#lost.set(account, lost);
     if (!hasWildcard(subject)) {
       lost.subjects.add(subject);
-    } else if (lost.patterns.length <= maxPatterns) {
-      lost.patterns.push(subject);
+    } else if (++lost.patternCount <= maxPatterns) {
+      lost.patterns.add(subject, true);
     }
   }
 }

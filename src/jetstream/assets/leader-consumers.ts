@@ -19,8 +19,10 @@ import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
-/** A new leader starts this many consumers even if the turn has no time left, so most streams serve at once. */
+/** A new leader starts this many consumers however long that takes, so most streams serve at once. */
 const startBatchSize = 32;
+/** The time per turn for further ones. It exceeds a turn's usual budget, because the stream's clients wait and retry meanwhile. */
+const startSliceMillis = 10;
 
 export interface LeaderConsumersDeps {
   readonly longWork: TurnWork;
@@ -106,8 +108,9 @@ export class LeaderConsumers implements ConsumerHost {
     const { longWork } = this.#deps;
     const waiting = replica.consumers.entries();
     const startSome = replica.stream.guarded(() => {
+      const until = replica.clock.now + startSliceMillis;
       for (let count = 0; consumers.closedError === null; count++) {
-        if (count >= startBatchSize && longWork.isSpent) {
+        if (count >= startBatchSize && replica.clock.now >= until) {
           return true;
         }
         const next = waiting.next();
@@ -137,27 +140,12 @@ function takeOver({ log, consumers }: Leadership, name: string, replica: Consume
   const { config, createdNanos } = replica;
   // An announced consumer may have been started and logged between two steps.
   if (config !== null && consumers.find(name) === null) {
-    log.inherited = replica;
+    log.isTakingOver = true;
     consumers
       .adopt({ name, config, createdNanos }, replica.snapshot())
       .inherit(replica.activity, replica.movedMillis);
-    log.inherited = null;
+    log.isTakingOver = false;
   }
-}
-
-/** Whether a consumer that was started from this replica still has its state. Starting may drop messages and move the position. */
-function isUnchanged({ ledger, resume }: LoggedConsumer, replica: ConsumerReplica): boolean {
-  const logged = replica.ledger;
-  return (
-    resume === replica.resume &&
-    ledger.order === null &&
-    ledger.deliveredConsumer === logged.deliveredConsumer &&
-    ledger.deliveredStream === logged.deliveredStream &&
-    ledger.floorConsumer === logged.floorConsumer &&
-    ledger.floorStream === logged.floorStream &&
-    ledger.pending.size === logged.pending.size &&
-    ledger.exceeded.size === logged.exceeded.size
-  );
 }
 
 /** Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated. */
@@ -209,8 +197,8 @@ export class FollowerConsumer implements ApiConsumer {
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
-  /** The replica of the consumer that is being taken over. */
-  inherited: ConsumerReplica | null = null;
+  /** The consumer that begins next is already in the log. */
+  isTakingOver = false;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
   readonly #announced: AnnouncedConsumers;
@@ -234,10 +222,7 @@ class LeadershipLog implements ConsumerLog {
 
   began(consumer: LoggedConsumer): LedgerRecorder {
     assert(this.#log !== null, "a consumer cannot start after leadership has ended");
-    return this.#log.began(
-      consumer,
-      this.inherited !== null && isUnchanged(consumer, this.inherited),
-    );
+    return this.#log.began(consumer, this.isTakingOver);
   }
 
   moved(consumer: LoggedConsumer): void {

@@ -5,7 +5,6 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
-import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
   findNearby,
@@ -17,9 +16,7 @@ import {
   readMessage,
   readNext,
 } from "../store/message-reads.ts";
-import type { SubjectTotals } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
-import { maxStepNodes } from "../store/search-costs.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -217,18 +214,11 @@ export class Cursor {
     const { filter } = this.#listener;
     const lasts = this.#lasts;
     if (lasts !== null) {
-      const position = new WalkPosition();
-      const visit = (_subject: unknown, { last }: SubjectTotals): boolean => {
+      yield* store.search.eachLast(filter, (last) => {
         if (last >= this.#next && last <= this.#resume) {
           lasts.add(last);
         }
-        return true;
-      };
-      store.eachSubject(filter, visit, position.allow(maxStepNodes));
-      while (!position.isComplete) {
-        yield;
-        store.eachSubject(filter, visit, position.allow(maxStepNodes));
-      }
+      });
     }
     return yield* store.search.count(filter, lasts === null ? this.#next : this.#resume + 1);
   }

@@ -29,6 +29,8 @@ const responseWaitMillis = 120_000;
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;
+/** A pass over many requests is followed by a longer pause, so that the server has time to serve them. */
+const pauseMillisPerRequest = 0.01;
 /** The time that an execution has to finish after its server lost the leadership. */
 const graceMillis = 500;
 /** How long a stopping server waits for the requests that it owns or executes. */
@@ -210,7 +212,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     } else {
       this.#waiting.push(owned);
       const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
-      this.#retryTimer ??= timers.after(delay, () => this.retryNow());
+      this.#retryTimer ??= timers.after(Math.max(delay, this.#pauseMillis), () => this.retryNow());
     }
   }
 
@@ -218,6 +220,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#requests--;
     this.#requestBytes -= sizeOf(owned.request);
     owned.onResult(result);
+  }
+
+  get #pauseMillis(): number {
+    return Math.round(Math.max(this.#requests, this.#running.size) * pauseMillisPerRequest);
   }
 
   #isLate({ request, sinceMillis }: Owned): boolean {
@@ -289,7 +295,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     if (this.#isDisposed) {
       return;
     }
-    this.#watchTimer ??= this.#deps.timers.after(watchMillis, () => {
+    this.#watchTimer ??= this.#deps.timers.after(Math.max(watchMillis, this.#pauseMillis), () => {
       this.#watchTimer = null;
       this.#checkOffers();
       this.#checkRunning();

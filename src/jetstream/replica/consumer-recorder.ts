@@ -60,8 +60,9 @@ export class ConsumerRecorder implements ConsumerLog {
     this.#changes.set(name, changes);
     if (!isLogged) {
       this.configured(consumer);
-      this.moved(consumer);
     }
+    // A new leader logs the state too: a snapshot that it sent while replaying its log was ahead of the snapshot's index.
+    this.moved(consumer);
     return changes;
   }
 

@@ -378,6 +378,18 @@ export class MessageIndex implements StoreIndex {
     this.#eachEntry(filter, (entry, { text }) => visit(text, totals.visit(entry, text)), position);
   }
 
+  eachLast(filter: SubjectFilter, position: WalkPosition, visit: (last: number) => void): void {
+    const subjects = this.#subjects;
+    const visitEntry = (entry: number, subject: { readonly text: string }): boolean => {
+      if (subjects.isLastStale(entry)) {
+        this.#settle(entry, this.#key.set(subject.text));
+      }
+      visit(subjects.last(entry));
+      return true;
+    };
+    this.#eachEntry(filter, visitEntry, position);
+  }
+
   /** Like `eachSubject`, but never reads a message, and creates no string. */
   eachBounds(filter: SubjectFilter, position: WalkPosition, visit: BoundsVisit): void {
     const subjects = this.#subjects;

@@ -3,6 +3,7 @@
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { firstStepCost, lowerBound, upperBound } from "./match-bounds.ts";
 import { MatchCounter } from "./match-counter.ts";
 import { hopCost, MatchPositions, PositionRing } from "./match-positions.ts";
@@ -11,7 +12,7 @@ import type { MessageSource, RemoteSearch, SubjectMatcher } from "./message-sour
 import type { StoreSearch } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { RecentResults } from "./recent-results.ts";
-import { linkCost, maxStepCost, recordCost } from "./search-costs.ts";
+import { linkCost, maxStepCost, maxStepNodes, recordCost } from "./search-costs.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
 
@@ -110,6 +111,16 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       bounding = bound.done === true ? null : bounding;
       sequence = this.#skipObjectBackwards(filter, this.#lastPossible(filter, sequence));
       yield;
+    }
+  }
+
+  *eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void> {
+    const { index } = this.#source;
+    const position = new WalkPosition();
+    index.eachLast(filter, position.allow(maxStepNodes), visit);
+    while (!position.isComplete) {
+      yield;
+      index.eachLast(filter, position.allow(maxStepNodes), visit);
     }
   }
 

@@ -139,6 +139,8 @@ export interface StoreIndex {
  * result is right for the moment of the last step. All throw UnreadableError, and none downloads.
  */
 export interface StoreSearch {
+  /** Visits the last sequence of each matching subject, without creating a string for it. */
+  eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void>;
   /** The work of all searches so far (search-costs.ts), including those that a removal needs. It does not include counts. */
   readonly cost: number;
   /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */

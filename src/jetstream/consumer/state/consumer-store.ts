@@ -79,8 +79,8 @@ export interface ConsumerLog {
   /** Absent if no other server can take over the consumers. */
   readonly lease?: Lease;
   /**
-   * The consumer has started with its current state, which the log already has if `isLogged`. The returned recorder receives every
-   * change to the ledger.
+   * The consumer has started with its current state. If `isLogged`, the log already has its configuration. The returned recorder
+   * receives every change to the ledger.
    */
   began(consumer: LoggedConsumer, isLogged?: boolean): LedgerRecorder;
   /** The consumer's position was reset. */
