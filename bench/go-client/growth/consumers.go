@@ -2,6 +2,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -77,5 +78,14 @@ func lagging(size int) {
 		time.Sleep(time.Second)
 		awaitPublish("logs.probe")
 	})
+	awaitRecovered = func() {
+		js := connect()
+		last := retry("the consumers are counted", func(short context.Context) (jetstream.Consumer, error) {
+			return js.Consumer(short, "logs", id(tenants-2))
+		})
+		if pending := last.CachedInfo().NumPending; pending != uint64(size/2/tenants) {
+			fail(fmt.Sprintf("%d messages pending", pending))
+		}
+	}
 	recovery("logs", "logs.probe")
 }

@@ -104,12 +104,16 @@ func recovery(stream, subject string) {
 	restart(leader, "killed", syscall.SIGKILL, subject)
 }
 
+// awaitRecovered lets a shape extend a restart by the work that a server does in the background.
+var awaitRecovered = func() {}
+
 func restart(s *server, name string, signal syscall.Signal, subject string) {
 	inTime := timed(name, func() {
 		s.stop(signal)
 		s.start()
 		awaitHealth()
 		awaitPublish(subject)
+		awaitRecovered()
 	})
 	report(name+"_mib", s.statusMiB("VmHWM"))
 	if !inTime {
