@@ -11,7 +11,6 @@ import {
   openSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statfsSync,
   statSync,
@@ -149,7 +148,7 @@ export class BunDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => renameSync(from, to));
+    attempt("rename", from, () => this.#removal.rename(from, to));
   }
 
   exists(path: string): boolean {

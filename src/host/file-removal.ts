@@ -2,7 +2,7 @@
 // background, because freeing a large file takes tens of milliseconds. Files are freed one at a time, so that a pool thread
 // remains available for syncs.
 
-import { close, closeSync, openSync, rmSync, statSync } from "node:fs";
+import { close, closeSync, openSync, renameSync, rmSync, statSync } from "node:fs";
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -32,9 +32,18 @@ export class FileRemoval {
 
   /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
+    this.#unlink(path, () => rmSync(path));
+  }
+
+  /** Frees a file that the rename replaces like a removed one. Throws the system error. */
+  rename(from: string, to: string): void {
+    this.#unlink(to, () => renameSync(from, to));
+  }
+
+  #unlink(path: string, unlink: () => void): void {
     const descriptor = this.#waiting.length < this.#max ? openLarge(path) : null;
     try {
-      rmSync(path);
+      unlink();
     } catch (failure) {
       if (descriptor !== null) {
         closeSync(descriptor);

@@ -69,3 +69,11 @@ test("a missing file and a directory fail with the system's errors", () => {
   expect(() => removal.remove(directory)).toThrow();
   expect(existsSync(directory)).toBe(true);
 });
+
+test("a large file that a rename replaces is freed in the background", () => {
+  const { removal, pending } = rig();
+  const [from, to] = [fileOf("new", 100), fileOf("old", 2_000_000)];
+  removal.rename(from, to);
+  expect([existsSync(from), Bun.file(to).size, pending.length]).toEqual([false, 100, 1]);
+  pending[0]?.();
+});
