@@ -256,6 +256,8 @@ export function openPermissions(
   responseMax: i32,
   responseMillis: f64,
   hasResponses: u32,
+  inspected: usize,
+  inboxes: usize,
 ): usize {
   const set = newPermissionSet();
   if (set == null) {
@@ -268,6 +270,8 @@ export function openPermissions(
   set.responseMax = responseMax;
   set.responseMillis = responseMillis;
   set.hasResponses = hasResponses;
+  set.inspected = changetype<PatternSet | null>(inspected);
+  set.inboxes = changetype<PatternSet | null>(inboxes);
   return changetype<usize>(set);
 }
 

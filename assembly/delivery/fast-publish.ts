@@ -11,6 +11,7 @@ import { findPublished } from "../subject/match";
 import { listsAllow } from "../subject/permission";
 import { deliver } from "./deliver";
 import { hasGateways } from "./gateway-wrap";
+import { hasInspectedSubjects, mayNeedInspection } from "./inspection";
 import { MSG_WORD, message } from "./message";
 import { isReservedReply, sendNoResponders } from "./publish";
 
@@ -148,7 +149,12 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   const payload = stop + 2;
   const subjectLength = subjectStop - subject;
   const permissions = slot.permissions;
-  if (permissions != null && !listsAllow(permissions, subject, subjectLength)) {
+  if (
+    permissions != null &&
+    (!listsAllow(permissions, subject, subjectLength) ||
+      (inline.always(mayNeedInspection(permissions, subject)) &&
+        hasInspectedSubjects(permissions, subject, subjectLength, reply, replyLength)))
+  ) {
     return NOT_TAKEN;
   }
   cursor.position = payload + <usize>size + 2;

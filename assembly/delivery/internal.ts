@@ -184,8 +184,8 @@ export function publishMapped(index: u32, subject: usize, subjectLength: u32): i
 }
 
 /**
- * Publishes the pending `opKind.traced` message under the staged subject. Unless `payload` is 0, it replaces the payload, with a
- * new header block.
+ * Publishes the pending `opKind.traced` message under the staged subject. Unless `payload` is 0, it replaces the header block
+ * and the body.
  */
 export function publishTraced(
   index: u32,
@@ -194,13 +194,14 @@ export function publishTraced(
   delivers: u32,
   payload: usize,
   headerLength: u32,
+  bodyLength: u32,
 ): i32 {
   const slot = slotAt(index);
   takePending(slot, subject, subjectLength);
   if (payload != 0) {
     message.payload = payload;
     message.headerLength = headerLength;
-    message.payloadLength = op.bodyLength - op.headerLength + headerLength;
+    message.payloadLength = headerLength + bodyLength;
   }
   return passTraced(slot, delivers != 0);
 }

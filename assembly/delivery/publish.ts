@@ -125,7 +125,7 @@ function setPublishOp(kind: u32): i32 {
   return OUTCOME_OP;
 }
 
-/** Passes a traced message to TypeScript before it is processed. */
+/** Passes a traced or inspected message to TypeScript before it is processed. */
 export function handUpTraced(): i32 {
   return setPublishOp(OP_TRACED);
 }

@@ -9,6 +9,7 @@ import {
   FLAG_PEDANTIC,
   Slot,
 } from "../connection/slot";
+import { needsInspection } from "../delivery/inspection";
 import { compose, message, writeVerb } from "../delivery/message";
 import { handUpTraced, publish, writeControl } from "../delivery/publish";
 import { hasNoEmptyToken, hasWildcard } from "../subject/trie";
@@ -285,7 +286,8 @@ export function parsePublish(
   fill(slot, start, isHeader);
   cursor.position = payloadEnd + 2;
   slot.flags &= ~(FLAG_COMPLAINED | FLAG_ALLOWED);
-  if (isHeader && wantsTrace(slot.account, line.payload, <usize>line.header)) {
+  const isTraced = isHeader && wantsTrace(slot.account, line.payload, <usize>line.header);
+  if (isTraced || needsInspection(slot.permissions)) {
     return handUpTraced();
   }
   const outcome = publish(slot);

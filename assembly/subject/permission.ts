@@ -222,6 +222,10 @@ export class PermissionSet {
   hasResponses: u32;
   responseMillis: f64;
   responseMax: i32;
+  /** The subjects whose publishes TypeScript inspects. */
+  inspected: PatternSet | null;
+  /** The reply subjects that need no inspection. Null unless the user is confined. */
+  inboxes: PatternSet | null;
 }
 
 export function newPermissionSet(): PermissionSet | null {
@@ -244,6 +248,8 @@ export function freePermissionSet(set: PermissionSet): void {
   freeIfAny(set.publishDeny);
   freeIfAny(set.subscribeDeny);
   freeIfAny(set.subscribeAllow);
+  freeIfAny(set.inspected);
+  freeIfAny(set.inboxes);
   free(changetype<usize>(set), offsetof<PermissionSet>());
 }
 

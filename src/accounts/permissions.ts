@@ -3,12 +3,15 @@
 
 import {
   allPermissions,
+  isRestricting,
   type PermissionOptions,
+  type StreamGrants,
   type SubjectLists,
 } from "../config/options/user-options.ts";
-import { matches } from "../subjects/overlap.ts";
+import { collide, intersection, isSubset, matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";
+import { confinedRequests, consumerCreations, subjectsOfGrant } from "./inspected-subjects.ts";
 
 /** The permissions that the fast path enforces, in the form that the fabric expects. */
 export interface PermissionLists {
@@ -19,13 +22,31 @@ export interface PermissionLists {
   readonly responses: { readonly max: number; readonly millis: number } | null;
 }
 
+/** Selects the publishes that the fabric passes to the session for inspection. `PermissionsSpec` defines the fields. */
+export interface InspectionLists {
+  readonly inspected: readonly string[];
+  readonly inboxes: readonly string[] | null;
+}
+
+export type Grants = StreamGrants;
+
+/** Has no dot, because `_INBOX_name` is a common form of a private inbox prefix. */
+const inboxStart = "_INBOX";
+
 export class Permissions {
   readonly options: PermissionOptions;
+  readonly isConfined: boolean;
   readonly #subscribe: SubscribeRules;
+  readonly #publish: SubjectLists;
+  /** The JetStream subjects that the grants add to the publish allow list. */
+  readonly #granted: readonly string[];
 
   constructor(options: PermissionOptions) {
     this.options = options;
     this.#subscribe = new SubscribeRules(options.subscribe.allow, options.subscribe.deny);
+    this.isConfined = options.isConfined === true;
+    this.#publish = { allow: publishAllow(options), deny: options.publish.deny.flatMap(subjectOf) };
+    this.#granted = options.grants?.streams.flatMap(({ name }) => subjectsOfGrant(name)) ?? [];
   }
 
   /** `queue` is "" for a plain subscription. */
@@ -49,9 +70,53 @@ export class Permissions {
 
   /** Whether the allow and deny lists permit publishing to this literal subject. Response permissions are not considered. */
   mayPublish(subject: string): boolean {
-    const { publishAllow: allow, publishDeny } = this.spec();
-    const isAllowed = allow === null || allow.some((pattern) => matches(pattern, subject));
-    return isAllowed && !publishDeny.some((pattern) => matches(pattern, subject));
+    const { allow, deny } = this.#publish;
+    const isAllowed =
+      allow === null || isListed(allow, subject) || isListed(this.#granted, subject);
+    return isAllowed && !isListed(deny, subject);
+  }
+
+  /** Returns the grants if the user may publish to this literal subject only because of them. */
+  grantsBehind(subject: string): Grants | null {
+    const isGranted = isListed(this.#granted, subject) && this.mayPublish(subject);
+    return isGranted && !this.mayPublishAll(subject) ? (this.options.grants ?? null) : null;
+  }
+
+  /** Whether the lists permit publishing to every subject of the pattern. The API subjects of grants do not count. */
+  mayPublishAll(pattern: string): boolean {
+    const { allow, deny } = this.#publish;
+    const isAllowed = allow === null || covers(allow, pattern);
+    return isAllowed && !deny.some((denied) => collide(denied, pattern));
+  }
+
+  /** Whether the user may receive every subject of the pattern, by a subscription or under a grant. */
+  mayReadAll(pattern: string): boolean {
+    const isGranted = this.options.grants?.streams.some(({ read }) => covers(read, pattern));
+    return isGranted === true || this.#mayReceiveAll(pattern);
+  }
+
+  /**
+   * Whether a confined user may have replies or deliveries sent to this subject. Permission to subscribe suffices only for an inbox,
+   * because other subjects may be read-only. On its own subjects, the server would act on a message that was not inspected.
+   */
+  mayDirectTo(subject: string): boolean {
+    if (this.#isInbox(subject)) {
+      return true;
+    }
+    const isForServer = subject.startsWith("$") || isListed(confinedRequests, subject);
+    // A delivered message keeps its headers, such as another publisher's rollup, and a stream would act on them.
+    const isStored = this.options.grants?.streams.some(({ write }) => isListed(write, subject));
+    return !isForServer && isStored !== true && this.mayPublishAll(subject);
+  }
+
+  #isInbox(pattern: string): boolean {
+    return pattern.startsWith(inboxStart) && this.#mayReceiveAll(pattern);
+  }
+
+  #mayReceiveAll(pattern: string): boolean {
+    return (
+      isValidSubject(pattern) && this.maySubscribe(pattern, "") && !this.needsDenyFilter(pattern)
+    );
   }
 
   /** Whether a message on this literal subject must be withheld from an otherwise permitted subscription. */
@@ -60,14 +125,40 @@ export class Permissions {
   }
 
   spec(): PermissionLists {
-    const { publish, responses } = this.options;
+    const { responses } = this.options;
     return {
-      publishAllow: publishAllow(this.options),
-      publishDeny: publish.deny.flatMap(subjectOf),
+      publishAllow: this.#publish.allow?.concat(this.#granted) ?? null,
+      publishDeny: this.#publish.deny,
       subscribeDeny: this.#subscribe.deniedFor(""),
       responses,
     };
   }
+
+  inspection(): InspectionLists {
+    if (!this.isConfined) {
+      const inspected = isRestricting(this.#publish) ? this.#reachable(consumerCreations) : [];
+      return { inspected, inboxes: null };
+    }
+    const inboxes = (this.options.subscribe.allow ?? [">"])
+      .map((pattern) => intersection(pattern, `${inboxStart}.>`) ?? pattern)
+      .filter((pattern) => this.#isInbox(pattern));
+    return { inspected: [...this.#reachable(confinedRequests), ...this.#granted], inboxes };
+  }
+
+  /** Leaves out the patterns to which the user cannot publish anyway, because each user's patterns take memory. */
+  #reachable(patterns: readonly string[]): readonly string[] {
+    const { allow } = this.#publish;
+    return patterns.filter((pattern) => allow?.some((one) => collide(one, pattern)) ?? true);
+  }
+}
+
+/** `collide` rules out most patterns without allocating. */
+function isListed(patterns: readonly string[], subject: string): boolean {
+  return patterns.some((pattern) => collide(pattern, subject) && matches(pattern, subject));
+}
+
+function covers(patterns: readonly string[], inner: string): boolean {
+  return patterns.some((pattern) => collide(pattern, inner) && isSubset(inner, pattern));
 }
 
 /** Adds entries to the deny lists. Null options allow everything. Returns the same object if it has all of the entries already. */

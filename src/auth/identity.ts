@@ -57,6 +57,8 @@ export interface Identity {
   readonly token: JwtGrant | null;
   /** The verified OpenID Connect token that the identity comes from, if any. */
   readonly oidc?: TokenClaims;
+  /** The patterns of the client ids that the user may choose in MQTT. Absent allows every id. */
+  readonly mqttClientIds?: readonly string[];
 }
 
 /** The limits of a user who has none except for rates. Pass `rateKey` if the claim does not identify the user. */

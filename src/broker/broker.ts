@@ -542,7 +542,6 @@ function openTraces(deps: TraceDeps): MessageTraces {
         internalDelivery.internalReceivers?.get(subscription) ?? null,
       forwarderAt: (account, subscription) => imports.services.forwarderAt(account, subscription),
     },
-    mappedSubject: (account, subject) => imports.mappedSubject(account, subject),
     routeTraced: (trace) => imports.services.routeTraced(trace),
     isSystemAccount: (account) => accounts.isSystem(account),
   });

@@ -116,7 +116,13 @@ function* ruleOutcomes(rules: readonly OidcRule[], claims: JsonObject): Iterable
 }
 
 function grantOf(identity: Identity, issuer: string) {
-  const { publish, subscribe, responses } = identity.permissions ?? allPermissions;
+  const {
+    publish,
+    subscribe,
+    responses,
+    isConfined = false,
+    grants,
+  } = identity.permissions ?? allPermissions;
   const { maxPayload = -1, maxSubscriptions = -1, rates = {} } = identity.limits ?? {};
   const rateOf = (rate: RateLimit): Readonly<Record<string, number>> => ({
     ...(rate.messageBurst && {
@@ -133,6 +139,10 @@ function grantOf(identity: Identity, issuer: string) {
     publish,
     subscribe,
     allow_responses: responses !== null,
+    confined: isConfined,
+    streams: grants?.streams,
+    consumer_prefix: grants?.consumerPrefix,
+    mqtt_client_id: identity.mqttClientIds,
     max_payload: maxPayload,
     max_subscriptions: maxSubscriptions,
     rate_limit: Object.fromEntries(
@@ -160,6 +170,13 @@ function linesOf({ reason, rules = [], grant }: Explanation): readonly string[] 
     ["Publish", listsText(grant.publish)],
     ["Subscribe", listsText(grant.subscribe)],
     ["Responses", grant.allow_responses ? "allowed" : ""],
+    ["Confined", grant.confined ? "yes" : ""],
+    ...(grant.streams ?? []).map(({ name, read }) => [
+      "Read",
+      read.length === 0 ? "" : `${read.join(", ")} in ${name}`,
+    ]),
+    ["Consumer prefix", grant.consumer_prefix ?? ""],
+    ["MQTT client ID", grant.mqtt_client_id?.join(", ") ?? ""],
     ["Max payload", limit(grant.max_payload)],
     ["Max subscriptions", limit(grant.max_subscriptions)],
     ["Rate limit", rates.join("; ")],

@@ -4,6 +4,7 @@
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { newNuid } from "../base/ids.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { messageOf } from "../base/server-error.ts";
 import { StartError } from "../base/start-error.ts";
@@ -15,6 +16,7 @@ import { MemoryWatch } from "../broker/memory-watch.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
 import type { Options } from "../config/options/options.ts";
+import { inspectForJetStream } from "../jetstream/permissions/indirect-writes.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
@@ -376,7 +378,7 @@ export class Server implements RunningState {
 
   #openBroker(): Broker {
     const seed = new DataView(this.host.random.bytes(seedBytes).buffer).getUint32(0);
-    return new Broker({
+    const broker = new Broker({
       ...this.host,
       fabric: openFabric(this.host, seed),
       memoryBudget: new MemoryBudget(
@@ -391,6 +393,9 @@ export class Server implements RunningState {
       authenticator: this.accountSource.authenticatorFor(this.#options),
       serverInfo: this.clientInfo.current(),
     });
+    const newName = (): string => newNuid(this.host.random);
+    broker.clients.inspector = (user, publish) => inspectForJetStream(user, publish, newName);
+    return broker;
   }
 }
 

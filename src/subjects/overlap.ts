@@ -57,6 +57,22 @@ export function collide(first: string, second: string): boolean {
   }
 }
 
+/** Returns the pattern of the subjects that match both of two valid patterns, or null if there are none. */
+export function intersection(first: string, second: string): string | null {
+  if (!collide(first, second)) {
+    return null;
+  }
+  const [left, right] = [tokensOf(first), tokensOf(second)];
+  const common: string[] = [];
+  for (const [at, token] of left.entries()) {
+    if (token === anyTail || right[at] === anyTail) {
+      return common.concat((token === anyTail ? right : left).slice(at)).join(".");
+    }
+    common.push(token === anyToken ? (right[at] ?? token) : token);
+  }
+  return common.join(".");
+}
+
 function isToken(subject: string, start: number, end: number, wildcard: string): boolean {
   return end === start + 1 && subject[start] === wildcard;
 }

@@ -30,6 +30,8 @@ export const mqttRetainedStream = "$MQTT_rmsgs";
 export const mqttLateMillis = 1000;
 /** A retained MQTT message is stored under this prefix and its own subject. */
 export const mqttRetainedPrefix = "$MQTT.rmsgs.";
+/** The prefix of the reply subjects on which streams acknowledge MQTT messages. MQTT clients cannot use it. */
+export const mqttAckPrefix = "$MQTT.ack.";
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 

@@ -213,6 +213,13 @@ export interface PermissionsSpec {
   readonly subscribeAllow?: readonly string[] | null;
   /** allow_responses: how many times, and for how long, the client may publish to a reply subject that it received. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
+  /** A client's publishes to these subjects become opKind.traced. Without `inboxes`, that applies only to subjects under `$JS.`. */
+  readonly inspected?: readonly string[];
+  /**
+   * Is set for a confined user, whose publish also becomes opKind.traced if it has a reply subject that these patterns do not match,
+   * if its header block contains `Nats-`, or if its subject is mapped.
+   */
+  readonly inboxes?: readonly string[] | null;
 }
 
 export interface SubscribeOptions {
@@ -566,9 +573,15 @@ export interface Fabric {
   /**
    * Continues the pending opKind.traced publish under this subject and, if given, these headers: it is counted, authorised and
    * acknowledged with +OK. If `delivers` is true, it is then delivered or gets a 503. Returns the same values as `publishMapped`,
-   * or 0 if `delivers` is false.
+   * or 0 if `delivers` is false. `body` replaces the body, and requires `headers`.
    */
-  publishTraced(slot: SlotIndex, subject: string, delivers: boolean, headers?: Uint8Array): number;
+  publishTraced(
+    slot: SlotIndex,
+    subject: string,
+    delivers: boolean,
+    headers?: Uint8Array,
+    body?: Uint8Array,
+  ): number;
 
   // --- interest
   /** Returns 0 if out of memory. If the slot already has the sid, returns the existing subscription. */

@@ -33,6 +33,8 @@ export interface FabricExports {
     responseMax: number,
     responseMillis: number,
     hasResponses: number,
+    inspected: number,
+    inboxes: number,
   ): number;
   closePermissions(set: number): void;
   openSlot(): number;
@@ -194,6 +196,7 @@ export interface FabricExports {
     delivers: number,
     payload: number,
     headerLength: number,
+    bodyLength: number,
   ): number;
   makeLink(slot: number, kind: number, flags: number, cluster: number, clusterLength: number): void;
   nameAccount(account: number, name: number, length: number): void;

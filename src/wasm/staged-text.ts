@@ -120,14 +120,14 @@ export class Stage {
     }
   }
 
-  /** Stages the pending publish's body with a replacement header block. Returns 0 if there is no replacement. */
-  otherHeaders(op: PendingOp, headers: Uint8Array | undefined): number {
+  /** Stages a replacement header block with `body`, or else with the pending publish's body. Returns 0 without such a block. */
+  otherPayload(op: PendingOp, headers?: Uint8Array, body?: Uint8Array): number {
     const { bodyStart, bodyLength, headerLength } = op;
     return headers === undefined
       ? 0
       : this.payload(
           headers,
-          this.#bytes.subarray(bodyStart + headerLength, bodyStart + bodyLength),
+          body ?? this.#bytes.subarray(bodyStart + headerLength, bodyStart + bodyLength),
         );
   }
 

@@ -283,6 +283,8 @@ export class WasmFabric implements Fabric {
       responses?.max ?? 0,
       responses?.millis ?? 0,
       responses === null ? 0 : 1,
+      spec.inspected?.length ? this.#patternSet(spec.inspected) : 0,
+      spec.inboxes ? this.#patternSet(spec.inboxes) : 0,
     );
     if (handle === 0) {
       throw new FabricFull("fabric-full", "out of memory for a permission set");
@@ -327,10 +329,18 @@ export class WasmFabric implements Fabric {
     return receivers;
   }
 
-  publishTraced(slot: SlotIndex, to: string, delivers: boolean, headers?: Uint8Array): number {
+  publishTraced(
+    slot: SlotIndex,
+    to: string,
+    delivers: boolean,
+    headers?: Uint8Array,
+    body?: Uint8Array,
+  ): number {
     const { start, length } = this.#stage.text(to);
-    const payload = this.#stage.otherHeaders(this.op, headers) | 0;
-    const how = [delivers ? 1 : 0, payload, headers?.length ?? 0] as const;
+    const { op } = this;
+    const payload = this.#stage.otherPayload(op, headers, body) | 0;
+    const bodyLength = body?.length ?? op.bodyLength - op.headerLength;
+    const how = [delivers ? 1 : 0, payload, headers?.length ?? 0, bodyLength] as const;
     const receivers = this.#exports.publishTraced(slot, start | 0, length, ...how);
     this.#stage.clear();
     return receivers;

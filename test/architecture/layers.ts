@@ -322,6 +322,7 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     "meta-group": ["store", "stream"],
     backup: ["client", "store", "stream", "consumer"],
     api: ["client", "store", "stream", "consumer", "meta-group", "backup"],
+    permissions: ["stream", "consumer", "api"],
     assets: ["client", "store", "stream", "consumer", "replica", "backup", "api"],
     control: [
       "client",

@@ -11,5 +11,7 @@ export function permissionsSpec(dice: Dice): PermissionsSpec {
     subscribeDeny: dice.onceIn(2) ? [] : dice.many(1, 3, () => validPattern(dice)),
     subscribeAllow: dice.onceIn(3) ? dice.many(0, 4, () => validPattern(dice)) : null,
     responses: dice.onceIn(2) ? { max: dice.below(3), millis: dice.pick([0, 5, 1000]) } : null,
+    inspected: dice.many(0, 2, () => validPattern(dice)),
+    inboxes: dice.onceIn(4) ? dice.many(0, 3, () => validPattern(dice)) : null,
   };
 }

@@ -284,9 +284,21 @@ export class PlainFabric implements Fabric {
     return this.#ingress.publishMapped(this.#state.slot(slot), checkedText(subject));
   }
 
-  publishTraced(slot: SlotIndex, to: string, delivers: boolean, headers?: Uint8Array): number {
+  publishTraced(
+    slot: SlotIndex,
+    to: string,
+    delivers: boolean,
+    headers?: Uint8Array,
+    body?: Uint8Array,
+  ): number {
     const block = headers && textOf(headers);
-    return this.#ingress.publishTraced(this.#state.slot(slot), checkedText(to), delivers, block);
+    return this.#ingress.publishTraced(
+      this.#state.slot(slot),
+      checkedText(to),
+      delivers,
+      block,
+      body && textOf(body),
+    );
   }
 
   // --- interest

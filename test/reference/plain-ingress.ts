@@ -32,7 +32,7 @@ import {
   readSubscribeLine,
   readUnsubscribeLine,
 } from "./plain-parser.ts";
-import { asksForTrace, checkPublish, isMapped } from "./plain-publish-gates.ts";
+import { asksForTrace, checkPublish, isMapped, needsInspection } from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 
@@ -73,10 +73,20 @@ export class PlainIngress {
     return this.#takeOn(slot, subject, true);
   }
 
-  publishTraced(slot: PlainSlot, subject: string, delivers: boolean, headers?: string): number {
+  publishTraced(
+    slot: PlainSlot,
+    subject: string,
+    delivers: boolean,
+    headers?: string,
+    body?: string,
+  ): number {
     const message = slot.pendingMessage;
     if (message !== null) {
-      slot.pendingMessage = { ...message, headers: headers ?? message.headers };
+      slot.pendingMessage = {
+        ...message,
+        headers: headers ?? message.headers,
+        body: body ?? message.body,
+      };
       this.#countIn(slot, slot.pendingMessage);
     }
     return this.#takeOn(slot, subject, delivers);
@@ -376,7 +386,10 @@ export class PlainIngress {
     const origin = slot.index;
     const texts = { headerText, sizeText };
     const message = { account, origin, subject, reply, headers, body, ...texts };
-    if (asksForTrace(this.#state, account, headers)) {
+    if (
+      asksForTrace(this.#state, account, headers) ||
+      needsInspection(this.#state, slot, message)
+    ) {
       slot.pendingMessage = message;
       return this.#reportPublish(opKind.traced, message);
     }

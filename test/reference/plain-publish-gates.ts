@@ -34,6 +34,20 @@ export function asksForTrace(state: PlainState, account: AccountIndex, headers: 
   );
 }
 
+export function needsInspection(
+  state: PlainState,
+  slot: PlainSlot,
+  { subject, reply, headers }: Readonly<Record<"subject" | "reply" | "headers", string>>,
+): boolean {
+  const { inspected = [], inboxes = null } = state.permissionsOf(slot)?.spec ?? {};
+  const isListed = inspected.some((pattern) => matches(pattern, subject));
+  if (inboxes === null) {
+    return isListed && subject.startsWith("$JS.");
+  }
+  const hasOtherReply = reply !== "" && !inboxes.some((pattern) => matches(pattern, reply));
+  return isListed || hasOtherReply || headers.includes("Nats-") || isMapped(state, slot, subject);
+}
+
 export type PublishCheck = "allowed" | "publishDenied" | "replyDenied";
 
 export function checkPublish(

@@ -24,6 +24,7 @@ export const slowFiles: readonly string[] = [
   "test/unit/**/simulated-probes.test.ts",
   "test/unit/**/slow-consumer.test.ts",
   "test/simulation/tier/accounting.test.ts",
+  "test/simulation/api/confined-user.test.ts",
   "test/simulation/api/across-links.test.ts",
   "test/simulation/api/restart-oracle.test.ts",
   "test/simulation/cluster/drain.test.ts",

@@ -28,6 +28,8 @@ export interface GrantedUser {
   readonly proof: Proof;
 }
 
+/** Stands for `confined: true`, because the tools that issue JWTs can set tags but no new fields. */
+const confinedTag = "midge:confined";
 const daySeconds = 24 * 60 * 60;
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
 
@@ -55,13 +57,17 @@ export function identityOfJwt(
   const expires = user.expires === 0 ? Number.POSITIVE_INFINITY : user.expires * 1000;
   const until = Math.min(expires, nowMillis + left);
   const limitOf = (limit: number): number => (isByCallout && limit === 0 ? -1 : limit);
+  const permissions = permissionsOf(grants) ?? granted.defaultPermissions;
   return accepted({
     account: granted.account,
     proof: granted.proof,
     claim,
     user: displayUser(claim),
     nkey: isByCallout ? null : user.subject,
-    permissions: permissionsOf(grants) ?? granted.defaultPermissions,
+    permissions:
+      permissions && user.tags.includes(confinedTag)
+        ? { ...permissions, isConfined: true }
+        : permissions,
     allowedConnectionTypes: types,
     limits: {
       maxSubscriptions: limitOf(grants.maxSubscriptions),

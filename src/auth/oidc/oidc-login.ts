@@ -15,7 +15,7 @@ import type { TransportInfo } from "../transport-info.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
 import { globalAccount } from "../user-list.ts";
 import { maxKeyWaitMillis } from "./issuer-keys.ts";
-import { expandPermissions, unmetCondition } from "./rules.ts";
+import { expandGrants, expandList, expandPermissions, unmetCondition } from "./rules.ts";
 import {
   entryFor,
   lacksAudience,
@@ -116,6 +116,10 @@ export class OidcLogin {
     if (!permissions.ok) {
       return permissions;
     }
+    const clientIds = expandList(rule.mqttClientIds ?? [], token.claims, false);
+    if (!clientIds.ok) {
+      return clientIds;
+    }
     const user = loggable(token.subject);
     // A budget has one rate, so tokens of one subject whose rules set different rates cannot share it.
     const rateKey = `oidc:${JSON.stringify([token.issuer, token.subject, rateLimits?.user])}`;
@@ -132,6 +136,7 @@ export class OidcLogin {
       needsProxy,
       token: null,
       oidc: token,
+      ...(rule.mqttClientIds && { mqttClientIds: clientIds.value }),
     });
   }
 
@@ -154,11 +159,14 @@ export class OidcLogin {
   }
 
   #permissionsOf(
-    { permissions, account }: OidcRule,
-    { claims }: TokenClaims,
+    { permissions, grants, account }: OidcRule,
+    token: TokenClaims,
   ): Result<PermissionOptions | null, string> {
+    if (grants !== undefined) {
+      return expandGrants(grants, permissions, token);
+    }
     if (permissions !== null) {
-      return expandPermissions(permissions, claims);
+      return expandPermissions(permissions, token.claims);
     }
     return accepted(
       this.#defaultPermissions.getOrInsertComputed(account, () => {

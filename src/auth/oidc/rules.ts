@@ -9,11 +9,16 @@ import {
   claimPlaceholder,
   type OidcRule,
 } from "../../config/options/oidc-options.ts";
-import type { PermissionOptions, SubjectLists } from "../../config/options/user-options.ts";
+import {
+  allPermissions,
+  type PermissionOptions,
+  type StreamGrant,
+  type SubjectLists,
+} from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import { anyTail } from "../../subjects/tokens.ts";
-import { claimText } from "./token.ts";
+import { claimText, type TokenClaims } from "./token.ts";
 
 /** The maximum number of subjects that one list of a rule may expand to. */
 const maxExpandedSubjects = 1024;
@@ -93,10 +98,47 @@ export function expandPermissions(
   // An empty list of allowed subscriptions would allow all of them.
   const isNothingLeft = subscribe.value.allow?.length === 0;
   return accepted({
+    ...template,
     publish: publish.value,
     subscribe: isNothingLeft ? { allow: [], deny: [anyTail] } : subscribe.value,
-    responses: template.responses,
   });
+}
+
+/** Returns the permissions of a rule with grants. They allow only the grants, the user's inbox and what the template lists. */
+export function expandGrants(
+  grants: readonly StreamGrant[],
+  template: PermissionOptions | null,
+  { claims, subject }: Pick<TokenClaims, "claims" | "subject">,
+): Result<PermissionOptions, string> {
+  const streams: StreamGrant[] = [];
+  for (const grant of grants) {
+    const read = expandList(grant.read, claims, false);
+    if (!read.ok) {
+      return read;
+    }
+    const write = expandList(grant.write, claims, false);
+    if (!write.ok) {
+      return write;
+    }
+    streams.push({ name: grant.name, read: read.value, write: write.value });
+  }
+  const { publish, subscribe, responses } = template ?? allPermissions;
+  const user = encoded(subject, encodedInKeys, "=");
+  const writable = grants.flatMap(({ write }) => write);
+  return expandPermissions(
+    {
+      publish: { ...publish, allow: [...(publish.allow ?? []), ...writable] },
+      subscribe: { ...subscribe, allow: [...(subscribe.allow ?? []), `_INBOX.${user}.>`] },
+      responses,
+      isConfined: true,
+      grants: {
+        // In an encoded name, two hexadecimal digits follow every `=`.
+        consumerPrefix: `${user}=-`,
+        streams: streams.filter(({ read, write }) => read.length + write.length > 0),
+      },
+    },
+    claims,
+  );
 }
 
 function expandLists(lists: SubjectLists, claims: JsonObject): Result<SubjectLists, string> {
@@ -112,7 +154,7 @@ function expandLists(lists: SubjectLists, claims: JsonObject): Result<SubjectLis
  * A claim that is a list gives one subject for each element. An entry whose claim has no usable value is left out if that can
  * only narrow the permissions. That is not so for a denial, or for an entry that restricts a subject to a queue group.
  */
-function expandList(
+export function expandList(
   templates: readonly string[],
   claims: JsonObject,
   isDenial: boolean,

@@ -283,7 +283,7 @@ export class Admission {
 
   /**
    * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. A user whose entry
-   * sets a limit may therefore connect as a leaf node only if `allowed_connection_types` permits it.
+   * sets a limit may therefore connect as a leaf node only if `allowed_connection_types` permits it. A confined user never may.
    */
   #applyRates(account: Account): void {
     const { connection, countsAgainst } = this.session;
@@ -293,6 +293,10 @@ export class Admission {
     }
     if (countsAgainst === "maxConnections") {
       this.#deps.rates.apply(connection, account, identity);
+    } else if (identity?.permissions?.isConfined === true) {
+      const reason = `${claimText(identity.claim)} is confined, which cannot be enforced for a leaf node`;
+      this.#log("error", `authentication error - ${reason}`);
+      this.#refuse(violation.authorization, null);
     } else if (identity?.allowedConnectionTypes.length === 0 && setsLimit(identity.limits?.rates)) {
       const reason = `${claimText(identity.claim)} has a rate limit, which does not apply to leaf nodes: remove the limit, or list ${this.session.connectionType} in allowed_connection_types`;
       this.#log("error", `authentication error - ${reason}`);

@@ -153,11 +153,11 @@ export class AccountImports implements ImportRouting {
     return this.#lastMappedSubject;
   }
 
-  // --- calls from message traces
-
   mappedSubject(account: Account, subject: string): string {
     return mappedSubject(account, subject, this.services.clusterName) ?? nowhere;
   }
+
+  // --- calls from message traces
 
   /** Returns the import that a shadow subscription in this account belongs to, or null if it no longer exists. */
   shadowOf(

@@ -1,6 +1,7 @@
 // Defines the interface through which sessions apply an account's imports and mappings without knowing about other accounts.
 // AccountImports implements it.
 
+import type { Account } from "../../accounts/account.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";
 
 export interface ImportRouting {
@@ -13,6 +14,8 @@ export interface ImportRouting {
    * if the reply subject is denied.
    */
   publishMapped(slot: SlotIndex, account: AccountIndex, subject: string): number;
+  /** Applies the account's mappings, which may choose at random. Returns "" if they drop the message. */
+  mappedSubject(account: Account, subject: string): string;
   /** The subject selected by the last `publishMapped`. */
   readonly lastMappedSubject: string;
   /** Called before the slot closes, so that its pending responses can be dropped. */

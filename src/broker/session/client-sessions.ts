@@ -26,6 +26,7 @@ import type { MessageTraces } from "../trace/message-trace.ts";
 import { ClientSession } from "./client-session.ts";
 import { InfoLines } from "./info-lines.ts";
 import { PermissionSets } from "./permission-sets.ts";
+import { inspectPublish, type PublishInspector } from "./publish-inspection.ts";
 import type { SessionFactory } from "./session.ts";
 import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 
@@ -65,6 +66,8 @@ export class ClientSessions {
   /** The dependencies of TCP clients, for the sessions of another client protocol. */
   readonly sessionDeps: SessionDeps;
   onHeaderPublish: SessionDeps["onHeaderPublish"] | null = null;
+  /** Checks the JetStream headers and requests of restricted users. */
+  inspector: PublishInspector | null = null;
   #serverInfo: ServerInfo;
   #websocketInfo: ServerInfo;
 
@@ -194,6 +197,7 @@ export class ClientSessions {
       },
       makeNonce: () => makeNonce(random),
       isSystemAccount: (account) => accounts.isSystem(account),
+      inspect: (permissions, publish) => inspectPublish(permissions, publish, this.inspector),
       onHeaderPublish: (account, subject, op) => this.onHeaderPublish?.(account, subject, op),
       onConnected: (session) => {
         const record = session.record();

@@ -1,7 +1,7 @@
 // Shares compiled permissions, and their counterpart in the fabric, among all users with identical permissions. Sets are
 // reference-counted and closed when no longer used.
 
-import { type PermissionLists, Permissions } from "../../accounts/permissions.ts";
+import { Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
@@ -41,7 +41,7 @@ export class PermissionSets {
       const { allow, deny } = options.subscribe;
       set = {
         permissions,
-        ref: this.#fabric.openPermissions(inBytes(permissions.spec())),
+        ref: this.#fabric.openPermissions(inBytes(permissions)),
         limitsSubscriptions: allow !== null || deny.length > 0,
         users: 0,
       };
@@ -78,11 +78,15 @@ export class PermissionSets {
 }
 
 /** Converts the patterns to byte text, because the fabric compares bytes. */
-function inBytes(lists: PermissionLists): PermissionsSpec {
+function inBytes(permissions: Permissions): PermissionsSpec {
+  const lists = permissions.spec();
+  const { inspected, inboxes } = permissions.inspection();
   return {
     publishAllow: lists.publishAllow?.map(byteTextOf) ?? null,
     publishDeny: lists.publishDeny.map(byteTextOf),
     subscribeDeny: lists.subscribeDeny.map(byteTextOf),
     responses: lists.responses,
+    inspected: inspected.map(byteTextOf),
+    inboxes: inboxes?.map(byteTextOf) ?? null,
   };
 }

@@ -1,15 +1,19 @@
-// Completes the publishes that the fabric passes to a client's session: denied, mapped, traced and oversized ones. Clients of
-// every protocol share this code.
+// Completes the publishes that the fabric passes to a client's session: denied, mapped, inspected, traced and oversized ones.
+// Clients of every protocol share this code.
 
+import { unreachable } from "../../base/assert.ts";
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
+import { loggable } from "../../base/loggable.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
+import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import { announcedSize } from "./protocol-errors.ts";
+import { allowed, type Inspection } from "./publish-inspection.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
 type Publisher = Client & { readonly connection: Connection };
@@ -30,8 +34,57 @@ export function decidePublish(deps: SessionDeps, session: Publisher, op: Pending
     case opKind.mapped:
       return publishMapped(deps, session, op);
     default:
-      return deps.traces.publish(session, op, refusalsOf(deps, session));
+      return publishInspected(deps, session, op);
   }
+}
+
+function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
+  const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+  const subject = deps.imports.mappedSubject(session.account, published);
+  const result = inspect(deps, session, op, subject);
+  switch (result.kind) {
+    case "allowed":
+      return deps.traces.publish(session, op, subject, refusalsOf(deps, session));
+    case "replyDenied":
+      refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
+      return null;
+    case "denied":
+      refusePublish(deps, session, readableText(subject), ` - ${loggable(result.reason)}`);
+      return null;
+    case "narrowed": {
+      const { slot } = session.connection;
+      const headers =
+        result.body && op.bytes.slice(op.headerStart, op.headerStart + op.headerLength);
+      if (deps.fabric.publishTraced(slot, result.subject, true, headers, result.body) < 0) {
+        refusePublish(deps, session, readableText(subject));
+        return null;
+      }
+      // MQTT must not retain or repeat the original request.
+      return "";
+    }
+    default:
+      return unreachable(result);
+  }
+}
+
+function inspect(
+  deps: SessionDeps,
+  session: Publisher,
+  op: PendingOp,
+  subject: string,
+): Inspection {
+  if (session.permissionSet === null) {
+    return allowed;
+  }
+  const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+  const bodyStart = op.headerStart + op.headerLength;
+  return deps.inspect(session.permissionSet.permissions, {
+    subject,
+    // The server chose such a reply subject, and moved the client's own to a header.
+    reply: session.kind === "mqtt" && reply.startsWith(mqttAckPrefix) ? "" : reply,
+    headers: op.bytes.subarray(op.headerStart, bodyStart),
+    body: op.bytes.subarray(bodyStart, op.headerStart + op.bodyLength),
+  });
 }
 
 /** Sends the message trace, if one was requested, for an oversized publish with headers before the connection is closed. */
@@ -63,10 +116,10 @@ function refusalsOf(deps: SessionDeps, session: Publisher): PublishRefusals {
   };
 }
 
-function refusePublish(deps: SessionDeps, session: Publisher, subject: string): void {
+function refusePublish(deps: SessionDeps, session: Publisher, subject: string, detail = ""): void {
   const { connection } = session;
   connection.sendViolation(publishViolation(subject));
-  deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
+  deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}${detail}`);
 }
 
 function refuseReply(deps: SessionDeps, session: Publisher, reply: string): void {

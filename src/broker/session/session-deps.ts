@@ -15,6 +15,7 @@ import type { MessageTraces } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { InfoLines } from "./info-lines.ts";
 import type { PermissionSets } from "./permission-sets.ts";
+import type { PublishInspector } from "./publish-inspection.ts";
 
 /** The options that the broker enforces as they are. */
 const limitOptions = [
@@ -95,6 +96,7 @@ export interface SessionDeps {
   readonly admissions: Admissions;
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
+  readonly inspect: PublishInspector;
   /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
   onConnected(session: Client): void;

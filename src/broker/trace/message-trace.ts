@@ -40,8 +40,6 @@ export interface TracePublisher {
 export interface TraceRouting {
   readonly clock: Clock;
   readonly deps: TraceDeps;
-  /** Applies the account's mappings to a subject. */
-  mappedSubject(account: Account, subject: string): string;
   /** Routes the rows that the publish produced for internal receivers, with the trace attached. */
   routeTraced(trace: DeliveryTrace): void;
   isSystemAccount(account: Account): boolean;
@@ -109,9 +107,14 @@ export class MessageTraces {
 
   /**
    * Performs a client's opKind.traced publish, whether or not it ends up being traced. Returns the subject under which it was
-   * delivered, "" if it was not to be delivered, or null if it was denied.
+   * delivered, "" if it was not to be delivered, or null if it was denied. `subject` is the one after mappings.
    */
-  publish(session: PublishingClient, op: PendingOp, refusals: PublishRefusals): string | null {
+  publish(
+    session: PublishingClient,
+    op: PendingOp,
+    subject: string,
+    refusals: PublishRefusals,
+  ): string | null {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
@@ -120,7 +123,6 @@ export class MessageTraces {
       case "dropped":
         return null;
       case "untraced": {
-        const subject = this.#routing.mappedSubject(session.account, published);
         const { slot } = session.connection;
         const result = this.#delivery.fabric.publishTraced(slot, subject, true, validated.headers);
         this.#traceRefusal(result, subject, reply, refusals);
@@ -133,9 +135,9 @@ export class MessageTraces {
           op.bodyLength,
           published,
         );
-        const subject = this.#follow(session, record, validated, op, refusals);
+        const delivered = this.#follow(session, record, validated, op, subject, refusals);
         this.#send(session.account, validated, record, refusals);
-        return subject;
+        return delivered;
       }
     }
   }
@@ -302,6 +304,7 @@ export class MessageTraces {
     record: TraceRecord,
     { wanted: { isOnly }, destination }: Traced,
     op: PendingOp,
+    subject: string,
     refusals: PublishRefusals,
   ): string | null {
     const { account } = session;
@@ -312,7 +315,6 @@ export class MessageTraces {
     const body = isOnly ? op.bytes.slice(bodyStart, op.headerStart + op.bodyLength) : noHeaders;
     const { slot } = session.connection;
     const { fabric } = this.#delivery;
-    const subject = this.#routing.mappedSubject(account, published);
     if (account.mappings.maps(published)) {
       record.mapped(readableText(subject));
     }

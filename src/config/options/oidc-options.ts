@@ -2,7 +2,7 @@
 
 import { isLoopbackHost } from "./listen-options.ts";
 import type { RateLimits } from "./rate-limit-options.ts";
-import type { ConnectionType, PermissionOptions } from "./user-options.ts";
+import type { ConnectionType, PermissionOptions, StreamGrant } from "./user-options.ts";
 
 export interface OidcIssuerOptions extends OidcKeySource {
   /** A token's `aud` claim must contain one of these. */
@@ -38,6 +38,10 @@ export interface OidcRule {
   readonly account: string;
   /** The subjects may contain placeholders. Null selects the account's default permissions. */
   readonly permissions: PermissionOptions | null;
+  /** From `buckets` and `streams`. The subjects may contain placeholders. With grants, default permissions do not apply. */
+  readonly grants?: readonly StreamGrant[];
+  /** The patterns of the allowed MQTT client ids, which may contain placeholders. Absent allows every id. */
+  readonly mqttClientIds?: readonly string[];
   /** -1 is no limit. */
   readonly limits: { readonly maxPayload: number; readonly maxSubscriptions: number };
   readonly rateLimits: RateLimits | null;

@@ -8,11 +8,32 @@ export interface PermissionOptions {
   readonly subscribe: SubjectLists;
   /** allow_responses. For both `max` and `millis`, -1 means no limit. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
+  /** The publish permissions also apply to what the server writes for the user. Absent if the configuration does not say. */
+  readonly isConfined?: boolean;
+  /** Requires `isConfined`. The lists above already contain the user's inbox and the subjects that the grants make writable. */
+  readonly grants?: StreamGrants;
+}
+
+/** The parts of streams that a user may use through the JetStream API. */
+export interface StreamGrants {
+  /** Begins the names of the user's consumers. It is ASCII, and not the beginning of another user's prefix. */
+  readonly consumerPrefix: string;
+  readonly streams: readonly StreamGrant[];
+}
+
+export interface StreamGrant {
+  readonly name: string;
+  readonly read: readonly string[];
+  readonly write: readonly string[];
 }
 
 export interface SubjectLists {
   readonly allow: readonly string[] | null;
   readonly deny: readonly string[];
+}
+
+export function isRestricting({ allow, deny }: SubjectLists): boolean {
+  return deny.length > 0 || (allow !== null && !allow.includes(">"));
 }
 
 export const allSubjects: SubjectLists = { allow: null, deny: [] };

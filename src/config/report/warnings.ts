@@ -8,7 +8,12 @@ import { isExposed } from "../options/listen-options.ts";
 import { claimPlaceholder, type OidcRule } from "../options/oidc-options.ts";
 import type { AccountOptions, Options } from "../options/options.ts";
 import { setsLimit } from "../options/rate-limit-options.ts";
-import type { PermissionOptions, SubjectLists, UserOptions } from "../options/user-options.ts";
+import {
+  isRestricting,
+  type PermissionOptions,
+  type SubjectLists,
+  type UserOptions,
+} from "../options/user-options.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
 
@@ -119,7 +124,10 @@ function* ofUsers(options: Options, entries: ConfigEntries): Iterable<ConfigWarn
     yield [single, plainReason(1, authorization.user ?? "")];
   }
   yield* ofList(authorization.users, nodeOf(entries, "authorization", "users"));
-  for (const { name, users } of accounts) {
+  yield* ofUnconfined(authorization, nodeOf(entries, "authorization", "users"));
+  for (const account of accounts) {
+    const { name, users } = account;
+    yield* ofUnconfined(account, nodeOf(entries, "accounts", name, "users"));
     yield* ofList(users, nodeOf(entries, "accounts", name, "users"));
   }
 }
@@ -136,6 +144,35 @@ function* ofList(users: readonly UserOptions[], list: ConfigNode | null): Iterab
       yield [node, reason];
     }
   }
+}
+
+/** Warns once for each list of users. */
+function* ofUnconfined(
+  { users, defaultPermissions }: Pick<AccountOptions, "users" | "defaultPermissions">,
+  list: ConfigNode | null,
+): Iterable<ConfigWarning> {
+  const open = users.filter(({ permissions }) => isUnconfined(permissions ?? defaultPermissions));
+  const [first] = open;
+  if (first !== undefined) {
+    const others = open.length === 1 ? "" : ` and ${open.length - 1} more`;
+    const reason = unconfinedReason(first.permissions ?? defaultPermissions);
+    yield [list, `user ${goQuote(first.name ?? first.nkey ?? "")}${others} can ${reason}`];
+  }
+}
+
+/** `confined: false` states that the indirect writes are wanted. A user who may publish nothing cannot cause any. */
+function isUnconfined(permissions: PermissionOptions | null): boolean {
+  return (
+    permissions !== null &&
+    permissions.isConfined === undefined &&
+    isRestricting(permissions.publish) &&
+    (permissions.responses !== null || !permissions.publish.deny.includes(anyTail))
+  );
+}
+
+function unconfinedReason(permissions: PermissionOptions | null): string {
+  const responses = permissions?.responses ? "allow_responses, " : "";
+  return `write to forbidden subjects through ${responses}reply subjects and JetStream: set "confined: true" in the permissions, or "confined: false" to allow it`;
 }
 
 function itemsIn(list: ConfigNode | null): readonly ConfigNode[] {
@@ -167,7 +204,25 @@ function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
     yield `has an ineffective permission: ${reason}`;
   }
   const owner = accounts.find(({ name }) => name === rule.account) ?? authorization;
-  const inherited = permissions === null ? owner.defaultPermissions : null;
+  const inherited =
+    permissions === null && rule.grants === undefined ? owner.defaultPermissions : null;
+  if (rule.grants === undefined && isUnconfined(permissions ?? inherited)) {
+    yield `lets its users ${unconfinedReason(permissions ?? inherited)}`;
+  }
+  const allowed = permissions?.publish.allow ?? [];
+  const plainKey = allowed.find(
+    (subject) =>
+      subject.includes("$KV.") && subject.matchAll(claimPlaceholder).some(([, plain]) => plain),
+  );
+  if (plainKey !== undefined) {
+    yield `allows ${goQuote(plainKey)}, but clients reject keys with characters such as @ or |: write {{key(claim)}}, or use "buckets"`;
+  }
+  for (const { name } of rule.grants ?? []) {
+    const wide = allowed.find((subject) => isSubset(`$JS.API.CONSUMER.CREATE.${name}.>`, subject));
+    if (wide !== undefined) {
+      yield `allows ${goQuote(wide)}, which opens all of stream ${goQuote(name)} despite the grant`;
+    }
+  }
   const literal = [inherited?.publish, inherited?.subscribe]
     .flatMap((lists) => [...(lists?.allow ?? []), ...(lists?.deny ?? [])])
     .find((subject) => subject.search(claimPlaceholder) >= 0);

@@ -47,6 +47,8 @@ const keys: BlockKeys<Reading> = {
     const permissions = decodePermissions(node, diagnostics);
     if (permissions?.responses) {
       diagnostics.error(node, "Cluster permissions do not support dynamic responses");
+    } else if (permissions?.isConfined) {
+      diagnostics.error(node, 'Cluster permissions do not support "confined"');
     } else {
       reading.permissions = permissions && permissionsOf(permissions, node, diagnostics);
     }

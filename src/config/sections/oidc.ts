@@ -4,18 +4,17 @@ import { goQuote } from "../../formats/go-quote.ts";
 import {
   type ClaimCondition,
   type ClaimValue,
-  claimPlaceholder,
   type OidcIssuerOptions,
   type OidcRule,
   providerUrlError,
 } from "../options/oidc-options.ts";
-import type { PermissionOptions } from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, field, readBlock, section, type Writable } from "./block-keys.ts";
+import { decodeTemplateList, decodeTemplates } from "./claim-templates.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { entriesOf, integerBetween, itemsOf, stringOf, stringsOf } from "./expect.ts";
-import { decodePermissions } from "./permissions.ts";
 import { decodeUserRateLimit } from "./rate-limit.ts";
+import { decodeBucketGrants, decodeStreamGrants } from "./stream-grants.ts";
 import { decodeConnectionTypes } from "./users.ts";
 
 const largestLimit = 2 ** 31 - 1;
@@ -48,6 +47,13 @@ const ruleKeys: BlockKeys<OidcRule> = {
   match: section("conditions", (node, diagnostics) => decodeMatch(node, [], diagnostics)),
   account: field("account", stringOf),
   permissions: section("permissions", decodeTemplates),
+  buckets: (rule, node, diagnostics) => {
+    rule.grants = [...(rule.grants ?? []), ...decodeBucketGrants(node, diagnostics)];
+  },
+  streams: (rule, node, diagnostics) => {
+    rule.grants = [...(rule.grants ?? []), ...decodeStreamGrants(node, diagnostics)];
+  },
+  mqtt_client_id: section("mqttClientIds", decodeTemplateList),
   limits: (rule, node, diagnostics) => {
     rule.limits = readBlock(node, limitKeys, { ...rule.limits }, diagnostics);
   },
@@ -129,7 +135,11 @@ function decodeRule(node: ConfigNode, diagnostics: Diagnostics): OidcRule {
     rateLimits: null,
     allowedConnectionTypes: [],
   };
-  return readBlock(node, ruleKeys, rule, diagnostics);
+  readBlock(node, ruleKeys, rule, diagnostics);
+  if (rule.grants !== undefined && rule.permissions?.isConfined === false) {
+    diagnostics.error(node, 'a rule with "buckets" or "streams" cannot set "confined: false"');
+  }
+  return rule;
 }
 
 /** A nested block names a nested claim. `path` holds the keys of the enclosing blocks. */
@@ -168,27 +178,4 @@ function claimValueOf(node: ConfigNode): ClaimValue {
     }
   }
   return stringOf(node);
-}
-
-function decodeTemplates(node: ConfigNode, diagnostics: Diagnostics): PermissionOptions | null {
-  const permissions = decodePermissions(node, diagnostics);
-  const lists = permissions === null ? [] : [permissions.publish, permissions.subscribe];
-  for (const subject of lists.flatMap(({ allow, deny }) => [...(allow ?? []), ...deny])) {
-    const error = templateError(subject);
-    if (error !== null) {
-      diagnostics.error(node, `subject ${goQuote(subject)} ${error}`);
-    }
-  }
-  return permissions;
-}
-
-/** Two placeholders in one token would be ambiguous: `{{a}}-{{b}}` is "x-y-z" for two different pairs of claims. */
-function templateError(subject: string): string | null {
-  const marked = subject.replaceAll("\0", "").replace(claimPlaceholder, "\0");
-  if (marked.includes("{{") || marked.includes("}}")) {
-    return "has a malformed placeholder: write {{claim}} or {{key(claim)}}, without spaces";
-  }
-  return marked.split(/[.\s]/).some((token) => token.indexOf("\0") !== token.lastIndexOf("\0"))
-    ? "has two placeholders in one token: separate them with a dot"
-    : null;
 }

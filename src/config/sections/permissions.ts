@@ -13,12 +13,13 @@ import {
   aliases,
   type BlockKey,
   type BlockKeys,
+  field,
   readEntries,
   section,
   type Writable,
 } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { entriesOf, exactDurationOf, integerOf, stringsOf } from "./expect.ts";
+import { booleanOf, entriesOf, exactDurationOf, integerOf, stringsOf } from "./expect.ts";
 
 type Responses = NonNullable<PermissionOptions["responses"]>;
 
@@ -34,6 +35,7 @@ const keys: BlockKeys<PermissionOptions> = {
   ...aliases("pub publish import", direction("publish")),
   ...aliases("sub subscribe export", direction("subscribe")),
   ...aliases("publish_allow_responses allow_responses", section("responses", decodeResponses)),
+  confined: field("isConfined", booleanOf),
 };
 
 export function decodePermissions(

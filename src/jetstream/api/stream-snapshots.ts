@@ -39,7 +39,13 @@ const chunkBounds = { min: 1024, max: 1 << 20, usual: 128 << 10 };
 const windowBounds = { min: 1024, max: 32 << 20, usual: 8 << 20 };
 const createdType = "io.nats.jetstream.api.v1.stream_create_response";
 
-const snapshotKind = shape("server.JSApiStreamSnapshotRequest", {
+export const snapshotKind: Kind<{
+  readonly deliver_subject: string;
+  readonly no_consumers: boolean;
+  readonly chunk_size: number;
+  readonly window_size: number;
+  readonly jsck: boolean;
+}> = shape("server.JSApiStreamSnapshotRequest", {
   deliver_subject: subjectText,
   no_consumers: flag,
   chunk_size: integer,

@@ -2,7 +2,14 @@
 
 import { inTurns } from "../../base/gradual.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
-import { flag, integer, sequence, shape, subjectText } from "../../formats/json-kinds.ts";
+import {
+  flag,
+  integer,
+  type Kind,
+  sequence,
+  shape,
+  subjectText,
+} from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -17,7 +24,11 @@ import {
   streamInfoJson,
 } from "./stream-info.ts";
 
-const infoKind = shape("server.JSApiStreamInfoRequest", {
+export const infoKind: Kind<{
+  readonly offset: number;
+  readonly deleted_details: boolean;
+  readonly subjects_filter: string;
+}> = shape("server.JSApiStreamInfoRequest", {
   offset: integer,
   deleted_details: flag,
   subjects_filter: subjectText,

@@ -2,6 +2,7 @@
 // other properties of version 5 are kept as header lines, which message-properties.ts translates.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import { type Qos, qosIn } from "../packet/codes.ts";
 
@@ -36,7 +37,7 @@ export const header = {
 } as const;
 
 /** The prefix of the reply subjects and message ids that the server adds for a capturing stream. MQTT clients see neither. */
-export const ackInboxPrefix = "$MQTT.ack.";
+export const ackInboxPrefix: string = mqttAckPrefix;
 /** Ends such a reply subject if the message is repeated for the stream. */
 export const repeatSuffix = ".again";
 

@@ -1,7 +1,7 @@
 // Runs an MQTT connection from its authentication on: it finds or creates the client's session, dispatches its packets, and on
 // close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
 
-import { readableText } from "../../base/byte-text.ts";
+import { byteTextBytes, readableText } from "../../base/byte-text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { headerBlockOf } from "../message/message.ts";
@@ -27,6 +27,7 @@ import type { Backlog, ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
+import { isRestricted, mayTakeOver, userKeyOf } from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
@@ -125,7 +126,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     if (!isAvailable) {
       this.end(reasonCode.serverUnavailable);
     } else if (store !== null) {
-      this.home.afterFormerServer(this.clientId, () => this.#attach(store));
+      this.home.afterFormerServer(this.clientId, () => this.#attachIfOwn(store));
     } else if (this.#expirySeconds > 0) {
       this.end(
         reasonCode.serverUnavailable,
@@ -136,6 +137,37 @@ export class AcceptedClient implements Device, ConnectedClient {
     } else {
       this.#acknowledge();
     }
+  }
+
+  get user(): string {
+    return userKeyOf(this.session.identity);
+  }
+
+  rejectIfForeign(connectedUser?: string): boolean {
+    const stored = this.home.store?.state.sessions.get(this.clientId);
+    const isForeign = !mayTakeOver(this.session, stored, connectedUser);
+    if (isForeign) {
+      this.end(reasonCode.notAuthorized, "the client ID belongs to another user's session");
+    }
+    return isForeign;
+  }
+
+  /** Another server may have just stored a session with this client id, so the log is read to its end first. */
+  #attachIfOwn(store: SessionStore): void {
+    if (!isRestricted(this.session)) {
+      this.#attach(store);
+      return;
+    }
+    store.writer.submit({
+      operation: null,
+      onDone: (isRead) => {
+        if (!isRead) {
+          this.end(reasonCode.serverUnavailable);
+        } else if (!this.session.connection.isClosed && !this.rejectIfForeign()) {
+          this.#attach(store);
+        }
+      },
+    });
   }
 
   /** A clean session is written to the log only if it has a will, or has to end or take over a stored session. */
@@ -155,6 +187,7 @@ export class AcceptedClient implements Device, ConnectedClient {
             cleanStart,
             expirySeconds,
             will,
+            user: this.user,
           };
     store.writer.submit({
       operation,
@@ -368,14 +401,16 @@ export class AcceptedClient implements Device, ConnectedClient {
       subject: deps.broker.imports.mappedSubject(account, this.#will.message.subject),
     };
     const subject = readableText(message.subject);
+    const headers = byteTextBytes(headerBlockOf(message, 0));
+    const publish = { ...message, headers, body: message.payload };
+    const permissions = permissionSet?.permissions;
+    const isPermitted =
+      permissions === undefined ||
+      (permissions.mayPublish(subject) &&
+        deps.sessions.inspect(permissions, publish).kind === "allowed");
     const fits =
-      headerBlockOf(message, 0).length + message.payload.length <=
-      admission.slotLimitsIn(account).maxPayload;
-    if (
-      fits &&
-      isPublishableWill(message) &&
-      permissionSet?.permissions.mayPublish(subject) !== false
-    ) {
+      headers.length + message.payload.length <= admission.slotLimitsIn(account).maxPayload;
+    if (fits && isPublishableWill(message) && isPermitted) {
       return { ...this.#will, message };
     }
     if (subject !== "") {

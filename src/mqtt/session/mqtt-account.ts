@@ -60,6 +60,10 @@ export interface ConnectedClient {
   /** Its input is not being read. */
   readonly isHeld: boolean;
   readonly backlog: Backlog;
+  /** Identifies the user within the account. */
+  readonly user: string;
+  /** Disconnects the client and returns true if its client id belongs to another user. */
+  rejectIfForeign(connectedUser?: string): boolean;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
@@ -223,6 +227,9 @@ export class MqttAccount implements Disposable {
 
   #register(client: ConnectedClient): void {
     const former = this.clients.get(client.clientId);
+    if (client.rejectIfForeign(former?.user)) {
+      return;
+    }
     if (former !== undefined && client.connectedAtMillis - former.connectedAtMillis < flapMillis) {
       client.takeovers = former.takeovers + 1;
     }

@@ -52,6 +52,7 @@ import type { MqttAccount } from "./mqtt-account.ts";
 import { apiTimeoutMillis, type MqttDeps } from "./mqtt-deps.ts";
 import { type PacketHandler, PacketInput } from "./packet-input.ts";
 import { maxPublishLineBytes, type Outgoing } from "./publisher.ts";
+import { isClientIdAllowed } from "./session-ownership.ts";
 
 /** The largest CONNECT packet. Each of its five strings may have 65,535 bytes. */
 export const maxConnectBytes: number = 384 * 1024;
@@ -132,6 +133,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   /** Set while the session cannot begin, because its will has not been counted against the rate limits. */
   #pending: { readonly accepted: AcceptedClient; readonly willBytes: number } | null = null;
   #refusedUser = "";
+  /** The server generated the client id. */
+  #isIdAssigned = false;
   #keepaliveMillis = 0;
   #waits = 0;
   #closeCode: ReasonCode | null = null;
@@ -307,6 +310,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     const connect = readConnect(reader, protocol.version);
     const terms = termsOfConnect(this.deps, protocol.version, connect);
     this.mqttClient = readableText(terms.clientId);
+    this.#isIdAssigned = connect.clientId === "";
     this.deps.sessions.keepalive.onConnect(this.connection);
     this.#waits += 1;
     this.admission.authenticate(
@@ -347,7 +351,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
 
   #join(identity: Identity, terms: ConnectTerms): void {
     const account = this.admission.admit(identity);
-    if (account === null) {
+    if (account === null || this.#rejectIfWrongId(identity)) {
       return;
     }
     const home = this.deps.homeOf(account);
@@ -392,6 +396,17 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     return this.connection.isClosed;
   }
 
+  #rejectIfWrongId(identity: Identity): boolean {
+    const isWrong = !this.#isIdAssigned && !isClientIdAllowed(identity, this.mqttClient);
+    if (isWrong) {
+      this.end(
+        reasonCode.invalidClientId,
+        "the client ID does not match the rule's mqtt_client_id",
+      );
+    }
+    return isWrong;
+  }
+
   #begin(accepted: AcceptedClient): void {
     this.#accepted = accepted;
     accepted.begin();
@@ -409,7 +424,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   renew(isChanged: boolean): void {
     const { sessions } = this.deps;
     const { account, identity } = this;
-    if (identity === null) {
+    if (identity === null || this.#rejectIfWrongId(identity)) {
       return;
     }
     const former = this.permissionSet;

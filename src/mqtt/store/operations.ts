@@ -77,6 +77,7 @@ export type Operation =
       readonly cleanStart: boolean;
       readonly expirySeconds: number;
       readonly will: Will | null;
+      readonly user?: string | undefined;
     }
   /** The connection has closed. Deliveries from `unsent` on were never sent. Without `keepsWill`, it also confirms a pending will. */
   | {
@@ -196,6 +197,7 @@ const operationVariants: Codec<Operation> = variants({
     cleanStart: flag,
     expirySeconds: count,
     will: willCodec,
+    user: appended(text),
   },
   detach: { client: text, connection: count, expirySeconds: count, unsent: count, keepsWill: flag },
   abandon: { server: text },

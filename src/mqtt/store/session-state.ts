@@ -257,7 +257,7 @@ export class SessionState {
   }
 
   #attach(
-    { client, connection, cleanStart, expirySeconds, will }: Of<"attach">,
+    { client, connection, cleanStart, expirySeconds, will, user }: Of<"attach">,
     entry: Entry,
     number: number,
   ): void {
@@ -274,7 +274,7 @@ export class SessionState {
       }
       const isResumed = !keepsOnlyWill(session);
       const unsent = session.owner === null ? session.unsent : session.queue.end;
-      Object.assign(session, { owner, isResumed, expirySeconds, will, unsent });
+      Object.assign(session, { owner, isResumed, expirySeconds, will, unsent, user });
       this.#list(session);
       this.listener?.onChanged(session);
       return;
@@ -292,6 +292,7 @@ export class SessionState {
           will,
           unsent: 0,
           dropped: 0,
+          user,
         },
         0,
       );

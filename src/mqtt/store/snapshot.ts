@@ -82,6 +82,7 @@ const fieldsCodec: Codec<SessionFields> = record({
   will: willCodec,
   unsent: count,
   dropped: count,
+  user: appended(text),
 });
 
 const chunkCodec: Codec<readonly SnapshotRecord[]> = listOf(

@@ -26,6 +26,8 @@ export interface SessionFields {
   unsent: number;
   /** The number of messages that did not fit into the queue. */
   dropped: number;
+  /** The user of the last connection. Earlier releases did not store it. */
+  user?: string | undefined;
 }
 
 export interface StoredSession extends SessionFields {

@@ -237,3 +237,36 @@ describeFabrics("a publish that is too large", (implementation) => {
     expect(offence("PUB a 1000\r\nxxx")).toEqual(["", ""]);
   });
 });
+
+describeFabrics("inspection", (implementation) => {
+  const publishes = [
+    "PUB $JS.listed 0\r\n\r\n",
+    "PUB a.listed 0\r\n\r\n",
+    "PUB a other 0\r\n\r\n",
+    hpub("a", block("Nats-Rollup: all")),
+    "PUB $JS.other inbox.1 0\r\n\r\n",
+    hpub("a", block("Other: 1"), "Nats-"),
+  ];
+
+  test.each([
+    ["only listed JetStream subjects without inboxes", null, 1],
+    ["listed subjects, other reply subjects and Nats- headers with inboxes", ["inbox.>"], 4],
+  ])("selects %s", (_, inboxes, count) => {
+    const here = new Stage(implementation.create(1));
+    const permissions = here.permissions({ inspected: ["*.listed"], inboxes });
+    for (const verbose of [false, true]) {
+      const client = here.client({ permissions, verbose });
+      const selected = publishes.filter((one) => client.send(one)[0]?.startsWith("traced"));
+      expect(selected).toEqual(publishes.slice(0, count));
+    }
+  });
+
+  test("can replace the subject and the body", () => {
+    const here = new Stage(implementation.create(1));
+    const client = here.client({ permissions: here.permissions({ inboxes: [] }) });
+    client.send("SUB b 1\r\nPUB a re 2\r\nhi\r\n", () => {
+      here.fabric.publishTraced(client.slot, "b", true, bytes(""), bytes("longer"));
+    });
+    expect(client.received()).toBe("MSG b 1 re 6\r\nlonger\r\n");
+  });
+});

@@ -31,8 +31,13 @@ export class ConfiguredServers {
   }
 
   /** Starts the server named `s<index>`. Without `config`, it restarts with its previous configuration. */
-  start(index: number, config: string = this.#configs.get(index) ?? ""): Server {
+  start(
+    index: number,
+    config: string = this.#configs.get(index) ?? "",
+    prepare?: (host: SimulatedHost) => void,
+  ): Server {
     const host = this.simulation.machine(ip(index)).begin();
+    prepare?.(host);
     this.#configs.set(index, config);
     const read = (): Options =>
       optionsFrom(`server_name: s${index}\n${this.#configs.get(index)}`, host);

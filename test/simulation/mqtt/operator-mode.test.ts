@@ -40,6 +40,15 @@ describe.each([4, 5] as const)("with protocol level %d", (level) => {
     return { wire, result: connack.slice(2, 4), rest };
   }
 
+  test("a user whose JWT has the tag midge:confined cannot take over another's session", async () => {
+    const world = await MqttWorld.start("one server", "", config());
+    await login(world, 0, "device", jwtOf(plant));
+    const resultWith = async (tags: string[]): Promise<string> =>
+      (await login(world, 0, "device", jwtOf(plant, { tags, pub: { allow: ["state"] } }))).result;
+    expect(await resultWith(["midge:confined"])).toBe(level === 5 ? "\0\x87" : "\0\x05");
+    expect(await resultWith([])).toBe("\x01\0");
+  });
+
   test("a session is resumed on another server with the permissions of its new JWT, and only in its account", async () => {
     const world = await MqttWorld.start("a cluster", "", config());
     const first = await login(world, 0, "device", jwtOf(plant, { sub: { allow: ["orders.*"] } }));

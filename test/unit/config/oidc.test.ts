@@ -33,6 +33,10 @@ test.each([
   ["malformed placeholder", rule('permissions: { subscribe: "a.{{sub }}" }')],
   ["malformed placeholder", rule('permissions: { publish: { deny: "a.{{name()}}" } }')],
   ["two placeholders in one token", rule('permissions: { publish: "a.{{x.y}}-{{z}}" }')],
+  ["malformed placeholder", rule('buckets: { b: "{{sub}.>" }')],
+  ["malformed placeholder", rule('mqtt_client_id: "{{sub}"')],
+  ["not the name of a stream", rule('streams: { "*": "a.>" }')],
+  ["cannot set", rule('streams: { S: "a.>" }, permissions: { confined: false }')],
   ["not supported in operator mode", `${new TestOperator().config({})}\n${oidc("")}`],
 ])("config check reports an error in the oidc block: %s", (error, config) => {
   expect(findings(config, "error")).toContain(error);
@@ -61,7 +65,7 @@ test.each([
 
 test.each([
   oidc("rules: [{ match: { a: b } }, {}]"),
-  `${rule('permissions: { publish: "a.{{x.y}}.>" }')}\n${defaultDenial}`,
+  `${rule('permissions: { publish: "a.{{x.y}}.>", confined: true }')}\n${defaultDenial}`,
   rule(limited),
   `${rule("rate_limit: unlimited")}\n${leafPort}`,
   `${rule(`${limited}, allowed_connection_types: [WEBSOCKET]`)}\n${leafPort}`,
@@ -102,3 +106,31 @@ test.each(["token_cookie", "pass_cookie", "jwt_cookie"])(
     expect(warnings("same_origin: true")).not.toContain("allowed_origins");
   },
 );
+
+test.each([
+  ["a rule", (permissions: string) => rule(`permissions: { ${permissions} }`)],
+  [
+    "a user",
+    (permissions: string) =>
+      `authorization { default_permissions: { ${permissions} }, users: [{ user: a, password: b }] }`,
+  ],
+])("config check warns about %s with restricted publishes and no confined setting", (_, config) => {
+  const settings = [
+    "publish: a",
+    "allow_responses: true",
+    "subscribe: a",
+    "publish: a, confined: true",
+    "publish: a, confined: false",
+  ];
+  const warned = settings.filter((one) =>
+    findings(config(one), "warning").includes("forbidden subjects"),
+  );
+  expect(warned).toEqual(settings.slice(0, 2));
+});
+
+test.each([
+  ["{{key(claim)}}", 'permissions: { publish: "$KV.b.{{sub}}.>" }'],
+  ["despite the grant", 'buckets: { b: "{{sub}}.>" }, permissions: { publish: "$JS.API.>" }'],
+])("config check warns about a rule for a bucket: %s", (warning, settings) => {
+  expect(findings(rule(settings), "warning")).toContain(warning);
+});

@@ -30,7 +30,7 @@ export interface DirectGetRequest {
   readonly no_hdr: boolean;
 }
 
-const requestShape: Kind<DirectGetRequest> = shape("server.JSApiMsgGetRequest", {
+export const requestShape: Kind<DirectGetRequest> = shape("server.JSApiMsgGetRequest", {
   seq: sequence,
   last_by_subj: subjectText,
   next_by_subj: subjectText,

@@ -27,6 +27,7 @@ export const blocks: Readonly<Record<string, string>> = {
   "rate_limit.per_user": "rate_limit { per_user { messages: 1, bytes: 1, @ } }",
   oidc: issuer("@"),
   "oidc.rules": issuer("rules: [{ @ }]"),
+  "oidc.rules.buckets": issuer("rules: [{ buckets { b { @ } } }]"),
   "oidc.rules.limits": issuer("rules: [{ limits { @ } }]"),
   resolver: "resolver { type: full, dir: d, allow_delete: true, @ }",
   accounts: account("@"),

@@ -71,7 +71,7 @@ describe("warnings about likely mistakes", () => {
       "belong to no configured account",
     ],
     [
-      `${quiet}authorization { users: [{ user: a, password: "", permissions: { publish: { allow: a.b, deny: a.> } } }] }`,
+      `${quiet}authorization { users: [{ user: a, password: "", permissions: { confined: true, publish: { allow: a.b, deny: a.> } } }] }`,
       'publish: allowing "a.b" has no effect: "a.>" is denied',
     ],
     [
@@ -93,7 +93,7 @@ describe("warnings about likely mistakes", () => {
     const text = `${quiet}http: localhost:8222
 jetstream { store_dir: "/var/lib/midge" }
 accounts { A { users: [{ user: a, password: $2a$04$abcdefghijklmnopqrstuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu
-  permissions: { publish: "a.>", subscribe: ["a.*", "b.> queue"] } }] } }`;
+  permissions: { publish: "a.>", subscribe: ["a.*", "b.> queue"], confined: true } }] } }`;
     expect(diagnosticsFor(text)).toEqual([]);
   });
 });

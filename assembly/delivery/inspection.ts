@@ -1,0 +1,59 @@
+// Selects the publishes of a restricted user that TypeScript must inspect before they are delivered, because they could make the
+// server write to another subject.
+
+import { contains, PatternSet, PermissionSet } from "../subject/permission";
+import { message } from "./message";
+
+// Little-endian words.
+const STREAMS: u32 = 0x2e534a24; // $JS.
+const NATS: u32 = 0x7374614e; // Nats
+const HYPHEN: u8 = 45;
+
+/** Is inlined before the other functions, so that a user who is not confined pays for a lookup only on subjects under `$JS.`. */
+export function mayNeedInspection(set: PermissionSet, subject: usize): bool {
+  return set.inboxes != null || load<u32>(subject) == STREAMS;
+}
+
+export function hasInspectedSubjects(
+  set: PermissionSet,
+  subject: usize,
+  subjectLength: usize,
+  reply: usize,
+  replyLength: usize,
+): bool {
+  const inspected = set.inspected;
+  const inboxes = set.inboxes;
+  return (
+    (inspected != null && contains(inspected, subject, subjectLength)) ||
+    (inboxes != null && replyLength > 0 && !contains(inboxes, reply, replyLength))
+  );
+}
+
+function hasNatsHeader(): bool {
+  const end = message.payload + <usize>message.headerLength;
+  for (let at = message.payload; at + 5 <= end; at++) {
+    if (load<u32>(at) == NATS && load<u8>(at, 4) == HYPHEN) {
+      return true;
+    }
+  }
+  return false;
+}
+
+function isMapped(): bool {
+  const mapped = <usize>message.account.mapped;
+  return (
+    mapped != 0 && contains(changetype<PatternSet>(mapped), message.subject, message.subjectLength)
+  );
+}
+
+/** Decides for the publish in `message`. */
+export function needsInspection(set: PermissionSet | null): bool {
+  const subject = message.subject;
+  if (set == null || !inline.always(mayNeedInspection(set, subject))) {
+    return false;
+  }
+  return (
+    hasInspectedSubjects(set, subject, message.subjectLength, message.reply, message.replyLength) ||
+    (set.inboxes != null && (hasNatsHeader() || isMapped()))
+  );
+}

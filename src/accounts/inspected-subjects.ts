@@ -1,0 +1,41 @@
+// Lists the JetStream subjects that a stream grant opens, and those whose requests are inspected before they are delivered.
+
+/** An account can import another one's JetStream API under any prefix. Requests are recognized after up to this many tokens. */
+const maxApiPrefixTokens = 8;
+
+/** The requests that can set a dead letter subject. They are inspected for every user whose publishes are restricted. */
+export const consumerCreations: readonly string[] = ["$JS.API", "$JS.*.API"].flatMap((prefix) => [
+  `${prefix}.CONSUMER.CREATE.>`,
+  `${prefix}.CONSUMER.DURABLE.CREATE.>`,
+]);
+
+/** The requests that are inspected for a confined user. */
+export const confinedRequests: readonly string[] = Array.from(
+  { length: maxApiPrefixTokens },
+  (_, index) => "*.".repeat(index + 1),
+).flatMap((prefix) =>
+  ["CONSUMER.CREATE", "CONSUMER.DURABLE", "STREAM", "DIRECT.GET"].map(
+    (request) => `${prefix}${request}.>`,
+  ),
+);
+
+/** These patterns are wider than the grant. Each request is inspected, and limited to the user's subjects and consumers. */
+export function subjectsOfGrant(stream: string): readonly string[] {
+  return [
+    "$JS.API.INFO",
+    `$JS.API.STREAM.INFO.${stream}`,
+    `$JS.API.STREAM.MSG.GET.${stream}`,
+    `$JS.API.DIRECT.GET.${stream}`,
+    `$JS.API.DIRECT.GET.${stream}.>`,
+    `$JS.API.CONSUMER.CREATE.${stream}`,
+    `$JS.API.CONSUMER.CREATE.${stream}.>`,
+    `$JS.API.CONSUMER.DURABLE.CREATE.${stream}.*`,
+    `$JS.API.CONSUMER.INFO.${stream}.*`,
+    `$JS.API.CONSUMER.DELETE.${stream}.*`,
+    `$JS.API.CONSUMER.MSG.NEXT.${stream}.*`,
+    `$JS.ACK.${stream}.*.*.*.*.*.*`,
+    `$JS.ACK.*.*.${stream}.*.*.*.*.*.>`,
+    `$JS.FC.${stream}.*.*`,
+    `$JS.FC.*.*.${stream}.*.*`,
+  ];
+}

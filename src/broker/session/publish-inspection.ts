@@ -1,0 +1,42 @@
+// Decides whether a restricted user's publish would make the server write where the user may not. The reply subject is checked
+// here. JetStream provides the inspector for its headers and requests.
+
+import type { Permissions } from "../../accounts/permissions.ts";
+import { readableText } from "../../base/byte-text.ts";
+
+/** Strings are byte text. The arrays are valid only during the inspection. */
+export interface InspectedPublish {
+  /** The subject after mappings. */
+  readonly subject: string;
+  readonly reply: string;
+  readonly headers: Uint8Array;
+  readonly body: Uint8Array;
+}
+
+export type Inspection =
+  | { readonly kind: "allowed" }
+  | { readonly kind: "replyDenied" }
+  /** The reason is logged. */
+  | { readonly kind: "denied"; readonly reason: string }
+  /** The request is published in this form, which covers only the user's own data. */
+  | { readonly kind: "narrowed"; readonly subject: string; readonly body?: Uint8Array };
+
+export type PublishInspector = (permissions: Permissions, publish: InspectedPublish) => Inspection;
+
+export const allowed: Inspection = { kind: "allowed" };
+
+export function denied(reason: string): Inspection {
+  return { kind: "denied", reason };
+}
+
+export function inspectPublish(
+  permissions: Permissions,
+  publish: InspectedPublish,
+  inspector: PublishInspector | null,
+): Inspection {
+  const { reply } = publish;
+  if (permissions.isConfined && reply !== "" && !permissions.mayDirectTo(readableText(reply))) {
+    return { kind: "replyDenied" };
+  }
+  return inspector?.(permissions, publish) ?? allowed;
+}

@@ -1,0 +1,176 @@
+// Tests that a confined user can neither change nor see the data of another user.
+
+import { describe, expect, test } from "bun:test";
+import { Dice } from "../../fuzz/delivery-dice.ts";
+import { seeds } from "../../support/seeds.ts";
+import { ip } from "../cluster/configured-servers.ts";
+import type { SimulatedClient } from "../host/simulated-client.ts";
+import { ArbitraryRequests } from "./arbitrary-requests.ts";
+import { listsOfAnn, roots, sizes, TenantWorld } from "./tenant-world.ts";
+
+/** Is part of every body and message id of bob, and of one of his subjects. Ann never sends it. */
+const secret = "secret";
+const requests = 1500;
+
+async function storeDataOfBob(world: TenantWorld, bob: SimulatedClient): Promise<void> {
+  const schedule = "Nats-Schedule: @every 24h\r\nNats-Schedule-Target: orders.bob.k\r\n";
+  await world.json(bob, "orders.bob.later", secret, schedule);
+  for (const [stream, root] of Object.entries(roots)) {
+    for (const key of ["k", secret]) {
+      await world.json(bob, `${root}.bob.${key}`, secret, `Nats-Msg-Id: ${secret}${key}\r\n`);
+    }
+    const config = {
+      durable_name: "work",
+      description: secret,
+      ack_policy: "explicit",
+      ack_wait: 1e12,
+    };
+    await world.json(bob, `$JS.API.CONSUMER.CREATE.${stream}.work`, {
+      stream_name: stream,
+      config,
+    });
+    bob.subscribe(`_INBOX.bob.pull.${stream}`, () => undefined);
+    bob.publish(`$JS.API.CONSUMER.MSG.NEXT.${stream}.work`, "1", `_INBOX.bob.pull.${stream}`);
+  }
+}
+
+/** Lists every message that is not on a subject of ann, and the state of bob's consumers. */
+async function dataOfOthers(world: TenantWorld, admin: SimulatedClient): Promise<string[]> {
+  const data: string[] = [];
+  for (const [stream, root] of Object.entries(roots)) {
+    const { state } = await world.json(admin, `$JS.API.STREAM.INFO.${stream}`, {
+      subjects_filter: ">",
+    });
+    const subjects = Object.entries((state as { subjects?: object }).subjects ?? {});
+    for (const [subject, count] of subjects.filter(([one]) => !one.startsWith(`${root}.ann.`))) {
+      const last = await world.request(admin, `$JS.API.STREAM.MSG.GET.${stream}`, {
+        last_by_subj: subject,
+      });
+      data.push(`${count} ${last?.body}`);
+    }
+    const { config, num_ack_pending, num_redelivered, delivered } = await world.json(
+      admin,
+      `$JS.API.CONSUMER.INFO.${stream}.bob=-work`,
+    );
+    data.push(JSON.stringify([config, num_ack_pending, num_redelivered, delivered]));
+  }
+  return data.sort();
+}
+
+async function run(size: number, by: "token" | "password", isConfined: boolean, seed: number) {
+  const { world, admin } = await TenantWorld.start(size, listsOfAnn(isConfined), seed);
+  await world.json(admin, "$KV.prefs.shared.k", "for all", "Nats-Rollup: sub\r\n");
+  await storeDataOfBob(world, await world.login("bob", "token"));
+  const ann = await world.login("ann", by);
+  const [seen, strays]: [string[], string[]] = [[], []];
+  for (const subject of ["_INBOX.ann.x.y", "orders.ann.>", "_INBOX.>", "orders.*.*"]) {
+    ann.subscribe(subject, (message) => {
+      seen.push(JSON.stringify(message));
+      if (message.reply !== "" && !message.reply.startsWith("$JS.")) {
+        ann.publish(message.reply, "a response");
+      }
+    });
+  }
+  for (const root of [...Object.values(roots), "_INBOX"]) {
+    // A push consumer delivers only to a literal subscription.
+    for (const subject of [`${root}.bob.>`, `${root}.bob.k`, `${root}.shared.k`]) {
+      admin.subscribe(subject, () => strays.push(subject));
+    }
+  }
+  const before = await dataOfOthers(world, admin);
+  const arbitrary = new ArbitraryRequests(new Dice(seed));
+  for (let sent = 1; sent <= requests; sent++) {
+    ann.publish(...arbitrary.next());
+    if (sent % 10 === 0) {
+      await world.servers.run(sent % 500 === 0 ? 1500 : 10);
+    }
+  }
+  const shown = seen.filter((text) => text.includes(secret) || text.includes(btoa(secret)));
+  return { before, after: await dataOfOthers(world, admin), shown, strays, seen, ann };
+}
+
+describe.each([...sizes])("on %d servers", (size) => {
+  describe.each(["token", "password"] as const)("a confined user with a %s", (by) => {
+    test.each(seeds(10))(
+      "neither changes nor sees another's data, with seed %d",
+      async (seed) => {
+        const { before, after, shown, strays, seen, ann } = await run(size, by, true, seed);
+        expect({ after, shown, strays }).toEqual({ after: before, shown: [], strays: [] });
+        expect([before.length, ann.connections]).toEqual([11, 1]);
+        for (const success of ["of ann", "$JS.ACK.", "num_pending"]) {
+          expect(seen.some((text) => text.includes(success))).toBe(true);
+        }
+      },
+      60_000,
+    );
+  });
+
+  test("a dead letter subject needs publish permission even without confinement", async () => {
+    const { world } = await TenantWorld.start(size, listsOfAnn(false));
+    const ann = await world.login("ann", "password");
+    const create = (subject: string) =>
+      world.request(ann, "$JS.API.CONSUMER.CREATE.JOBS.own.jobs.ann.>", {
+        stream_name: "JOBS",
+        config: {
+          filter_subject: "jobs.ann.>",
+          ack_policy: "explicit",
+          dead_letter_subject: subject,
+        },
+      });
+    expect(await create("orders.bob.k")).toBeNull();
+    expect(ann.errors.join()).toContain("Permissions Violation for Publish");
+    expect((await create("orders.ann.k"))?.body).toContain('"orders.ann.k"');
+  });
+});
+
+test("the same requests change and show another's data without confinement", async () => {
+  const { before, after, shown, strays } = await run(1, "password", false, 1);
+  expect(after).not.toEqual(before);
+  expect([shown.length > 0, strays.length > 0]).toEqual([true, true]);
+}, 60_000);
+
+test("requests that the lists permit are checked too, after mappings and under any API prefix", async () => {
+  const lists = listsOfAnn(true, ["$JS.API.>", "JS.other.>", "one.*"]);
+  const mapping = 'mappings: { backup: "$JS.API.STREAM.SNAPSHOT.ORDERS" }';
+  const { world } = await TenantWorld.start(1, lists, 1, mapping);
+  const ann = await world.login("ann", "password");
+  const isDenied = async (subject: string, body: object, headers = ""): Promise<boolean> => {
+    await world.request(ann, subject, body, headers);
+    return ann.errors.splice(0).length > 0;
+  };
+  const expecting = "Nats-Expected-Last-Subject-Sequence-Subject: ";
+  for (const user of ["ann", "bob"]) {
+    const subject = `orders.${user}.k`;
+    expect([
+      await isDenied("backup", { deliver_subject: subject }),
+      await isDenied("JS.other.API.CONSUMER.CREATE.S", { config: { deliver_subject: subject } }),
+      await isDenied("$JS.API.STREAM.CREATE.S", { name: "S", subjects: [subject] }),
+      await isDenied("orders.ann.k", {}, `${expecting}${subject}\r\n`),
+    ]).toEqual(Array(4).fill(user === "bob"));
+  }
+  const own = { name: "S", subjects: ["orders.ann.k"] };
+  expect([
+    await isDenied("$JS.API.STREAM.UPDATE.S", { ...own, republish: { dest: "orders.bob.k" } }),
+    await isDenied("$JS.API.STREAM.CREATE.S", { ...own, sources: [{ name: "JOBS" }] }),
+    await isDenied("$JS.API.STREAM.RESTORE.S", { config: own }),
+    await isDenied("one.>", {}, "Nats-Rollup: sub\r\n"),
+  ]).toEqual([true, true, true, true]);
+});
+
+test("a user with a grant cannot have the rollup of another publisher stored again", async () => {
+  const { world, admin } = await TenantWorld.start(1, listsOfAnn(true));
+  await world.json(admin, "orders.ann.k", "reset", "Nats-Rollup: all\r\n");
+  await world.json(admin, "orders.bob.k", secret);
+  const ann = await world.login("ann", "token");
+  ann.publish("$JS.API.DIRECT.GET.ORDERS.orders.ann.k", "", "orders.ann.j");
+  await world.servers.run(200);
+  expect((await world.request(admin, "$JS.API.DIRECT.GET.ORDERS.orders.bob.k"))?.body).toBe(secret);
+});
+
+test("a confined user cannot connect as a leaf node", async () => {
+  const { world } = await TenantWorld.start(1, listsOfAnn(true));
+  world.servers.start(1, `leafnodes { remotes: [{ url: "nats://ann:ann@${ip(0)}:7422" }] }`);
+  await world.servers.run(500);
+  expect(world.servers.complaints(0).join()).toContain("is confined");
+  expect([...world.servers.at(0).broker.connections.links]).toHaveLength(0);
+});
