@@ -26,6 +26,9 @@ import { answerFetch, Repair } from "./repair.ts";
 /** The election timeout: a minimum number of ticks without a leader, plus a random jitter. Both grow by two round trips to a quorum. */
 const minElectionTicks = 5;
 const electionJitterTicks = 10;
+/** After this many terms without a leader, each further one doubles the timeout, because a slow disk may delay every vote beyond it. */
+const termsBeforeBackoff = 2;
+const maxBackoff = 8;
 /** The delay between the campaigns of successive voters, in addition to two round trips. */
 const minTurnTicks = 2;
 
@@ -44,6 +47,9 @@ export class RaftNode {
   /** It belongs to the current term, in which this member voted for itself. */
   #leadership: Leadership | null = null;
   #electionTimeout: number;
+  /** The terms that this member has entered since it last knew a leader, and the last of them. */
+  #leaderlessTerms = 0;
+  #countedTerm = 0;
   /** At most the commit index and the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
@@ -525,6 +531,7 @@ export class RaftNode {
     this.#catchUpTo(this.committed);
     this.#election.end();
     this.#leader = this.id;
+    this.#countTerm();
     this.#leadership = new Leadership({
       self: this.id,
       store: this.#store,
@@ -548,7 +555,21 @@ export class RaftNode {
 
   #randomElectionTimeout(min: number): number {
     const ticks = this.#campaignTicks;
-    return min + ticks + this.#draw.below(electionJitterTicks + ticks);
+    this.#countTerm();
+    const backoff = Math.min(
+      maxBackoff,
+      2 ** Math.max(0, this.#leaderlessTerms - termsBeforeBackoff),
+    );
+    return backoff * (min + ticks + this.#draw.below(electionJitterTicks + ticks));
+  }
+
+  #countTerm(): void {
+    if (this.#leader !== noMember) {
+      this.#leaderlessTerms = 0;
+    } else if (this.term !== this.#countedTerm) {
+      this.#leaderlessTerms++;
+    }
+    this.#countedTerm = this.term;
   }
 
   /** Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for little, so as not to delay a failover. */

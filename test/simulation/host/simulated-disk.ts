@@ -43,6 +43,8 @@ export class SimulatedDisk implements Disk {
   syncsReachDisk = true;
   /** A sync takes a random time below this. */
   maxSyncMillis = 20;
+  /** Added to the random duration of every sync. */
+  extraSyncMillis = 0;
   /** Called before every operation that can fail. */
   fault: Fault = () => null;
   capacity: number;
@@ -345,7 +347,7 @@ export class SimulatedDisk implements Disk {
   /** Completes a sync after a random delay, unless power is lost first. */
   #later(path: string, onDone: OnSynced, work: () => void, onFailed?: () => void): void {
     this.#alive(path);
-    this.#timers.after(this.#random.below(this.maxSyncMillis), () => {
+    this.#timers.after(this.extraSyncMillis + this.#random.below(this.maxSyncMillis), () => {
       if (this.#isDead) {
         return;
       }

@@ -5,6 +5,7 @@ import { expect, spyOn, test } from "bun:test";
 import { assert } from "../../../src/base/assert.ts";
 import { MemoryBudget } from "../../../src/base/memory-budget.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
+import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const mebibyte = 2 ** 20;
@@ -126,3 +127,20 @@ test("while memory is exhausted, publishes are rejected and a mirror pauses, and
     expect(await mirrored()).toBe(2);
   });
 }, 120_000);
+
+test("a stream elects a leader although every sync takes as long as an election timeout", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.A", { name: "A", num_replicas: 3 }, succeeded);
+    await cluster.ask(0, "A", "first", succeeded);
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.A", "", succeeded);
+    const leader = cluster.at(JSON.parse(info).cluster.leader);
+    cluster.kill(leader);
+    for (const at of cluster.alive) {
+      cluster.machine(at).disk.extraSyncMillis = 1200;
+    }
+    await cluster.pause(60_000);
+    const reply = await cluster.client((leader + 1) % 3).request("A", "second", "", 10_000);
+    expect(reply?.body).toContain('"seq":2');
+  });
+});
