@@ -16,7 +16,7 @@ import { fieldOffset, readUint64, recordKind } from "./record.ts";
 /** The delay before looking for sparse segments, during which their neighbours may become sparse too. */
 const delayMillis = 200;
 /** A first segment of this size is compacted only after `headDelayMillis`; see `#isSpared`. */
-const minSparedBytes = 4 * 1024 * 1024;
+const minSparedBytes = 1024 * 1024;
 const headDelayMillis = 5000;
 /** The pause between two steps, which lets other work run. */
 const pauseMillis = 1;

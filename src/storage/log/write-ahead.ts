@@ -11,9 +11,11 @@ const maxBatchBytes = 32 * 1024;
 const minBatches = 8;
 const soonMillis = 250;
 const firstStep = 16 * 1024;
-const lastStep = 256 * 1024;
+const usualStep = 256 * 1024;
+/** Each step makes one sync several times slower. A file that exists once per server can afford fewer and larger steps. */
+const largeStep = 1024 * 1024;
 
-const zeros: Uint8Array = new Uint8Array(lastStep);
+const zeros: Uint8Array = new Uint8Array(largeStep);
 
 /** Detects a file that is synced frequently. */
 export class BatchPace {
@@ -40,8 +42,14 @@ export class WriteAhead {
   readonly #pace: BatchPace = new BatchPace();
   #step = firstStep;
   readonly #maxBatchBytes: number;
+  readonly #maxStep: number;
 
-  constructor(batchBytes: number = maxBatchBytes) {
+  static withLargeSteps(): WriteAhead {
+    return new WriteAhead(maxBatchBytes, largeStep);
+  }
+
+  constructor(batchBytes: number = maxBatchBytes, maxStep: number = usualStep) {
+    this.#maxStep = maxStep;
     this.#maxBatchBytes = batchBytes;
   }
 
@@ -54,7 +62,7 @@ export class WriteAhead {
       try {
         file.writeAll([...parts, zeros.subarray(0, ahead)], offset);
         this.#fileEnd = end + ahead;
-        this.#step = Math.min(lastStep, this.#step * 2);
+        this.#step = Math.min(this.#maxStep, this.#step * 2);
         return;
       } catch (failure) {
         if (!(failure instanceof DiskError)) {

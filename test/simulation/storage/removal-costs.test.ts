@@ -28,7 +28,7 @@ async function filled(count: number, length: number = bodyLength): Promise<Fille
   const random = new SimulatedRandom(1);
   const disk = new SimulatedDisk({ random, timers: time });
   const wake = (): void => void time.after(0, () => stores.commitTurn());
-  const bytes = perSegment * bodyLength;
+  const bytes = Math.max(perSegment * length, 1 << 20);
   const segmentLimits = { minBytes: bytes, maxBytes: bytes, minMillis: 0 };
   const stores = openStores(disk, time, random, { segmentLimits, wake, blockCacheBytes: 1 << 19 });
   const store = stores.openMessages(location, options);
@@ -61,15 +61,18 @@ test("long messages are removed without reading them", async () => {
   expect(costs.reads).toBe(1);
 });
 
-test("a first segment that is being emptied is not rewritten", async () => {
-  const { store, time, disk, costs } = await filled(4 * perSegment);
-  for (let first = 2; first <= perSegment + 1; first++) {
-    store.removeBelow(first);
-    await time.run(1000);
-  }
-  expect(disk.exists(`${messagesDirectory}/0000000001.log`)).toBeFalse();
-  expect(costs).toEqual({ reads: 0, rewrites: 0 });
-});
+test.each([bodyLength, 50_000])(
+  "a first segment of %i-byte messages that is being emptied is not rewritten",
+  async (length) => {
+    const { store, time, disk, costs } = await filled(4 * perSegment, length);
+    for (let first = 2; first <= perSegment + 1; first++) {
+      store.removeBelow(first);
+      await time.run(1000);
+    }
+    expect(disk.exists(`${messagesDirectory}/0000000001.log`)).toBeFalse();
+    expect(costs).toEqual({ reads: 0, rewrites: 0 });
+  },
+);
 
 test("a first segment that stays sparse is rewritten, and only its live long messages are read", async () => {
   const { store, time, disk, costs } = await filled(perSegment + 1);
