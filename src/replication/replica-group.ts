@@ -437,13 +437,22 @@ export class ReplicaGroup {
   }
 
   stored(change: number): void {
+    const { leader, committed } = this;
     this.#storedChange = change;
     try {
       this.#node.stored(change);
     } catch (error) {
       this.#contain(error);
     }
-    this.#owner.touch(this);
+    // Usually a leader still waits for a follower, and a follower has only its response to send.
+    if (
+      leader === noMember ||
+      this.committed > committed ||
+      this.hasUnapplied ||
+      this.#compactedBytes > 0
+    ) {
+      this.#owner.touch(this);
+    }
     // The messages are in the order of their changes.
     for (
       let held = this.#held[0];

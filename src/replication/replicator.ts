@@ -711,7 +711,9 @@ export class Replicator {
   }
 
   #onDurable(ticket: number): void {
-    this.#flushLater();
+    if (this.#journal.hasWork) {
+      this.#flushLater();
+    }
     if (this.#demand.held.size > 0) {
       for (const group of this.#demand.held) {
         this.touch(group);

@@ -1,6 +1,7 @@
 // Reads the changes in a log entry of kind `changes` (entry-layout.ts) one after another. Messages are not copied, and the objects
 // that describe messages and removals are reused. Malformed input ends the reading and never throws.
 
+import { assert } from "../../base/assert.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { messageTag } from "../store/message-store.ts";
 import { MessageDraft, maxRunMessages } from "../stream/publish/message-draft.ts";
@@ -53,6 +54,19 @@ export class ChangesReader {
       this.#run.release();
     }
     return reader.isBroken ? null : change;
+  }
+
+  /** Like `next`, but skips the changes of consumers without decoding them. */
+  nextOfStream(): Exclude<Change, ConsumerEntry> | null {
+    const reader = this.#reader;
+    while (!reader.isAtEnd && this.#entry[reader.offset] === changeKind.ledger) {
+      reader.skip(1);
+      reader.skip(reader.size());
+      reader.skip(reader.size());
+    }
+    const change = this.next();
+    assert(change?.kind !== "consumer", "a consumer's change was not skipped");
+    return change;
   }
 
   #read(reader: VarintReader): Change | null {

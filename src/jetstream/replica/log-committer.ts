@@ -302,10 +302,8 @@ export class LogCommitter implements Committer {
       return this.#target.apply(content);
     }
     const reader = this.#reader.open(content);
-    for (let change = reader.next(); change !== null; change = reader.next()) {
-      if (change.kind !== "consumer") {
-        this.#target.apply(change);
-      }
+    for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
+      this.#target.apply(change);
     }
     return 0;
   }

@@ -307,10 +307,8 @@ export class ProposedView implements StagedView, RetentionView {
         continue;
       }
       reader.open(content);
-      for (let change = reader.next(); change !== null; change = reader.next()) {
-        if (change.kind !== "consumer") {
-          visit(change, false);
-        }
+      for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
+        visit(change, false);
       }
     }
   }

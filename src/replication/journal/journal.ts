@@ -70,7 +70,7 @@ export class Journal {
   readonly #sync: LogSync;
   readonly #writer: BatchWriter;
   readonly #watermark: WatermarkFile;
-  #ahead: WriteAhead = new WriteAhead();
+  #ahead: WriteAhead = WriteAhead.withLargeSteps();
   readonly #groups: Map<string, JournalGroup> = new Map();
   readonly #touched: JournalGroup[] = [];
   /** In ascending order, and never empty after the constructor. All are above those in `#retired` and below `#nextSegment`. */
@@ -153,6 +153,11 @@ export class Journal {
   /** True while a sync is running. New changes are written after it completes. */
   get isWriting(): boolean {
     return this.#sync.isRunning;
+  }
+
+  /** True if changes wait for `flush`, or logs for `complete`. */
+  get hasWork(): boolean {
+    return this.#touched.length > 0 || this.stragglers().length > 0;
   }
 
   /** True if batches were lost, so that a group missing from `found` may nevertheless have voted here. */
@@ -422,7 +427,7 @@ export class Journal {
     const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
     this.#lastPath = path;
     if (head !== null) {
-      this.#ahead = new WriteAhead();
+      this.#ahead = WriteAhead.withLargeSteps();
       this.#reservedBytes = 0;
       this.#sync.makeDirectory();
       deps.files.file(path, "create").writeAll([head, ...batch], 0);
