@@ -24,8 +24,8 @@ const stepBlocks = 4;
 const growthBytes: number = 32 * 1024 * 1024;
 const growthShare = 1 / 8;
 /**
- * New objects are collected after this much growth. The runtime does that once a second, but stops when the heap has had the same size
- * for half a minute, as it has under a steady load.
+ * New objects are collected after this much growth. The runtime's own timer is set to a long interval, because every collection pauses
+ * the server for a few milliseconds however little it finds.
  */
 const youngGrowthBytes: number = 4 * 1024 * 1024;
 /** Minimum interval between collections, since each one traverses the whole live heap. */

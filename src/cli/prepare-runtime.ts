@@ -1,5 +1,5 @@
 // Applies the runtime settings of the executable. The entry point imports this file first, because it may restart the process.
 
-import { restartWithJitThreshold } from "../host/jit-threshold.ts";
+import { restartWithRuntimeSettings } from "../host/runtime-settings.ts";
 
-restartWithJitThreshold();
+restartWithRuntimeSettings();

@@ -1,17 +1,19 @@
-// Raises the number of calls after which the runtime compiles a function with its most expensive JIT tier. The runtime reads this
-// setting only from the environment at startup, so the executable replaces itself once, with the same process ID. It does so only
-// where nothing else about the process would change. See docs/decisions/0032-the-top-jit-tier-starts-late.md.
+// Makes the runtime use its most expensive JIT tier later (decision 0032) and collect garbage less often (decision 0053). The runtime
+// reads these settings only from the environment at startup, so the executable replaces itself once, with the same process ID. It does
+// so only where nothing else about the process would change.
 
 import { FFIType, ptr } from "bun:ffi";
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
 import { cFunctions } from "./c-library.ts";
 
-/** package.json and src/node/bun.sh set the same value, for a server that runs from source. */
-export const jitThreshold = {
-  name: "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp",
-  value: "1000000",
-} as const;
+const jitThreshold = "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp";
+
+/** package.json and src/node/bun.sh set the same values, for a server that runs from source. */
+export const runtimeSettings: ReadonlyMap<string, string> = new Map([
+  [jitThreshold, "1000000"],
+  ["BUN_GC_TIMER_INTERVAL", "10000"],
+]);
 
 /** Linux shortens the name of a process to this many bytes. */
 const processNameLength = 15;
@@ -20,22 +22,19 @@ const setDescriptorFlags = 2;
 /** The descriptors that the runtime opens for itself. */
 const runtimeFile = /^(?:anon_inode:|\/dev\/urandom$|\/proc\/\d+\/)/;
 
-/** Returns only if the process continues with the threshold that it has. */
-export function restartWithJitThreshold(): void {
-  if (
-    !Bun.isStandaloneExecutable ||
-    process.platform !== "linux" ||
-    jitThreshold.name in process.env
-  ) {
+/** Returns only if the process continues with the settings that it has. Setting the JIT threshold prevents the restart. */
+export function restartWithRuntimeSettings(): void {
+  if (!Bun.isStandaloneExecutable || process.platform !== "linux" || jitThreshold in process.env) {
     return;
   }
   try {
     const path = invokedPath();
     if (path !== undefined) {
-      replaceProcess(path, `${jitThreshold.name}=${jitThreshold.value}`);
+      const missing = [...runtimeSettings].filter(([name]) => !(name in process.env));
+      replaceProcess(path, missing.map(([name, value]) => `${name}=${value}\0`).join(""));
     }
   } catch {
-    // /proc may be missing, or a sandbox may forbid the call. The server then only warms up more slowly.
+    // /proc may be missing, or a sandbox may forbid the call. The server is then only a little slower.
   }
 }
 
@@ -63,7 +62,7 @@ function inheritedDescriptors(): number[] {
 }
 
 /** Calls the C library, because `process.execve` closes inherited descriptors. They may hold a lock, or the file of `-c <(...)`. */
-function replaceProcess(path: string, variable: string): void {
+function replaceProcess(path: string, variables: string): void {
   const { i32, ptr: pointer } = FFIType;
   const library = cFunctions({
     fcntl: { args: [i32, i32, i32], returns: i32 },
@@ -77,7 +76,7 @@ function replaceProcess(path: string, variable: string): void {
   if (
     inheritedDescriptors().every((descriptor) => fcntl(descriptor, setDescriptorFlags, 0) === 0)
   ) {
-    const environment = [readFileSync("/proc/self/environ"), Buffer.from(`${variable}\0`)];
+    const environment = [readFileSync("/proc/self/environ"), Buffer.from(variables)];
     execve(
       Buffer.from(`${path}\0`),
       wordList(readFileSync("/proc/self/cmdline")),

@@ -1,17 +1,19 @@
-// Compiles a small executable that restarts itself as the server does, and checks that only the threshold differs afterwards.
+// Compiles a small executable that restarts itself as the server does, and checks that only the runtime's settings differ afterwards.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { jitThreshold } from "../../../src/host/jit-threshold.ts";
+import { runtimeSettings } from "../../../src/host/runtime-settings.ts";
 
 const root = join(import.meta.dir, "../../..");
-const { name, value } = jitThreshold;
+const settings = Object.fromEntries(runtimeSettings);
 
-test("the commands that run the server from source set the same threshold", () => {
+test("the commands that run the server from source set the same values", () => {
   for (const file of ["package.json", "src/node/bun.sh"]) {
-    expect(readFileSync(join(root, file), "utf8")).toContain(`\${${name}:-${value}}`);
+    for (const [name, value] of runtimeSettings) {
+      expect(readFileSync(join(root, file), "utf8")).toContain(`\${${name}:-${value}}`);
+    }
   }
 });
 
@@ -54,14 +56,14 @@ describe.skipIf(process.platform !== "linux")("the executable", () => {
           args,
           name: file,
           input: "piped",
-          env: { ...env, [name]: value },
+          env: { ...env, ...settings },
         };
         expect(run([argv0, ...args], env)).toEqual(expected);
       }
     },
   );
 
-  test("keeps a threshold that the operator has set", () => {
+  test.each([...runtimeSettings.keys()])("keeps the operator's value of %s", (name) => {
     expect(run(["./midge"], { [name]: "5000" })).toMatchObject({ env: { [name]: "5000" } });
   });
 
@@ -69,7 +71,7 @@ describe.skipIf(process.platform !== "linux")("the executable", () => {
     const command = ["/bin/sh", "-c", `exec ./midge ${descriptor}<main.ts`];
     expect(run(command, { INPUT: `/dev/fd/${descriptor}` })).toMatchObject({
       input: expect.stringContaining("prepare-runtime.ts"),
-      env: { [name]: value },
+      env: settings,
     });
   });
 });
