@@ -17,8 +17,8 @@ import {
 import {
   FLAG_AVOIDED,
   FLAG_AWAITS_PONG,
-  FLAG_METERED,
   FLAG_OPEN,
+  FLAG_STOPS,
   FLAG_STUCK,
   giveSlot,
   OPTION_FLAGS,
@@ -39,6 +39,7 @@ import {
   ingest as ingestBytes,
   leave,
   resume as resumeSlot,
+  takeInput as takeInputOf,
   windowTarget as windowTargetOf,
 } from "./delivery/ingest";
 import { leaveLinks, nameAccount } from "./delivery/links";
@@ -373,27 +374,25 @@ export function awaitPong(index: u32, isAwaited: u32): void {
   slot.flags = isAwaited ? slot.flags | FLAG_AWAITS_PONG : slot.flags & ~FLAG_AWAITS_PONG;
 }
 
-export function setMetered(index: u32, isMetered: u32): void {
+export function beginMetering(index: u32): void {
   const slot = slotAt(index);
-  slot.flags = isMetered ? slot.flags | FLAG_METERED : slot.flags & ~FLAG_METERED;
+  slot.flags |= FLAG_STOPS;
+  slot.isMetered = 1;
 }
 
-export function setAllowance(index: u32, messages: f64, bytes: f64): void {
+export function takeConsumerDeliveries(index: u32): u32 {
   const slot = slotAt(index);
-  slot.allowedMessages = messages;
-  slot.allowedBytes = bytes;
+  const count = slot.consumerDeliveries;
+  slot.consumerDeliveries = 0;
+  return count;
 }
 
-export function allowedMessages(index: u32): f64 {
-  return slotAt(index).allowedMessages;
+export function unparsedLength(): usize {
+  return cursor.end - cursor.position;
 }
 
-export function allowedBytes(index: u32): f64 {
-  return slotAt(index).allowedBytes;
-}
-
-export function wantedBytes(): u32 {
-  return cursor.wantedBytes;
+export function takeInput(index: u32): usize {
+  return takeInputOf(slotAt(index));
 }
 
 // --- bytes in

@@ -28,9 +28,9 @@ export const FLAG_HELD: u32 = 16384;
 export const FLAG_BROKEN: u32 = 32768;
 /** The pedantic-mode error for the incomplete op has already been sent. */
 export const FLAG_COMPLAINED: u32 = 65536;
-/** Each publish is deducted from the slot's allowance. */
-export const FLAG_METERED: u32 = 131072;
-/** The control line of the incomplete publish has already been checked against the allowance. */
+/** The parser stops before the slot's next publish. */
+export const FLAG_STOPS: u32 = 131072;
+/** The control line of the incomplete publish has been accepted, so FLAG_STOPS does not apply to it. */
 export const FLAG_ALLOWED: u32 = 262144;
 /** The slot's queue members get a message only if no other member takes it. */
 export const FLAG_AVOIDED: u32 = 524288;
@@ -123,12 +123,13 @@ export class Slot {
   handedRound: u64;
   /** The number of the last message that was written as a packet, outside queue groups. */
   lastPacket: u64;
-  /** With FLAG_METERED: what the slot may still publish. */
-  allowedMessages: f64;
-  allowedBytes: f64;
   /** If not 0, the link that carries this link's messages of `divertedAccount`. */
   divertedTo: u32;
   divertedAccount: Account | null;
+  /** Whether `consumerDeliveries` is counted. */
+  isMetered: u32;
+  /** The messages with a reply subject of JetStream that the slot has received since this was last read. */
+  consumerDeliveries: u32;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

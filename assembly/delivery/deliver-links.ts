@@ -335,6 +335,39 @@ function isImportGroup(name: QueueName | null): bool {
   return name != null && name.length > 8 && load<u64>(queueBytes(name)) == IMPORT_GROUP;
 }
 
+/** `_midge_m` and `qtt_`: the prefix of the groups that capture messages for persistent MQTT sessions. */
+const SESSION_GROUP_START: u64 = 0x6d5f656764696d5f;
+const SESSION_GROUP_END: u32 = 0x5f747471;
+
+function isSessionGroup(name: QueueName | null): bool {
+  return (
+    name != null &&
+    name.length > 12 &&
+    load<u64>(queueBytes(name)) == SESSION_GROUP_START &&
+    load<u32>(queueBytes(name), 8) == SESSION_GROUP_END
+  );
+}
+
+/** Chooses the link with the lowest slot. It is the same for all subjects, so one server stores a publisher's messages, in order. */
+function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): bool {
+  let first: Subscription | null = null;
+  let lowest: u32 = u32.MAX_VALUE;
+  for (let index = start; index < start + count; index++) {
+    const member = memberAt(items, index);
+    const slot = member.slot;
+    if (
+      slot != null &&
+      member.flags & SUB_LINK &&
+      slot.index < lowest &&
+      choiceOf(member) == choice
+    ) {
+      first = member;
+      lowest = slot.index;
+    }
+  }
+  return first != null && choose(first);
+}
+
 /** Tries the members of one rank in turn, starting at a random one chosen in proportion to its weight. */
 function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): bool {
   let total: u64 = 0;
@@ -344,6 +377,12 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
   }
   if (total == 0) {
     return false;
+  }
+  if (
+    isSessionGroup(memberAt(items, start).queue) &&
+    deliverToFirstLink(items, start, count, choice)
+  ) {
+    return true;
   }
   let left: u64 =
     total == 1 || isImportGroup(memberAt(items, start).queue) ? 0 : <u64>nextRandom() % total;

@@ -42,6 +42,9 @@ import {
 } from "./message";
 import { appendStaged, stage } from "./staging";
 
+/** `$JS.` as a little-endian word. No client may use a reply subject that begins with it. */
+const STREAMS: u32 = 0x2e534a24;
+
 /** A receiver with more pending bytes than this stalls its publishers. */
 let stallBytes: u32 = 8 * 1024 * 1024;
 let random: u32 = 1;
@@ -82,6 +85,9 @@ function countDelivery(subscription: Subscription, slot: Slot, payload: u32): vo
   account.outMessages++;
   account.outBytes += payload;
   if (message.replyLength > 0) {
+    if (slot.isMetered != 0 && message.replyLength > 4 && load<u32>(message.reply) == STREAMS) {
+      slot.consumerDeliveries++;
+    }
     const permissions = slot.permissions;
     if (permissions != null && permissions.hasResponses != 0) {
       rememberReply(slot, permissions, message.reply, message.replyLength, message.nowMillis);
@@ -288,10 +294,13 @@ const SLOW_FLAGS: u16 =
   SUB_SHADOW |
   SUB_HANDED;
 
-// Whether the message's reply subject must be recorded for the slot's allow_responses permission.
+// Whether the message's reply subject must be recorded for the slot's allow_responses permission, or counted.
 function remembersReplies(slot: Slot): bool {
+  if (message.replyLength == 0) {
+    return false;
+  }
   const permissions = slot.permissions;
-  return permissions != null && permissions.hasResponses != 0 && message.replyLength > 0;
+  return slot.isMetered != 0 || (permissions != null && permissions.hasResponses != 0);
 }
 
 // Delivers to one subscription. The common case, where the whole frame fits in the outbox's open block, is handled inline.

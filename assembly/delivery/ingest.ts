@@ -2,7 +2,7 @@
 // parsing after an interruption.
 
 import { endLoan, offer, withdraw } from "../connection/loan";
-import { FLAG_BROKEN, FLAG_CONNECTED, FLAG_HELD, Slot } from "../connection/slot";
+import { FLAG_BROKEN, FLAG_CONNECTED, FLAG_HELD, FLAG_STOPS, Slot } from "../connection/slot";
 import { alloc, free, roomFor } from "../memory/arena";
 import { windowBase } from "../memory/layout";
 import {
@@ -245,6 +245,13 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
   cursor.nextPosition = 0;
   cursor.nextEnd = 0;
   return goOn(slot);
+}
+
+/** Gives up the unparsed input after OUTCOME_BEFORE_PUBLISH, and returns its address in the window. */
+export function takeInput(slot: Slot): usize {
+  slot.flags &= ~FLAG_STOPS;
+  leave();
+  return cursor.position;
 }
 
 /** Saves the unparsed input in the slot. Returns false when out of memory. */

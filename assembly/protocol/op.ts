@@ -7,7 +7,7 @@ export const OUTCOME_ROWS: i32 = 1;
 export const OUTCOME_OP: i32 = 2;
 export const OUTCOME_FLUSH: i32 = 3;
 export const OUTCOME_STALLED: i32 = 4;
-export const OUTCOME_OVER_ALLOWANCE: i32 = 5;
+export const OUTCOME_BEFORE_PUBLISH: i32 = 5;
 /** Internal outcomes. NEXT: the op was handled and parsing continues. UNFINISHED: the remaining bytes are an incomplete op. */
 export const OUTCOME_NEXT: i32 = -1;
 export const OUTCOME_UNFINISHED: i32 = -2;
@@ -84,8 +84,6 @@ export class Cursor {
   /** A receiver that exceeded the stall limit during an internal publish. */
   internalStall: u32;
   nowMillis: f64;
-  /** The size of the message that the last OUTCOME_OVER_ALLOWANCE stopped at. */
-  wantedBytes: u32;
 }
 
 export const cursor: Cursor = changetype<Cursor>(memory.data(offsetof<Cursor>()));

@@ -7,9 +7,9 @@ import {
   FLAG_AWAITS_PONG,
   FLAG_CONNECTED,
   FLAG_DECIDES_SUBSCRIPTIONS,
-  FLAG_METERED,
   FLAG_PEDANTIC,
   FLAG_REPORTS_FIRST_PING,
+  FLAG_STOPS,
   FLAG_VERBOSE,
   Slot,
 } from "../connection/slot";
@@ -441,7 +441,7 @@ export function parseOp(slot: Slot, start: usize, end: usize): i32 {
 
 /** Whether this slot's publishes may use the fast path. Only TypeScript changes that, so it is constant during a call. */
 function isPlain(slot: Slot): bool {
-  const asked = FLAG_CONNECTED | FLAG_VERBOSE | FLAG_PEDANTIC | FLAG_METERED;
+  const asked = FLAG_CONNECTED | FLAG_VERBOSE | FLAG_PEDANTIC | FLAG_STOPS;
   return (slot.flags & asked) == FLAG_CONNECTED && slot.account.mapped == 0;
 }
 

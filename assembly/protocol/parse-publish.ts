@@ -5,8 +5,8 @@ import {
   FLAG_ALLOWED,
   FLAG_COMPLAINED,
   FLAG_HEADERS,
-  FLAG_METERED,
   FLAG_PEDANTIC,
+  FLAG_STOPS,
   Slot,
 } from "../connection/slot";
 import { needsInspection } from "../delivery/inspection";
@@ -21,8 +21,8 @@ import {
   ERROR_NO_HEADERS,
   ERROR_PAYLOAD,
   ERROR_UNKNOWN_OPERATION,
+  OUTCOME_BEFORE_PUBLISH,
   OUTCOME_NEXT,
-  OUTCOME_OVER_ALLOWANCE,
   OUTCOME_UNFINISHED,
   op,
   reportStall,
@@ -266,9 +266,9 @@ export function parsePublish(
   if (line.size > <i64>slot.maxPayload) {
     return tooLarge(isHeader, end);
   }
-  if ((slot.flags & (FLAG_METERED | FLAG_ALLOWED)) == FLAG_METERED && !takeAllowance(slot)) {
+  if ((slot.flags & (FLAG_STOPS | FLAG_ALLOWED)) == FLAG_STOPS) {
     cursor.position = start;
-    return OUTCOME_OVER_ALLOWANCE;
+    return OUTCOME_BEFORE_PUBLISH;
   }
   reportViolation(slot);
   const payloadEnd = line.payload + <usize>line.size;
@@ -292,16 +292,6 @@ export function parsePublish(
   }
   const outcome = publish(slot);
   return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? reportStall() : outcome;
-}
-
-function takeAllowance(slot: Slot): bool {
-  if (slot.allowedMessages < 1 || slot.allowedBytes < <f64>line.size) {
-    cursor.wantedBytes = <u32>line.size;
-    return false;
-  }
-  slot.allowedMessages -= 1;
-  slot.allowedBytes -= <f64>line.size;
-  return true;
 }
 
 // Reports an oversized payload. The op includes the headers received so far, so that a requested trace can report the error.

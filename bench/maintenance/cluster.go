@@ -27,6 +27,10 @@ lame_duck_grace_period: "2s"
 lame_duck_duration: "30s"
 `
 
+const limitedUsers = `authorization { users: [{ user: operator, password: operator }, { user: app, password: app, rate_limit { %s } }] }
+no_auth_user: app
+`
+
 type server struct {
 	name, binary, path      string
 	address, monitor, route string
@@ -74,6 +78,9 @@ func startCluster(binary string, size int) *cluster {
 			}
 		}
 		text := fmt.Sprintf(configuration, s.name, s.address, s.monitor, strings.Join(tags, ", "), s.path, s.route, strings.Join(routes, ", "))
+		if *rateLimit != "" {
+			text += fmt.Sprintf(limitedUsers, *rateLimit)
+		}
 		check(os.WriteFile(s.path+".conf", []byte(text), 0o600))
 		s.start()
 	}

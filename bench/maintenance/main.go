@@ -20,6 +20,7 @@ var (
 	rounds     = flag.Int("rounds", 3, "how often each event happens, each time to the next server")
 	speed      = flag.Float64("speed", 1, "multiplies the pace of the applications: more hits rare moments, 0.5 suits a busy machine")
 	patience   = flag.Duration("patience", 35*time.Second, "how long to wait for applications to recover")
+	rateLimit  = flag.String("rate-limit", "", "the contents of a rate_limit block for the applications (Midge only); expect pauses and errors")
 	verbose    = flag.Bool("v", false, "log each step, error and long pause, and keep the servers' logs and stores")
 	backlog    = flag.Int("backlog", 0, "the number of messages, on 100,000 subjects, with which the stream LOG begins")
 	jsCommand  = flag.String("js", "bun nats-js.ts", "the command of the js- applications")

@@ -25,10 +25,18 @@ type operator struct {
 	system *nats.Conn
 }
 
+// operatorLogin keeps the operator and its feeds out of the applications' rate limit.
+func operatorLogin() []nats.Option {
+	if *rateLimit == "" {
+		return nil
+	}
+	return []nats.Option{nats.UserInfo("operator", "operator")}
+}
+
 func newOperator(via *server) *operator {
 	return &operator{
 		via:    via,
-		js:     must(jetstream.New(must(nats.Connect(via.address)))),
+		js:     must(jetstream.New(must(nats.Connect(via.address, operatorLogin()...)))),
 		system: must(nats.Connect(via.address, nats.UserInfo("sys", "sys"))),
 	}
 }

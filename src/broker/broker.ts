@@ -402,8 +402,11 @@ export class Broker {
   }
 
   #openRateLimiter(): RateLimiter {
-    const { fabric, clock, timers, accounts } = this.#deps;
+    const { fabric, clock, timers, log, accounts } = this.#deps;
     return new RateLimiter({
+      log,
+      isClient: (slot) => this.connections.clientAt(slot) !== undefined,
+      onDisconnected: (cid) => this.connections.setDisconnected(cid),
       fabric,
       clock,
       timers,
@@ -435,7 +438,6 @@ export class Broker {
       slowConsumers: this.slowConsumers,
       lingering: this.#lingering,
       closingSlots: this.#closingSlots,
-      waitingTotal: { bytes: 0 },
       wheel: this.#wheel,
       rejections: this.rejections,
       publishing: this.#publishing,
@@ -458,7 +460,7 @@ export class Broker {
       this.rejections.note(causeOfClose[reason] ?? null, this.admissions.accountOf(connection.cid));
     }
     this.admissions.close(connection.cid);
-    this.rates.onClosing(connection);
+    this.rates.onClosing(connection, reason);
     this.#linkShares.noteClosing(opened, reason);
     this.imports.onSlotClosing(connection.slot);
     this.requesters.forget(connection.slot);

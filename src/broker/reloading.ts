@@ -98,7 +98,7 @@ export function closeExcessClients(broker: ReloadingDeps): void {
   const { maxConnections } = broker.limits;
   const surplus = maxConnections >= 0 ? broker.connections.clientCount - maxConnections : 0;
   if (surplus > 0) {
-    for (const { connection } of [...broker.connections.clients].slice(-surplus)) {
+    for (const { connection } of broker.connections.connectedClients().slice(-surplus)) {
       connection.sendViolation(violation.maxConnections);
     }
   }
@@ -111,9 +111,9 @@ export function closeExcessAccountClients(broker: ReloadingDeps, account: Accoun
   if (maxConnections < 0 || surplus <= 0) {
     return;
   }
-  const own = [...broker.connections.clients].filter(
-    ({ session }) => session.account === account && session.isAnnounced,
-  );
+  const own = broker.connections
+    .connectedClients()
+    .filter(({ session }) => session.account === account && session.isAnnounced);
   for (const { connection } of own.slice(-surplus)) {
     connection.sendViolation(violation.maxAccountConnections);
   }

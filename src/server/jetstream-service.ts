@@ -133,6 +133,10 @@ export class JetStreamService implements Service {
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.used.memory ?? 0);
+    deps.broker.rates.isStreamSubject = ({ name, mappings }, subject) =>
+      mappings
+        .destinationsOf(subject)
+        .some((to) => this.#engine?.configOn(name, to)?.noAck === false);
   }
 
   /** Null when JetStream is disabled. */

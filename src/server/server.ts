@@ -297,9 +297,11 @@ export class Server implements RunningState {
       durationMillis: lameDuckDurationMillis,
       graceMillis: lameDuckGraceMillis,
       disconnect: (client) =>
-        this.#drain.isWanted
-          ? this.#drain.disconnect(client)
-          : client.connection.closeFor(closedReason.serverShutdown),
+        this.#after(this.#drain.publishBacklogs([client]), () =>
+          this.#drain.isWanted
+            ? this.#drain.disconnect(client)
+            : client.connection.closeFor(closedReason.serverShutdown),
+        ),
       onDone: () => this.#stopNow(),
     });
     this.#after(this.services.drain(), () => this.#lameDuck?.begin());
@@ -319,6 +321,12 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
+    this.#after(this.#drain.publishBacklogs(this.broker.connections.clients), () =>
+      this.#stopServices(),
+    );
+  }
+
+  #stopServices(): void {
     this.#after(this.#drain.isWanted ? this.#leave() : null, () =>
       this.#after(this.services.stop(), () =>
         this.#after(this.#drain.flushLinks(), () => this.#stopBroker()),

@@ -19,6 +19,9 @@ const maxResponseWaitMillis = 1000;
 /** A stopping server waits this long, twice, for the other servers to confirm that they have read its links. */
 const maxFlushMillis = 300;
 
+/** A stopping server waits this long for the messages that rate limits have held back. */
+const maxBacklogMillis = 2000;
+
 /** These are read on each use. */
 export interface ShutdownDrainDeps extends ServerParts {
   readonly cluster: Cluster;
@@ -46,6 +49,16 @@ export class ShutdownDrain implements Disposable {
         ? [session]
         : [],
     );
+  }
+
+  /** Lifts the rate limits of these clients, and resolves when their backlogs are published. A server without links does this too. */
+  publishBacklogs(clients: Iterable<OpenConnection>): Pending {
+    const limited = [...clients].filter(({ connection }) => connection.limited !== null);
+    for (const { connection } of limited) {
+      this.#deps.broker.rates.lift(connection);
+    }
+    const isDone = (): boolean => !limited.some(({ connection }) => connection.limited?.hasBacklog);
+    return isDone() ? null : this.#until(isDone, maxBacklogMillis);
   }
 
   /** Begins to disconnect one client or accepted link. */

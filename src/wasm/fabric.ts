@@ -36,8 +36,8 @@ export const outcome = {
   flush: 3,
   /** A receiver (`stalledBy`) is full but making progress: call `hold`, pause reading, and resume when it has drained. */
   stalled: 4,
-  /** The next publish (of `wantedBytes`) exceeds a metered slot's allowance: raise that and resume, or call `hold`. */
-  overAllowance: 5,
+  /** The first publish since `beginMetering` is next: call `takeInput`. */
+  beforePublish: 5,
 } as const;
 export type Outcome = (typeof outcome)[keyof typeof outcome];
 
@@ -533,12 +533,10 @@ export interface Fabric {
   setAvoided(slot: SlotIndex, isAvoided: boolean): void;
   /** While set, the next PONG becomes opKind.pong. */
   awaitPong(slot: SlotIndex, isAwaited: boolean): void;
-  /** A metered client slot deducts each publish from its allowance when the control line arrives. */
-  setMetered(slot: SlotIndex, isMetered: boolean): void;
-  setAllowance(slot: SlotIndex, messages: number, bytes: number): void;
-  /** What is left of the allowance. */
-  allowedMessages(slot: SlotIndex): number;
-  allowedBytes(slot: SlotIndex): number;
+  /** Makes a client slot stop once with outcome.beforePublish, and count its consumer deliveries. */
+  beginMetering(slot: SlotIndex): void;
+  /** The number of messages with a reply subject under `$JS.` that a metered slot has received since the previous call. */
+  takeConsumerDeliveries(slot: SlotIndex): number;
 
   // --- permissions
   /** Opens a set; the caller shares it among slots and closes it when none uses it. */
@@ -554,8 +552,8 @@ export interface Fabric {
   hold(slot: SlotIndex): void;
   /** The pending operation after outcome.op. */
   readonly op: PendingOp;
-  /** The size of the message, with its headers, after outcome.overAllowance. */
-  readonly wantedBytes: number;
+  /** After outcome.beforePublish: returns a copy of the unparsed input, from that publish on. The slot is then done. */
+  takeInput(slot: SlotIndex): Uint8Array;
   /** The full receiver after outcome.stalled. */
   readonly stalledBy: SlotIndex;
   /**

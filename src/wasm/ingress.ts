@@ -1,6 +1,7 @@
 // Copies socket input into the WASM module: into the input window, or directly into the buffer of a large message that is being
 // assembled.
 
+import { concatBytes } from "../base/bytes.ts";
 import { FabricFull, type Outcome, outcome, type SlotIndex } from "./fabric.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
@@ -75,6 +76,14 @@ export class Ingress {
     if (this.#exports.hold(slot) === 0) {
       throw new FabricFull("fabric-full", "out of memory for a connection's input buffer");
     }
+  }
+
+  takeInput(slot: SlotIndex): Uint8Array {
+    const length = this.#exports.unparsedLength();
+    const start = unsigned(this.#exports.takeInput(slot));
+    const later = this.#later.get(slot) ?? noBytes;
+    this.forget(slot);
+    return concatBytes([this.#bytes.subarray(start, start + length), later]);
   }
 
   forget(slot: SlotIndex): void {

@@ -52,11 +52,10 @@ export interface FabricExports {
   accountCounter(account: number, which: number): number;
   linkCounter(account: number, kind: number, which: number): number;
   awaitPong(slot: number, isAwaited: number): void;
-  setMetered(slot: number, isMetered: number): void;
-  setAllowance(slot: number, messages: number, bytes: number): void;
-  allowedMessages(slot: number): number;
-  allowedBytes(slot: number): number;
-  wantedBytes(): number;
+  beginMetering(slot: number): void;
+  takeConsumerDeliveries(slot: number): number;
+  takeInput(slot: number): number;
+  unparsedLength(): number;
   bodyRoom(slot: number): number;
   bodyTarget(slot: number): number;
   bodyTook(slot: number, count: number): number;

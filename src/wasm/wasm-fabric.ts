@@ -249,24 +249,16 @@ export class WasmFabric implements Fabric {
     this.#exports.awaitPong(slot, isAwaited ? 1 : 0);
   }
 
-  setMetered(slot: SlotIndex, isMetered: boolean): void {
-    this.#exports.setMetered(slot, isMetered ? 1 : 0);
+  beginMetering(slot: SlotIndex): void {
+    this.#exports.beginMetering(slot);
   }
 
-  setAllowance(slot: SlotIndex, messages: number, bytes: number): void {
-    this.#exports.setAllowance(slot, messages, bytes);
+  takeConsumerDeliveries(slot: SlotIndex): number {
+    return this.#exports.takeConsumerDeliveries(slot) >>> 0;
   }
 
-  allowedMessages(slot: SlotIndex): number {
-    return this.#exports.allowedMessages(slot);
-  }
-
-  allowedBytes(slot: SlotIndex): number {
-    return this.#exports.allowedBytes(slot);
-  }
-
-  get wantedBytes(): number {
-    return this.#exports.wantedBytes();
+  takeInput(slot: SlotIndex): Uint8Array {
+    return this.#ingress.takeInput(slot);
   }
 
   openPermissions(spec: PermissionsSpec): PermissionsRef {

@@ -195,6 +195,9 @@ function writeFrame(
 }
 
 function rememberReply(state: PlainState, slot: PlainSlot, reply: string): void {
+  if (slot.isMetered && reply.length > 4 && reply.startsWith("$JS.")) {
+    slot.consumerDeliveries += 1;
+  }
   const permissions = state.permissionsOf(slot);
   if (reply !== "" && permissions?.spec.responses && !permissions.listsAllowPublish(reply)) {
     slot.replies.remember(reply, state.now);

@@ -3,6 +3,7 @@
 
 import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
+import { byteTextBytes } from "../../src/base/byte-text.ts";
 import type { DeliveryBatch } from "../../src/base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
@@ -191,24 +192,26 @@ export class PlainFabric implements Fabric {
     return { ...this.#state.totals, subscriptions: this.#state.interest.count };
   }
 
-  setMetered(slot: SlotIndex, isMetered: boolean): void {
-    this.#state.slot(slot).isMetered = isMetered;
+  beginMetering(slot: SlotIndex): void {
+    this.#state.slot(slot).isMetered = true;
+    this.#state.slot(slot).stopsBeforePublish = true;
   }
 
-  setAllowance(slot: SlotIndex, messages: number, bytes: number): void {
-    this.#state.slot(slot).allowance = { messages, bytes };
+  takeConsumerDeliveries(slot: SlotIndex): number {
+    const record = this.#state.slot(slot);
+    const count = record.consumerDeliveries;
+    record.consumerDeliveries = 0;
+    return count;
   }
 
-  allowedMessages(slot: SlotIndex): number {
-    return this.#state.slot(slot).allowance.messages;
-  }
-
-  allowedBytes(slot: SlotIndex): number {
-    return this.#state.slot(slot).allowance.bytes;
-  }
-
-  get wantedBytes(): number {
-    return this.#ingress.wantedBytes;
+  takeInput(slot: SlotIndex): Uint8Array {
+    assert(this.#active === slot, "only an unfinished window is taken");
+    const record = this.#state.slot(slot);
+    const { input } = record;
+    record.input = "";
+    record.stopsBeforePublish = false;
+    this.#active = noSlot;
+    return byteTextBytes(input);
   }
 
   awaitPong(slot: SlotIndex, isAwaited: boolean): void {

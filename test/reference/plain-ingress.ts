@@ -48,7 +48,6 @@ export class PlainIngress {
   #op: PendingOp = noOp;
 
   readonly links: Links;
-  wantedBytes = 0;
 
   constructor(state: PlainState, links: Links) {
     this.#state = state;
@@ -349,14 +348,9 @@ export class PlainIngress {
       const found = hasHeaders ? { subject, headers: slot.input.slice(0, headerLength) } : {};
       return this.#break(slot, parseError.payloadTooLarge, whole, found);
     }
-    if (slot.isMetered) {
-      const { messages, bytes } = slot.allowance;
-      if (messages < 1 || bytes < line.size) {
-        slot.input = whole + slot.input;
-        this.wantedBytes = line.size;
-        return outcome.overAllowance;
-      }
-      slot.allowance = { messages: messages - 1, bytes: bytes - line.size };
+    if (slot.stopsBeforePublish) {
+      slot.input = whole + slot.input;
+      return outcome.beforePublish;
     }
     if (slot.options.pedantic && !isValidLiteral(line.subject)) {
       this.#state.write(slot, "-ERR 'Invalid Publish Subject'\r\n");

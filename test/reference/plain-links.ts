@@ -311,6 +311,12 @@ export class LinkDelivery {
     // Each candidate is weighted by its number of remote members.
     const candidates = members.filter((one) => this.#choiceOf(one) === choice);
     const total = candidates.reduce((sum, one) => sum + (one.link?.weight ?? 1), 0);
+    const [firstLink] = candidates
+      .filter(({ link, queue }) => link !== undefined && /^_midge_mqtt_./.test(queue))
+      .toSorted((one, other) => one.slot - other.slot);
+    if (firstLink !== undefined) {
+      return this.#chosen.push(firstLink) > 0;
+    }
     const isImportGroup = members[0]?.queue.startsWith(importGroupPrefix) === true;
     let left = isImportGroup ? 0 : this.#state.random.below(total);
     const first = candidates.findIndex((one) => {

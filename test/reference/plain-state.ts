@@ -92,7 +92,8 @@ export class PlainSlot {
   awaitsFirstPing: boolean;
   isPongAwaited = false;
   isMetered = false;
-  allowance: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
+  stopsBeforePublish = false;
+  consumerDeliveries = 0;
   isStuck = false;
   isAvoided = false;
   mqttVersion: 0 | 4 | 5 = 0;

@@ -53,7 +53,7 @@ export interface AdmissionDeps {
   readonly fabric: Pick<Fabric, "slotCounters">;
   readonly log: Log;
   readonly throttle: LogThrottle;
-  readonly rates: Pick<RateLimiter, "apply">;
+  readonly rates: Pick<RateLimiter, "apply" | "hasTooManyBacklogs">;
   /** `authenticator` and `serverLimits` return the values currently in effect. */
   authenticator(): Authenticator;
   serverLimits(): SlotLimits;
@@ -213,6 +213,13 @@ export class Admission {
     }
     this.#adopt(identity);
     if (account !== session.account && !session.isBelowConnectionLimit(account)) {
+      this.exceed(account, violation.maxAccountConnections);
+      return null;
+    }
+    if (
+      session.countsAgainst === "maxConnections" &&
+      this.#deps.rates.hasTooManyBacklogs(account, identity)
+    ) {
       this.exceed(account, violation.maxAccountConnections);
       return null;
     }

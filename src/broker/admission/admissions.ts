@@ -75,8 +75,8 @@ export class Admissions implements Disposable {
       maxLeafnodes: new Map<Account, number>(),
     };
     for (const admission of this.#in(accounts)) {
-      const { account, countsAgainst } = admission.session;
-      if (account === null) {
+      const { account, countsAgainst, connection } = admission.session;
+      if (account === null || connection.limited?.isDisconnected) {
         continue;
       }
       const earlier = counts[countsAgainst].get(account) ?? 0;

@@ -123,7 +123,7 @@ export function recordOf(
     received: { messages: counters.inMessages, bytes: counters.inBytes },
     sent: { messages: counters.outMessages, bytes: counters.outBytes },
     stalls: connection.stalls,
-    throttling: connection.throttle?.status,
+    throttling: connection.limited?.throttle.status,
     subscriptions: counters.subscriptions,
     name: client.name,
     language: client.language,

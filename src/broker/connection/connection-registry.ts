@@ -39,6 +39,8 @@ export class ConnectionRegistry {
   readonly #open: Set<OpenConnection> = new Set();
   readonly #bySlot: (OpenConnection | undefined)[] = [];
   readonly #clients: Map<number, OpenClient> = new Map();
+  /** The clients that remain only until a rate limit has admitted their backlog. */
+  readonly #disconnected: Set<number> = new Set();
   readonly #links: Set<OpenConnection> = new Set();
   /** A ring buffer. Once it is full, the oldest record is at index `#oldest`. */
   #closed: ClosedConnectionRecord[] = [];
@@ -73,6 +75,7 @@ export class ConnectionRegistry {
     const { cid, slot } = opened.connection;
     this.#open.delete(opened);
     this.#clients.delete(cid);
+    this.#disconnected.delete(cid);
     this.#links.delete(opened);
     this.#bySlot[slot] = undefined;
   }
@@ -125,8 +128,18 @@ export class ConnectionRegistry {
     return this.#clients.values();
   }
 
+  setDisconnected(cid: number): void {
+    this.#disconnected.add(cid);
+  }
+
+  /** The clients that count against connection limits, oldest first. */
+  connectedClients(): OpenClient[] {
+    return [...this.clients].filter(({ connection }) => !this.#disconnected.has(connection.cid));
+  }
+
+  /** The number of `connectedClients`. */
   get clientCount(): number {
-    return this.#clients.size;
+    return this.#clients.size - this.#disconnected.size;
   }
 
   /** The number of client connections since startup. */

@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { Outcome, PendingOp, SlotIndex } from "../../wasm/fabric.ts";
+import type { Framing } from "../rate/framing.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
@@ -30,6 +31,8 @@ export interface ConnectionSession {
   readonly logSuffix: string;
   /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */
   readonly decoder?: Decoder;
+  /** Called once, when a rate limit first applies. Only clients have it. */
+  metering?(): Metering;
   /** Sends the first bytes to the peer. */
   greet(): void;
   /** Called when protocol input begins. Starts the authentication deadline. */
@@ -77,4 +80,17 @@ export interface Decoder {
   resume(slot: SlotIndex): Outcome;
   /** The connection is being held, so other connections are read before resume(slot). */
   hold(slot: SlotIndex): void;
+}
+
+export interface Metering {
+  readonly decoder: MeteredDecoder;
+  readonly framing: Framing;
+}
+
+/** A decoder that can hand its input over to a rate limit, at the boundary of an operation. */
+export interface MeteredDecoder extends Decoder {
+  /** Makes the decoder return `beforePublish` once, before its next publish. */
+  beginMetering(slot: SlotIndex): void;
+  /** Follows `beforePublish`. Returns a copy of the unprocessed input, after which the decoder is done. */
+  takeInput(slot: SlotIndex): Uint8Array;
 }

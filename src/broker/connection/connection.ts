@@ -16,7 +16,7 @@ import {
   type Violation,
 } from "../../protocol/violation.ts";
 import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
-import type { Throttle } from "../rate/throttle.ts";
+import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { freeChunk } from "./chunk-memory.ts";
@@ -44,7 +44,6 @@ import type {
   Waiter,
   WriteLimits,
 } from "./slow-consumer.ts";
-import { WaitingInput, type WaitingTotal } from "./waiting-input.ts";
 
 /** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
 const pingLength = 6;
@@ -56,9 +55,6 @@ const letterO = 0x4f;
  */
 const firstPartRows = 128;
 const laterPartRows = 1024;
-
-/** The input of a rate-limited connection is parsed in pieces of this size, because each wait copies the rest of the piece. */
-const maxLimitedChunkBytes = 16 * 1024;
 
 /** The dependencies shared by all connections of a broker. */
 export interface ConnectionDeps {
@@ -74,7 +70,6 @@ export interface ConnectionDeps {
   /** Shares the time of a turn among publishers whose messages cause much work. */
   readonly publishing: TurnWork;
   readonly rejections: RecentRejections;
-  readonly waitingTotal: WaitingTotal;
   connectionOf(slot: SlotIndex): Connection | undefined;
   /**
    * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
@@ -119,7 +114,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** The number of unanswered PINGs. */
   pingsOut = 0;
   /** Set once the connection has had a rate limit. */
-  throttle: Throttle | null = null;
+  #limited: LimitedInput | null = null;
   /** Called after each part of the input has been processed. */
   afterInput: (() => void) | null = null;
   readonly #deps: ConnectionDeps;
@@ -138,7 +133,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** Set by `halfClose`. It replaces the reason with which the peer then closes the connection. */
   #halfClosedReason: ClosedReason | null = null;
   #mustSendViolation = false;
-  #waiting: WaitingInput | null = null;
+  #waiting: Uint8Array[] | null = null;
   #finalWrites: FinalWrites | null = null;
   #trace: ProtocolTrace | null = null;
   /** Set until the PROXY and TLS phases are complete. */
@@ -218,9 +213,18 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return this.#isHeld;
   }
 
-  /** The connection only remains until a rate limit has admitted the rest of its input. */
-  get isFinishingInput(): boolean {
-    return this.#reasonAfterInput !== null;
+  get session(): ConnectionSession | null {
+    return this.#session;
+  }
+
+  get limited(): LimitedInput | null {
+    return this.#limited;
+  }
+
+  /** Passes all further input through a rate limit. */
+  limitBy(limited: LimitedInput): void {
+    this.#limited = limited;
+    this.#decoder = limited;
   }
 
   get lastActivityWallMillis(): number {
@@ -240,6 +244,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed || this.#isDiscardingInput) {
+      this.#limited?.discard(chunk);
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
@@ -256,8 +261,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         this.#closeAfter(error);
       }
     } else if (this.#isHeld) {
-      this.#waitingInput.add(chunk);
-      this.#pauseUnlessReadingAhead();
+      this.#waiting ??= [];
+      this.#waiting.push(chunk);
     } else {
       this.#receive(chunk, now);
     }
@@ -287,7 +292,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     while (
       this.#isDeferred &&
       !this.#isClosed &&
-      this.#decoder !== this.#deps.fabric &&
+      this.#decoder === this.#session?.decoder &&
       this.kind === "tcp" &&
       this.tls === null
     ) {
@@ -312,9 +317,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** If a rate limit or a half-closed connection may be holding back input, postpones the close until that is processed, and returns true. */
   #closesAfterInput(reason: ClosedReason): boolean {
-    const mustWait = this.#isHeld && (this.throttle !== null || this.#halfClosedReason !== null);
+    const limited = this.#limited;
+    const mustWait =
+      limited?.hasBacklog ||
+      (this.#isHeld && (limited !== null || this.#halfClosedReason !== null));
     if (mustWait) {
       this.#reasonAfterInput ??= reason;
+      limited?.onDisconnected();
       this.#session?.onPeerClosed?.();
     }
     return mustWait;
@@ -322,22 +331,16 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   // --- bytes in
 
-  get #waitingInput(): WaitingInput {
-    this.#waiting ??= new WaitingInput(this.#deps.waitingTotal);
-    return this.#waiting;
-  }
-
   /** A socket whose output has ended is read to its end, so that the peer receives the final bytes instead of a reset. */
-  #pauseUnlessReadingAhead(): void {
-    const readsAhead = this.throttle?.isWaiting === true && this.#waitingInput.hasSpace;
-    this.#setPaused(!readsAhead && !this.#isDiscardingInput);
+  #reviewPause(): void {
+    this.#setPaused((this.#isHeld || this.#limited?.isFull === true) && !this.#isDiscardingInput);
   }
 
   /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
   hold(): void {
     this.#decoder.hold(this.slot);
     this.#isHeld = true;
-    this.#pauseUnlessReadingAhead();
+    this.#reviewPause();
   }
 
   /** Resumes processing input after hold(). */
@@ -349,7 +352,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#isDeferred = false;
     this.#run(this.#decoder.resume(this.slot));
     while (!this.#isHeld && !this.#isClosed && this.#waiting !== null) {
-      const chunk = this.#waiting.take();
+      const chunk = this.#waiting.shift();
       if (chunk === undefined) {
         this.#waiting = null;
       } else {
@@ -360,41 +363,22 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       return;
     }
     const reason = this.#reasonAfterInput;
-    if (reason === null && !this.#isHeld) {
-      this.#setPaused(false);
-    } else if (reason !== null && !this.#closesAfterInput(reason)) {
+    if (reason === null) {
+      this.#reviewPause();
+    } else if (!this.#closesAfterInput(reason)) {
       this.closeFor(reason);
     }
   }
 
-  /**
-   * Holds the connection if a rate limit does not allow its next message yet, and returns whether it did. A decoder that acts on a
-   * message before the fabric sees it calls this first, with an estimate of the size.
-   */
-  waitsForRate(bytes: number, isEstimate: boolean): boolean {
-    const mustWait = this.throttle?.isLimited === true && !this.throttle.admit(bytes, isEstimate);
-    if (mustWait) {
-      this.hold();
-    }
-    return mustWait;
-  }
-
-  #receiveInPieces(chunk: Uint8Array, now: number): void {
-    let at = 0;
-    for (; at < chunk.length && !this.#isHeld && !this.#isClosed; at += maxLimitedChunkBytes) {
-      this.#receive(chunk.subarray(at, at + maxLimitedChunkBytes), now);
-    }
-    if (at < chunk.length && !this.#isClosed) {
-      this.#waitingInput.putBack(chunk.subarray(at));
-      this.#pauseUnlessReadingAhead();
+  /** Continues with the backlog of a rate limit. A held connection does that when it is resumed. */
+  continueBacklog(): void {
+    if (!this.#isHeld && !this.#isClosed) {
+      this.#isHeld = true;
+      this.resumeInput();
     }
   }
 
   #receive(chunk: Uint8Array, now: number): void {
-    if (chunk.length > maxLimitedChunkBytes && this.throttle?.isLimited === true) {
-      this.#receiveInPieces(chunk, now);
-      return;
-    }
     this.#trace?.received(chunk);
     const first = this.#decoder.ingest(this.slot, chunk, now);
     if (this.socket.kind === "tcp" && this.#decoder.keepsChunks !== true) {
@@ -428,7 +412,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         router.route();
         mayStall = true;
       }
-      if (this.#waitsForReceiver(mayStall) || (shouldContinue && this.#waitsBeforeResume(next))) {
+      if (this.#waitsForReceiver(mayStall) || (shouldContinue && this.#waitsForTurn(next))) {
         shouldContinue = false;
       }
       if (shouldContinue) {
@@ -439,7 +423,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         }
       }
     }
-    this.throttle?.settle();
+    if (this.#limited?.isFull) {
+      this.#reviewPause();
+    }
     this.afterInput?.();
     flushList.want();
   }
@@ -476,13 +462,6 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.hold();
     }
     return mustWait;
-  }
-
-  /** Full receivers are checked before this, or a publisher that always waits for its rate limit would never be stalled. */
-  #waitsBeforeResume(after: Outcome): boolean {
-    return after === outcome.overAllowance
-      ? this.waitsForRate(this.#deps.fabric.wantedBytes, false)
-      : this.#waitsForTurn(after);
   }
 
   /**
@@ -627,7 +606,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const bytes = fabric.outboxBytes(this.slot);
     const offset = fabric.outboxOffset(this.slot);
     const taken = this.socket.write(bytes, offset, length);
-    if (taken < 0 && this.throttle !== null) {
+    if (taken < 0 && this.#limited !== null) {
       // The peer's last messages may still wait for a rate limit. The socket's close event ends the connection after them.
       return length;
     }
@@ -683,12 +662,17 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Like `sendViolation`, but a throttled client's input that has already been read is still processed, at the limited rate. */
   sendViolationKeepingInput(result: ClosingViolation): void {
-    const { reason } = result;
-    if (!this.#closesAfterInput(reason)) {
+    if (!this.disconnectKeepingInput(result.reason, errorLine(result))) {
       this.sendViolation(result);
-    } else if (!this.#isSocketClosed && !this.#isOutputEnded) {
+    }
+  }
+
+  /** Disconnects the peer, and stays for its backlog. Without a backlog, it returns false and changes nothing. */
+  disconnectKeepingInput(reason: ClosedReason, lastLine: Uint8Array | null = null): boolean {
+    const stays = this.#closesAfterInput(reason);
+    if (stays && !this.#isSocketClosed && !this.#isOutputEnded) {
       const session = this.#session;
-      const last = session?.closingPacket ? session.closingPacket(reason) : errorLine(result);
+      const last = session?.closingPacket ? session.closingPacket(reason) : lastLine;
       if (last !== null) {
         this.write(last);
       }
@@ -698,6 +682,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.#setPaused(false);
       this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
     }
+    return stays;
   }
 
   /**
@@ -745,10 +730,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (lastPacket) {
       this.write(lastPacket);
     }
+    for (const chunk of this.#waiting ?? []) {
+      this.#limited?.discard(chunk);
+    }
     const onSlotClosed = deps.onClosing(this, reason);
     this.#isClosed = true;
     this.#isHeld = false;
-    this.#waiting?.clear();
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;

@@ -83,10 +83,10 @@ export class Keepalive {
     const silence = now - connection.lastInMillis;
     const isRoundTripKnown =
       connection.pingedAtMillis > 0 && now - connection.pingedAtMillis <= roundTripAgeMillis;
-    // The PONG of a throttled client would wait behind its own messages. If the client has closed its socket, a PING would also
-    // make its operating system discard the messages that it has not sent yet.
+    // The PONG of a throttled client may be in the part of its backlog that is not read yet. If the client has closed its socket, a
+    // PING would also make its operating system discard the messages that it has not sent yet.
     const quietMillis = Math.max(this.#intervalOf(connection), minQuietAfterThrottleMillis);
-    const isThrottled = connection.throttle?.hasWaitedSince(now - quietMillis);
+    const isThrottled = connection.limited?.throttle.hasWaitedSince(now - quietMillis);
     if (isThrottled || (silence < this.#intervalOf(connection) && isRoundTripKnown)) {
       if (log.isDebug) {
         const ago = `${Math.round(silence / 1000)}s`;

@@ -14,8 +14,9 @@ export const minThrottleMillis = 2;
 export const maxLateMillis = 100;
 /** The time's worth of the budget that all waiting connections together get before the first one has another turn. */
 const roundMillis = 50;
-/** Stands for an unlimited amount. It is finite so that the amount used can be found by subtraction. */
-export const unlimitedAmount: number = 2 ** 52;
+/** The free acknowledgements and pulls that no delivery accounts for. It is the default of `max_ack_pending`. */
+export const maxReserveMessages = 1000;
+const reservePerSecond = 50;
 
 export interface RateBudgetDeps {
   readonly clock: Clock;
@@ -70,7 +71,7 @@ class TokenBucket {
   /** The available amount, but at most what is earned in `maxMillis`. */
   available(maxMillis: number): number {
     return this.#perMilli === 0
-      ? unlimitedAmount
+      ? Number.POSITIVE_INFINITY
       : Math.floor(Math.min(this.#tokens, maxMillis * this.#perMilli));
   }
 
@@ -84,6 +85,7 @@ export class RateBudget {
   readonly #deps: RateBudgetDeps;
   readonly #messages: TokenBucket = new TokenBucket();
   readonly #bytes: TokenBucket = new TokenBucket();
+  readonly #reserve: TokenBucket = new TokenBucket();
   /** Sorted by `servedUntil`, except that `#promoted` is first. */
   readonly #queue: Share[] = [];
   /** The same connections, oldest first. */
@@ -105,6 +107,7 @@ export class RateBudget {
   constructor(deps: RateBudgetDeps, scope: RateScope) {
     this.#deps = deps;
     this.scope = scope;
+    this.#reserve.setRate(reservePerSecond, maxReserveMessages);
     this.#refilledMillis = deps.clock.monotonicMillis();
   }
 
@@ -148,6 +151,15 @@ export class RateBudget {
 
   get byteQuantum(): number {
     return this.#bytes.available(this.#quantumMillis);
+  }
+
+  get hasReserve(): boolean {
+    this.#refill();
+    return this.#reserve.millisUntil(1) === 0;
+  }
+
+  chargeReserve(): void {
+    this.#reserve.take(1);
   }
 
   charge(share: Share, messages: number, bytes: number): void {
@@ -219,7 +231,11 @@ export class RateBudget {
   get millisUntilFull(): number {
     this.#refill();
     const all = Number.POSITIVE_INFINITY;
-    return Math.max(this.#messages.millisUntil(all), this.#bytes.millisUntil(all));
+    return Math.max(
+      this.#messages.millisUntil(all),
+      this.#bytes.millisUntil(all),
+      this.#reserve.millisUntil(all),
+    );
   }
 
   #isIdle({ servedUntil }: Share): boolean {
@@ -242,6 +258,7 @@ export class RateBudget {
     const extraMillis = this.#isScarce ? maxLateMillis : 0;
     this.#messages.refill(millis, extraMillis);
     this.#bytes.refill(millis, extraMillis);
+    this.#reserve.refill(millis, 0);
   }
 
   #millisUntil({ wantedBytes }: Share): number {

@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
+import { required } from "../../base/assert.ts";
 import {
   isLimiting,
   type RateLimit,
@@ -10,15 +11,31 @@ import {
   rateScopes,
   type ServerRateLimits,
 } from "../../config/options/rate-limit-options.ts";
+import { goQuote } from "../../formats/go-quote.ts";
+import type { Log } from "../../ports/log.ts";
+import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { Connection } from "../connection/connection.ts";
+import { LogThrottle } from "../log-throttle.ts";
+import { LimitedInput, type LimitedInputDeps } from "./limited-input.ts";
 import { RateBudget, type RateBudgetDeps } from "./rate-budget.ts";
-import { Throttle, type ThrottleDeps } from "./throttle.ts";
+import type { Throttle } from "./throttle.ts";
 
-export interface RateLimiterDeps extends RateBudgetDeps, Pick<ThrottleDeps, "fabric"> {
+/** A user cannot log in while this many of its disconnected clients have a backlog, or while these backlogs have this size. */
+export const maxLeftBacklogs = 1024;
+export const maxLeftBacklogBytes: number = 16 * 1024 * 1024;
+/** The same limits apply to an account, multiplied by this. */
+const accountFactor = 4;
+
+export interface RateLimiterDeps
+  extends RateBudgetDeps,
+    Pick<LimitedInputDeps, "fabric" | "isClient"> {
+  readonly log: Log;
   /** Returns the block that is currently in effect. */
   serverLimits(): ServerRateLimits | undefined;
   isSystemAccount(account: Account): boolean;
   onThrottled(account: string): void;
+  /** The client remains only for its backlog. */
+  onDisconnected(cid: number): void;
 }
 
 export interface RateLimiterStatus {
@@ -26,6 +43,10 @@ export interface RateLimiterStatus {
   readonly throttledConnections: number;
   /** The time that all connections together have waited since the server started. */
   readonly throttledMillis: number;
+  /** The stream publishes that got an error because they had waited too long. */
+  readonly rejectedMessages: number;
+  /** The messages that were read, and neither published nor rejected. */
+  readonly droppedMessages: number;
   /** The budgets of users and accounts that are in memory. */
   readonly sharedBudgets: number;
 }
@@ -39,16 +60,49 @@ interface SharedBudget {
 }
 
 export class RateLimiter implements Disposable {
+  /** Whether a stream acknowledges the messages on this subject, which is byte text. JetStream sets it. */
+  isStreamSubject: (account: Account, subject: string) => boolean = () => false;
   readonly #deps: RateLimiterDeps;
-  readonly #throttleDeps: ThrottleDeps;
+  readonly #inputDeps: LimitedInputDeps;
+  readonly #logThrottle: LogThrottle;
+  /** The backlogs that disconnected clients have left, oldest first. */
+  readonly #left: Map<Account, Set<LimitedInput>> = new Map();
   readonly #byKey: Map<string, SharedBudget> = new Map();
   readonly #byBudget: Map<RateBudget, SharedBudget> = new Map();
   readonly #waiting: Set<Throttle> = new Set();
   #waitedMillis = 0;
+  #rejectedMessages = 0;
+  #droppedMessages = 0;
 
   constructor(deps: RateLimiterDeps) {
     this.#deps = deps;
-    this.#throttleDeps = {
+    this.#logThrottle = new LogThrottle(deps.clock);
+    this.#inputDeps = {
+      timers: deps.timers,
+      publishing: deps.publishing,
+      isClient: deps.isClient,
+      total: { bytes: 0 },
+      isStreamSubject: (account, subject) => this.isStreamSubject(account, subject),
+      onRejected: ({ cid, label }) => {
+        this.#rejectedMessages += 1;
+        if (this.#logThrottle.allows(String(cid))) {
+          deps.log.warn(
+            `${label} - Rejecting stream publishes that waited too long for the rate limit`,
+          );
+        }
+      },
+      onDropped: ({ label }, count, cause) => {
+        this.#droppedMessages += count;
+        deps.log.warn(
+          `${label} - Dropped messages that waited for the rate limit (${cause}): ${count}`,
+        );
+      },
+      onDisconnected: (input, cid) => {
+        const { account } = input;
+        this.#left.set(account, (this.#left.get(account) ?? new Set()).add(input));
+        account.removeConnection();
+        deps.onDisconnected(cid);
+      },
       fabric: deps.fabric,
       clock: deps.clock,
       onWaitBegan: (throttle) => {
@@ -64,11 +118,11 @@ export class RateLimiter implements Disposable {
 
   /** Applies the current limits to a client. `identity` is null if it may publish without having sent CONNECT. */
   apply(connection: Connection, account: Account, identity: Identity | null): void {
-    const former = connection.throttle?.budgets ?? [];
+    const former = connection.limited?.throttle.budgets ?? [];
     const budgets: RateBudget[] = [];
     for (const scope of rateScopes) {
       const limit = this.#limitOf(scope, account, identity);
-      if (limit !== undefined && isLimiting(limit)) {
+      if (applies(limit)) {
         const budget =
           scope === "connection"
             ? (former.find((one) => one.scope === scope) ?? new RateBudget(this.#deps, scope))
@@ -80,21 +134,76 @@ export class RateLimiter implements Disposable {
     if (budgets.length + former.length === 0) {
       return;
     }
-    connection.throttle ??= new Throttle(this.#throttleDeps, connection);
-    connection.throttle.account = account.name;
-    if (connection.throttle.setBudgets(budgets)) {
-      // The rest of the reload must be applied first.
-      this.#deps.publishing.add(() => connection.resumeInput());
-    }
+    const input = connection.limited ?? this.#limit(connection, account);
+    input.setLogin(account, userKeyOf(identity));
+    input.setBudgets(budgets);
     this.#release(former);
   }
 
+  #limit(connection: Connection, account: Account): LimitedInput {
+    const metering = required(connection.session?.metering?.(), "the metering of a client");
+    const input = new LimitedInput(this.#inputDeps, connection, account, metering);
+    connection.limitBy(input);
+    return input;
+  }
+
+  /** Removes the limits of a client that the server is about to disconnect, so that its backlog is published. */
+  lift({ limited }: Connection): void {
+    const budgets = limited?.throttle.budgets ?? [];
+    limited?.setBudgets([]);
+    this.#release(budgets);
+  }
+
+  /** Left backlogs do not count against connection limits, so they have limits of their own, which affect no other account. */
+  hasTooManyBacklogs(account: Account, identity: Identity): boolean {
+    const left = this.#left.get(account);
+    if (left === undefined) {
+      return false;
+    }
+    const user = userKeyOf(identity);
+    const all = [...left];
+    const own = all.filter((input) => input.user === user);
+    const isFull =
+      reachesLimit(own, 1) ||
+      (reachesLimit(all, accountFactor) &&
+        rateScopes.some((scope) => applies(this.#limitOf(scope, account, identity))));
+    if (isFull && this.#logThrottle.allows(`logins ${account.name}`)) {
+      this.#deps.log.warn(
+        `Rejecting logins to account ${goQuote(account.name)}: disconnected clients have left too many messages that wait for a rate limit`,
+      );
+    }
+    return isFull;
+  }
+
+  /** Makes a connection's messages wait for the backlog that the same user has left under this client id, which keeps their order. */
+  continueAfterFormer({ limited }: Connection, clientId: string): void {
+    if (limited === null) {
+      return;
+    }
+    const former = [...(this.#left.get(limited.account) ?? [])].findLast(
+      (input) => input.clientId === clientId && input.user === limited.user,
+    );
+    limited.clientId = clientId;
+    if (former !== undefined) {
+      limited.follow(former);
+    }
+  }
+
   /** Called while the connection's slot is still open. */
-  onClosing({ throttle }: Connection): void {
-    if (throttle !== null) {
-      const { budgets } = throttle;
-      throttle.setBudgets([]);
-      this.#release(budgets);
+  onClosing(connection: Connection, reason: ClosedReason): void {
+    const input = connection.limited;
+    if (input === null) {
+      return;
+    }
+    input.close(reason);
+    this.lift(connection);
+    const left = this.#left.get(input.account);
+    if (left?.delete(input)) {
+      // The session removes the connection from its account when it closes.
+      input.account.addConnection();
+      if (left.size === 0) {
+        this.#left.delete(input.account);
+      }
     }
   }
 
@@ -106,6 +215,8 @@ export class RateLimiter implements Disposable {
     return {
       throttledConnections: this.#waiting.size,
       throttledMillis,
+      rejectedMessages: this.#rejectedMessages,
+      droppedMessages: this.#droppedMessages,
       sharedBudgets: this.#byKey.size,
     };
   }
@@ -160,6 +271,15 @@ export class RateLimiter implements Disposable {
       this.#byBudget.delete(shared.budget);
     }
   }
+}
+
+function applies(limit: RateLimit | undefined): limit is RateLimit {
+  return limit !== undefined && isLimiting(limit);
+}
+
+function reachesLimit(left: readonly LimitedInput[], factor: number): boolean {
+  const bytes = left.reduce((sum, input) => sum + input.backlogBytes, 0);
+  return left.length >= factor * maxLeftBacklogs || bytes >= factor * maxLeftBacklogBytes;
 }
 
 function keyOf(scope: RateScope, account: Account, identity: Identity | null): string {

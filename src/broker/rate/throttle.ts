@@ -1,19 +1,10 @@
-// Enforces the rate limits of one connection. The fabric stops before each publish that exceeds the slot's allowance. The throttle
-// then grants a new allowance from the connection's budgets, or queues the connection at the budget that is exhausted.
+// Admits the messages of one connection against its budgets, or queues the connection at the budget that is exhausted.
 
 import type { RateScope } from "../../config/options/rate-limit-options.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
-import { type RateBudget, type Share, unlimitedAmount } from "./rate-budget.ts";
-
-export interface ThrottledConnection {
-  readonly slot: SlotIndex;
-  lastInMillis: number;
-  resumeInput(): void;
-}
+import type { RateBudget, Share } from "./rate-budget.ts";
 
 export interface ThrottleDeps {
-  readonly fabric: Pick<Fabric, "setMetered" | "setAllowance" | "allowedMessages" | "allowedBytes">;
   readonly clock: Clock;
   onWaitBegan(throttle: Throttle): void;
   onWaitEnded(throttle: Throttle, millis: number): void;
@@ -29,21 +20,21 @@ export interface ThrottleStatus {
 export class Throttle {
   /** The name of the connection's account. */
   account = "";
+  /** After `admit` has returned true: how much may be published now. It covers at least the admitted message. */
+  grantedMessages = 0;
+  grantedBytes = 0;
   readonly #deps: ThrottleDeps;
-  readonly #connection: ThrottledConnection;
+  readonly #onTurn: () => void;
   /** From the narrowest scope to the widest. */
   #shares: readonly Share[] = [];
   #queued: Share | null = null;
   #queuedAtMillis = 0;
   #lastWaitMillis: number = Number.NEGATIVE_INFINITY;
   #waitedMillis = 0;
-  /** The allowance that the slot was given and that has not been settled. */
-  #grantedMessages = 0;
-  #grantedBytes = 0;
 
-  constructor(deps: ThrottleDeps, connection: ThrottledConnection) {
+  constructor(deps: ThrottleDeps, onTurn: () => void) {
     this.#deps = deps;
-    this.#connection = connection;
+    this.#onTurn = onTurn;
   }
 
   get budgets(): readonly RateBudget[] {
@@ -52,10 +43,6 @@ export class Throttle {
 
   get isLimited(): boolean {
     return this.#shares.length > 0;
-  }
-
-  get isWaiting(): boolean {
-    return this.#queued !== null;
   }
 
   get status(): ThrottleStatus {
@@ -75,12 +62,10 @@ export class Throttle {
 
   /** Replaces the budgets. Returns true if the connection was waiting for one that no longer applies; the caller resumes it. */
   setBudgets(budgets: readonly RateBudget[]): boolean {
-    this.settle();
     const former = this.#shares;
     this.#shares = budgets.map(
       (budget) => former.find((share) => share.budget === budget) ?? this.#shareOf(budget),
     );
-    this.#deps.fabric.setMetered(this.#connection.slot, this.isLimited);
     const queued = this.#queued;
     if (queued === null || this.#shares.includes(queued)) {
       return false;
@@ -90,18 +75,13 @@ export class Throttle {
     return true;
   }
 
-  /**
-   * Grants an allowance that covers at least the next message, and returns true. Otherwise the caller holds the connection, and the
-   * throttle resumes it. If `bytes` is only an estimate, exactly one message of any size is allowed.
-   */
-  admit(bytes: number, isEstimate: boolean): boolean {
+  /** Whether a message of this size may be published now. If not, `onTurn` is called when the caller should ask again. */
+  admit(bytes: number): boolean {
     if (this.#queued !== null) {
-      // The connection was resumed for another reason.
       return false;
     }
-    this.settle();
-    let messageQuantum = unlimitedAmount;
-    let byteQuantum = unlimitedAmount;
+    let messageQuantum = Number.POSITIVE_INFINITY;
+    let byteQuantum = Number.POSITIVE_INFINITY;
     for (const share of this.#shares) {
       const { budget } = share;
       share.wantedBytes = bytes;
@@ -112,44 +92,31 @@ export class Throttle {
       messageQuantum = Math.min(messageQuantum, budget.messageQuantum);
       byteQuantum = Math.min(byteQuantum, budget.byteQuantum);
     }
-    this.#grantedMessages = isEstimate ? 1 : Math.max(messageQuantum, 1);
-    this.#grantedBytes = isEstimate ? unlimitedAmount : Math.max(byteQuantum, bytes);
-    this.#deps.fabric.setAllowance(
-      this.#connection.slot,
-      this.#grantedMessages,
-      this.#grantedBytes,
-    );
+    this.grantedMessages = Math.max(messageQuantum, 1);
+    this.grantedBytes = Math.max(byteQuantum, bytes);
     return true;
   }
 
-  /** Charges the budgets with the used part of the allowance and withdraws the rest, so that an idle connection reserves nothing. */
-  settle(): void {
-    if (this.#grantedMessages === 0) {
-      return;
-    }
-    const { fabric } = this.#deps;
-    const { slot } = this.#connection;
-    const messages = this.#grantedMessages - fabric.allowedMessages(slot);
-    const bytes = this.#grantedBytes - fabric.allowedBytes(slot);
-    this.#grantedMessages = 0;
-    fabric.setAllowance(slot, 0, 0);
+  /** Charges the part of a grant that the caller uses. */
+  charge(messages: number, bytes: number): void {
     for (const share of this.#shares) {
       share.budget.charge(share, messages, bytes);
     }
   }
 
-  /** Charges an admitted message that does not pass through the connection's slot. */
-  charge(bytes: number): void {
-    this.settle();
-    for (const share of this.#shares) {
-      share.budget.charge(share, 1, bytes);
+  /** Charges one message to the reserve of every budget. Returns false, and charges nothing, if one of them is used up. */
+  useReserve(): boolean {
+    const isAvailable = this.#shares.every(({ budget }) => budget.hasReserve);
+    for (const { budget } of isAvailable ? this.#shares : []) {
+      budget.chargeReserve();
     }
+    return isAvailable;
   }
 
   #shareOf(budget: RateBudget): Share {
     const onTurn = (): void => {
       this.#endWait();
-      this.#connection.resumeInput();
+      this.#onTurn();
     };
     return { budget, servedUntil: 0, wantedBytes: 0, isOvertaking: false, onTurn };
   }
@@ -167,8 +134,6 @@ export class Throttle {
     this.#queued = null;
     this.#lastWaitMillis = now;
     this.#waitedMillis += millis;
-    // The peer was not silent while the server did not read.
-    this.#connection.lastInMillis = now;
     this.#deps.onWaitEnded(this, millis);
   }
 }

@@ -33,8 +33,9 @@ import {
   jwtDetailsOf,
   recordOf,
 } from "../connection/connection-record.ts";
-import { type OpResult, opResult } from "../connection/connection-session.ts";
+import { type Metering, type OpResult, opResult } from "../connection/connection-session.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
+import { ClientFraming } from "../rate/client-framing.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
@@ -150,6 +151,14 @@ export class ClientSession implements Client, AdmittedSession {
     );
   }
 
+  metering(): Metering {
+    const framing = new ClientFraming(() => ({
+      maxPayload: this.#maxPayload,
+      maxControlLine: this.#deps.limits.maxControlLine,
+    }));
+    return { decoder: this.#deps.fabric, framing };
+  }
+
   awaitPeer(): void {
     if (this.#deps.login.isRequired) {
       this.connection.dueAfter(this.#deps.authTimeoutMillis);
@@ -242,6 +251,11 @@ export class ClientSession implements Client, AdmittedSession {
 
   #connect(json: Uint8Array): OpResult {
     const { connection, admission, identity } = this;
+    if (connection.limited?.isDisconnected) {
+      // The backlog of a disconnected client is accounted to its login.
+      connection.closeFor(closedReason.clientClosed);
+      return opResult.stop;
+    }
     const hasJoined = admission.state === "joined";
     if (!hasJoined) {
       this.#deps.keepalive.onConnect(connection);

@@ -73,7 +73,8 @@ function* memoryMetrics(scrape: Scrape): Generator<string> {
 }
 
 function* throttlingMetrics(scrape: Scrape): Generator<string> {
-  const { throttledConnections, throttledMillis } = scrape.view.throttling();
+  const { throttledConnections, throttledMillis, rejectedMessages, droppedMessages } =
+    scrape.view.throttling();
   yield scrape.single(
     "midge_throttled_connections",
     "Clients that are waiting for a rate limit",
@@ -83,6 +84,18 @@ function* throttlingMetrics(scrape: Scrape): Generator<string> {
     "midge_throttled_seconds",
     "Time that clients have waited for rate limits, in seconds",
     throttledMillis / millisPerSecond,
+    "counter",
+  );
+  yield scrape.single(
+    "midge_throttled_rejected_messages",
+    "Stream publishes that were rejected because they waited too long for a rate limit",
+    rejectedMessages,
+    "counter",
+  );
+  yield scrape.single(
+    "midge_throttled_dropped_messages",
+    "Messages that were dropped while they waited for a rate limit",
+    droppedMessages,
     "counter",
   );
 }

@@ -2,6 +2,7 @@
 // PacketError. Strings are returned as byte text.
 
 import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { freeChunk } from "../../broker/connection/chunk-memory.ts";
 import { malformed, PacketError, protocolError, reasonCode } from "./codes.ts";
 
@@ -114,6 +115,16 @@ export class PacketReader {
   /** Makes the next packet the one that begins this many bytes after the start of the current one. */
   skip(length: number): void {
     this.#packetEnd = this.#packetStart + length;
+  }
+
+  /** Removes the input from the current packet on, and returns a copy of it. */
+  takeRest(): Uint8Array {
+    const later = this.#later?.chunk.subarray(this.#later.start) ?? noBytes;
+    const rest = concatBytes([this.#bytes.subarray(this.#packetStart, this.#inputEnd), later]);
+    this.#later = null;
+    this.#packetEnd = this.#inputEnd;
+    this.#dropRead();
+    return rest;
   }
 
   /** Returns the first byte of the next packet, or null if it has not arrived. */

@@ -23,7 +23,7 @@ import type { SessionStore } from "../store/session-store.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { type ConnectTerms, noClientLimits, serverLimits } from "./connect-terms.ts";
 import type { AdmittedClient, ClientLimits, Device, FastPath } from "./device.ts";
-import type { Backlog, ConnectedClient, MqttAccount } from "./mqtt-account.ts";
+import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
@@ -45,6 +45,8 @@ export class AcceptedClient implements Device, ConnectedClient {
   #will: Will | null;
   /** The session log has had a session for this connection: a persistent one, or one that only keeps the will. */
   #isLogged = false;
+  /** The kind of session that the connection had, once it remains only to publish its backlog. */
+  #retiredFrom: "clean" | "stored" | null = null;
   #fastPath: FastPath;
   #publisher: Publisher | null = null;
   #receiver: Receiver | null = null;
@@ -74,12 +76,12 @@ export class AcceptedClient implements Device, ConnectedClient {
     return this.session.connection.isHeld;
   }
 
-  get backlog(): Backlog {
-    const { isHeld, isFinishingInput, throttle } = this.session.connection;
-    if (isFinishingInput) {
-      return "final";
-    }
-    return isHeld && throttle?.isLimited === true ? "growing" : "none";
+  get hasEnded(): boolean {
+    return this.#retiredFrom !== null || this.session.connection.isClosed;
+  }
+
+  get isDisconnected(): boolean {
+    return this.session.connection.limited?.isDisconnected === true;
   }
 
   get publisher(): Publisher {
@@ -246,6 +248,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     }
     this.#terms = null;
     this.isAcknowledged = true;
+    deps.broker.rates.continueAfterFormer(connection, this.clientId);
     connection.write(packet);
     if (this.stored !== null && this.stored.subscriptions.size > 0) {
       this.#receiver = new Receiver(this);
@@ -270,6 +273,9 @@ export class AcceptedClient implements Device, ConnectedClient {
   onPacket(reader: PacketReader): Outgoing | null {
     const { version, connection } = this.session;
     const type = reader.first >> 4;
+    if (this.#retiredFrom !== null) {
+      return type === packetType.publish ? this.#onRetiredPublish(reader) : null;
+    }
     if (type === packetType.publish) {
       return this.#onPublish(reader);
     }
@@ -326,6 +332,18 @@ export class AcceptedClient implements Device, ConnectedClient {
     return outgoing;
   }
 
+  /** A persistent session sends its QoS 2 messages again on the new connection, and they must not be published twice. */
+  #onRetiredPublish(reader: PacketReader): Outgoing | null {
+    const { version, connection } = this.session;
+    const packet = readPublish(reader, version);
+    if (this.home.isClosing || (packet.qos === 2 && this.#retiredFrom === "stored")) {
+      this.publisher.skip(packet);
+      connection.limited?.countDropped(1);
+      return null;
+    }
+    return this.publisher.onPublish(packet);
+  }
+
   #onDisconnect(reader: PacketReader): void {
     const { version, deps, connection } = this.session;
     const { code, expirySeconds } = readDisconnect(reader, version);
@@ -349,8 +367,21 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#receiver?.subscriptions.leaveGroups();
   }
 
+  /** Gives up the session after a takeover. The connection still publishes the messages that a rate limit has held back. */
+  retire(cancelsWill: boolean): void {
+    this.#will = cancelsWill ? null : this.#will;
+    this.#receiver?.subscriptions.stopReceiving();
+    this.onClosed();
+    this.#retiredFrom ??= this.stored === null ? "clean" : "stored";
+    this.#receiver = null;
+    this.stored = null;
+  }
+
   onClosed(): void {
     const { home } = this;
+    if (this.#retiredFrom !== null) {
+      return;
+    }
     home.remove(this);
     const unsent = this.#receiver?.close() ?? 0;
     const will = this.isAcknowledged ? this.#permittedWill() : null;

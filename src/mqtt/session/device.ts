@@ -41,6 +41,8 @@ export interface Device {
   readonly home: MqttAccount;
   /** Null for a clean session. */
   readonly stored: StoredSession | null;
+  /** The connection is closed, or has lost its session to another one. */
+  readonly hasEnded: boolean;
   /** Sets whether the fabric may write this client's common QoS 0 messages itself. After "never", other calls have no effect. */
   setFastPath(state: FastPath): void;
 }

@@ -44,9 +44,6 @@ const statsMillis = 1000;
 /** A server of release 1.0.0 is assumed to follow the log for this long after its last notice. */
 const olderPeerMillis = 5 * tickMillis;
 
-/** The input that a rate limit holds back. It is "final" if the client is disconnected, so that no more can arrive. */
-export type Backlog = "none" | "growing" | "final";
-
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient {
   readonly clientId: string;
@@ -59,11 +56,12 @@ export interface ConnectedClient {
   readonly usesLog: boolean;
   /** Its input is not being read. */
   readonly isHeld: boolean;
-  readonly backlog: Backlog;
   /** Identifies the user within the account. */
   readonly user: string;
   /** Disconnects the client and returns true if its client id belongs to another user. */
   rejectIfForeign(connectedUser?: string): boolean;
+  /** It remains only until a rate limit has admitted its backlog. */
+  readonly isDisconnected: boolean;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
@@ -74,17 +72,7 @@ export interface ConnectedClient {
 
 /** A new connection waits no longer than this for the one that it replaces. */
 const maxTakeoverDelayMillis = 100;
-/** The same if the older connection is throttled and still connected. */
-const maxThrottledTakeoverMillis = 2000;
-/** The same if it has disconnected and left a backlog. Clients give up if CONNACK takes much longer. */
-const maxBacklogTakeoverMillis = 10_000;
-const takeoverDelays: Readonly<Record<Backlog, number>> = {
-  none: maxTakeoverDelayMillis,
-  growing: maxThrottledTakeoverMillis,
-  final: maxBacklogTakeoverMillis,
-};
 const pollMillis = 2;
-const backlogPollMillis = 20;
 /** The older connection has read what was waiting in its socket after this many turns without a pause. */
 const readingTurns = 2;
 
@@ -92,10 +80,8 @@ interface TakeoversDeps<Client> {
   readonly clock: Clock;
   readonly timers: Pick<StreamClient, "soon" | "after">;
   /** Returns the connection that has this client id now. */
-  holderOf(clientId: string): Pick<ConnectedClient, "isHeld" | "backlog"> | undefined;
+  holderOf(clientId: string): Pick<ConnectedClient, "isHeld"> | undefined;
   onTurn(client: Client): void;
-  /** The wait must end early enough for the new connection to attach its session before its deadline. */
-  maxWaitMillis(): number;
 }
 
 export class MqttAccount implements Disposable {
@@ -161,7 +147,6 @@ export class MqttAccount implements Disposable {
       timers: this.#streams,
       holderOf: (clientId) => this.clients.get(clientId),
       onTurn: (client: ConnectedClient) => this.#register(client),
-      maxWaitMillis: () => 2 * apiTimeoutMillis(deps),
     });
     this.groups = this.#owned.use(
       new SharedGroups({
@@ -230,7 +215,10 @@ export class MqttAccount implements Disposable {
     if (client.rejectIfForeign(former?.user)) {
       return;
     }
-    if (former !== undefined && client.connectedAtMillis - former.connectedAtMillis < flapMillis) {
+    if (
+      former?.isDisconnected === false &&
+      client.connectedAtMillis - former.connectedAtMillis < flapMillis
+    ) {
       client.takeovers = former.takeovers + 1;
     }
     if (client.takeovers > maxQuickTakeovers) {
@@ -609,17 +597,14 @@ class Takeovers<Client extends { readonly clientId: string }> {
   }
 
   #check(clientId: string, turns: number): void {
-    const { clock, timers, holderOf, onTurn, maxWaitMillis } = this.#deps;
+    const { clock, timers, holderOf, onTurn } = this.#deps;
     const [client, since = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
     const holder = holderOf(clientId);
-    const backlog = holder?.backlog ?? "none";
-    const deadline = since + Math.min(takeoverDelays[backlog], maxWaitMillis());
+    const deadline = since + maxTakeoverDelayMillis;
     if (client === undefined) {
       this.#waiting.delete(clientId);
     } else if (holder?.isHeld && clock.monotonicMillis() < deadline) {
-      timers.after(backlog === "none" ? pollMillis : backlogPollMillis, () =>
-        this.#check(clientId, 0),
-      );
+      timers.after(pollMillis, () => this.#check(clientId, 0));
     } else if (holder !== undefined && turns < readingTurns) {
       timers.soon(() => this.#check(clientId, turns + 1));
     } else {

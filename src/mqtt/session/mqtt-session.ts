@@ -15,7 +15,11 @@ import {
   jwtDetailsOf,
   recordOf,
 } from "../../broker/connection/connection-record.ts";
-import { type OpResult, opResult } from "../../broker/connection/connection-session.ts";
+import {
+  type Metering,
+  type OpResult,
+  opResult,
+} from "../../broker/connection/connection-session.ts";
 import { connectedSlotOptions } from "../../broker/connection/slot-options.ts";
 import type { PermissionSet } from "../../broker/session/permission-sets.ts";
 import { closeWithProtocolError } from "../../broker/session/protocol-errors.ts";
@@ -42,6 +46,7 @@ import {
   reasonCode,
   type Version,
 } from "../packet/codes.ts";
+import { PacketFraming } from "../packet/packet-framing.ts";
 import type { PacketReader } from "../packet/packet-reader.ts";
 import { connack, disconnect } from "../packet/server-packets.ts";
 import type { OnStored } from "../store/log-writer.ts";
@@ -137,6 +142,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   #isIdAssigned = false;
   #keepaliveMillis = 0;
   #waits = 0;
+  #framing: PacketFraming | null = null;
   #closeCode: ReasonCode | null = null;
 
   constructor(deps: MqttSessionDeps, connection: Connection) {
@@ -211,6 +217,14 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     // The client speaks first.
   }
 
+  metering(): Metering {
+    this.#framing = new PacketFraming(
+      () => this.maxPacketBytes,
+      () => this.#keepaliveMillis,
+    );
+    return { decoder: this.decoder, framing: this.#framing };
+  }
+
   // --- deadlines
 
   awaitPeer(): void {
@@ -274,7 +288,12 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     } else if (this.isWaiting) {
       this.#accepted.home.warn("clients are disconnected because JetStream does not respond");
       this.end(reasonCode.serverUnavailable);
-    } else if (this.#keepaliveMillis === 0 || leftMillis > 0 || connection.isHeld) {
+    } else if (
+      this.#keepaliveMillis === 0 ||
+      leftMillis > 0 ||
+      connection.isHeld ||
+      connection.limited?.hasBacklog
+    ) {
       this.#watchKeepalive(leftMillis > 0 ? leftMillis : this.#keepaliveMillis);
     } else {
       this.end(reasonCode.keepaliveTimeout);
@@ -371,7 +390,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       return;
     }
     const accepted = new AcceptedClient(this, home, terms);
-    if (terms.will !== null && this.connection.throttle?.isLimited === true) {
+    if (terms.will !== null && this.connection.limited?.throttle.isLimited === true) {
       const { message } = terms.will;
       const willBytes = headerBlockOf(message, 0).length + message.payload.length;
       this.#pending = { accepted, willBytes };
@@ -387,10 +406,9 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       return false;
     }
     const { accepted, willBytes } = this.#pending;
-    if (this.connection.waitsForRate(willBytes, false)) {
+    if (this.connection.limited?.holdsFor(willBytes)) {
       return true;
     }
-    this.connection.throttle?.charge(willBytes);
     this.#pending = null;
     this.#begin(accepted);
     return this.connection.isClosed;
@@ -461,7 +479,12 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
         this.deps.log.error(`${connection.label} - ${text}`);
       }
       this.#closeCode = code;
-      connection.closeFor(reasonOfCode(code));
+      const isTakenOver = code === reasonCode.sessionTakenOver && connection.limited?.hasBacklog;
+      if (isTakenOver && connection.disconnectKeepingInput(reasonOfCode(code))) {
+        this.#accepted?.retire(this.#framing?.cancelsWill === true);
+      } else {
+        connection.closeFor(reasonOfCode(code));
+      }
     }
   }
 

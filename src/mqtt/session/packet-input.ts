@@ -3,7 +3,7 @@
 
 import { containedError } from "../../base/input-guard.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import type { Decoder } from "../../broker/connection/connection-session.ts";
+import type { MeteredDecoder } from "../../broker/connection/connection-session.ts";
 import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import {
   PacketError,
@@ -40,7 +40,7 @@ export interface PacketHandler {
   end(code: ReasonCode, text: string): void;
 }
 
-export class PacketInput implements Decoder {
+export class PacketInput implements MeteredDecoder {
   readonly keepsChunks = true;
   /** The subject of the message in the fabric, after mappings; null if it was denied. The session sets it when it decides an op. */
   subject: string | null = null;
@@ -52,6 +52,7 @@ export class PacketInput implements Decoder {
   /** The input after the next packet that is offered with it. It follows the length of the last run, because it is copied. */
   #lookaheadBytes: number = runBytes;
   #nowMillis = 0;
+  #stopsBeforePublish = false;
 
   constructor(handler: PacketHandler, fabric: Fabric) {
     this.#handler = handler;
@@ -72,6 +73,15 @@ export class PacketInput implements Decoder {
 
   hold(slot: SlotIndex): void {
     this.#fabric.hold(slot);
+  }
+
+  beginMetering(): void {
+    this.#stopsBeforePublish = true;
+  }
+
+  takeInput(): Uint8Array {
+    this.#stopsBeforePublish = false;
+    return this.#reader.takeRest();
   }
 
   #readPackets(slot: SlotIndex): Outcome {
@@ -103,12 +113,12 @@ export class PacketInput implements Decoder {
       if (!isComplete) {
         return outcome.done;
       }
+      if (this.#stopsBeforePublish && this.#reader.first >> 4 === packetType.publish) {
+        return outcome.beforePublish;
+      }
       const result = this.#publishRun(slot);
       if (result !== null) {
         return result;
-      }
-      if (this.#waitsForRate()) {
-        return outcome.done;
       }
       outgoing = handler.onPacket(this.#reader);
     } catch (error) {
@@ -120,18 +130,6 @@ export class PacketInput implements Decoder {
     }
     // Without a message, the connection checks its time budget and resumes.
     return outgoing === null ? outcome.rows : this.#publish(slot, outgoing);
-  }
-
-  /** A PUBLISH waits before it is handled, because handling it already changes the session. It is read again afterwards. */
-  #waitsForRate(): boolean {
-    const reader = this.#reader;
-    const mustWait =
-      reader.first >> 4 === packetType.publish &&
-      this.#handler.connection.waitsForRate(reader.remaining, true);
-    if (mustWait) {
-      reader.skip(0);
-    }
-    return mustWait;
   }
 
   #publish(slot: SlotIndex, outgoing: Outgoing): Outcome {

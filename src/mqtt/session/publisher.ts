@@ -143,6 +143,11 @@ export class Publisher {
     }
   }
 
+  /** Takes the topic alias of a packet that is not published. Throws PacketError. */
+  skip(packet: Publish): void {
+    this.#topicOf(packet);
+  }
+
   takeDeferred(): Outgoing | null {
     const deferred = this.#deferred;
     this.#deferred = null;

@@ -77,11 +77,11 @@ export class Receiver implements Subscriber, GroupMember {
   }
 
   offer(message: Message, subscription: Subscription): boolean {
-    const { permissionSet, connection } = this.#device.session;
+    const { permissionSet } = this.#device.session;
     const terms = termsOf(message, subscription);
     const [subject, queue] = [readableText(message.subject), readableText(terms.queue)];
     const accepts =
-      !connection.isClosed &&
+      !this.#device.hasEnded &&
       permissionSet?.permissions.maySubscribe(subject, queue) !== false &&
       (terms.qos === 0 || !this.sender.isFull);
     if (accepts) {
@@ -159,10 +159,10 @@ export class Receiver implements Subscriber, GroupMember {
     const { session } = this.#device;
     session.wait();
     session.deps.flushRoutes(() => {
-      if (!session.connection.isClosed) {
+      if (!this.#device.hasEnded) {
         onDone();
-        session.resume();
       }
+      session.resume();
     });
   }
 
@@ -248,8 +248,10 @@ export class Receiver implements Subscriber, GroupMember {
       left -= 1;
       if (!isStored) {
         device.session.end(reasonCode.serverUnavailable);
-      } else if (left === 0 && !device.session.connection.isClosed) {
-        onStored();
+      } else if (left === 0) {
+        if (!device.hasEnded) {
+          onStored();
+        }
         device.session.resume();
       }
     };

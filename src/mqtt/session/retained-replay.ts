@@ -91,8 +91,8 @@ export class RetainedReplay {
 
   #step(): void {
     const { device, subscriptions } = this.#deps;
-    const { connection, deps } = device.session;
-    if (connection.isClosed) {
+    const { deps } = device.session;
+    if (device.hasEnded) {
       return;
     }
     const [key, job] = this.#jobs.entries().next().value ?? [];
@@ -149,8 +149,8 @@ export class RetainedReplay {
   #onPage(key: string, job: Job, { messages, next, end, isDense }: RetainedPage): void {
     const { device } = this.#deps;
     const { stored, home } = device;
-    const { connection, deps } = device.session;
-    if (connection.isClosed) {
+    const { deps } = device.session;
+    if (device.hasEnded) {
       return;
     }
     if (end !== "failed" || messages.length > 0) {
@@ -182,10 +182,10 @@ export class RetainedReplay {
   #send(message: Message, subscription: Subscription): void {
     const { device, sender } = this.#deps;
     const { stored, home } = device;
-    const { permissionSet, connection } = device.session;
+    const { permissionSet } = device.session;
     const terms = { ...termsOf(message, subscription), retain: true };
     if (
-      connection.isClosed ||
+      device.hasEnded ||
       this.#replaced.has(message.subject) ||
       permissionSet?.permissions.maySubscribe(readableText(message.subject), "") === false
     ) {

@@ -54,6 +54,14 @@ export class Subscriptions {
     }
   }
 
+  /** Removes all subscriptions from a slot that stays open. */
+  stopReceiving(): void {
+    for (const active of this.#byFilter.values()) {
+      this.#unsubscribe(active);
+      active.refs.length = 0;
+    }
+  }
+
   /** Stops taking a share of the groups' messages, because the client can no longer receive them. A stored session keeps its filters. */
   leaveGroups(): void {
     for (const active of this.#hasJoinedGroup ? this.#byFilter.values() : []) {

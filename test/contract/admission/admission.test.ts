@@ -358,6 +358,7 @@ describe.each([...allKinds])("$name", (kind) => {
         to.reload(withoutLimit);
       }
       await second;
+      await waitUntil("the second message", () => seen.length > 1, 30_000);
       expect(seen).toEqual(["data.a 90000", "data.b 90000"]);
     }
 

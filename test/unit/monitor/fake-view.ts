@@ -116,7 +116,13 @@ export class FakeView implements ServerView {
   }
 
   throttling(): ReturnType<ServerView["throttling"]> {
-    return { throttledConnections: 0, throttledMillis: 0, sharedBudgets: 0 };
+    return {
+      throttledConnections: 0,
+      throttledMillis: 0,
+      rejectedMessages: 0,
+      droppedMessages: 0,
+      sharedBudgets: 0,
+    };
   }
 
   oidcIssuers(): [] {

@@ -3,7 +3,9 @@ import { Authenticator } from "../../../../src/auth/authenticator.ts";
 import {
   maxReadAheadBytes,
   maxTotalReadAheadBytes,
-} from "../../../../src/broker/connection/waiting-input.ts";
+  minReadAheadBytes,
+} from "../../../../src/broker/rate/input-backlog.ts";
+import { maxLeftBacklogs } from "../../../../src/broker/rate/rate-limiter.ts";
 import { brokerLimitsOf } from "../../../../src/broker/session/session-deps.ts";
 import { loadOptionsFromText } from "../../../../src/config/load.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
@@ -17,7 +19,7 @@ const load = (text: string): Options =>
   loadOptionsFromText(text, fileName, memoryPorts({})).options;
 const publishes = (count: number, size = 0, subject = "a"): string =>
   `PUB ${subject} ${size}\r\n${"x".repeat(size)}\r\n`.repeat(count);
-const beyondReadAhead = publishes(maxReadAheadBytes / 64, 64);
+const beyondReadAhead = publishes(maxReadAheadBytes / 8192, 8192);
 const accounts = (account: string, a = "", b = ""): string =>
   `accounts { A { users: [{ user: a\n${a} }, { user: b\n${b} }]\n${account} } }`;
 
@@ -239,6 +241,90 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       expect(scene.after(0)).toEqual([1]);
     });
 
+    test("gets its PONG after a second, when its subscriptions are in effect", () => {
+      const scene = open("rate_limit { messages: 10 }");
+      const flood = scene.client(`${publishes(100)}SUB b 1\r\nPING\r\n`);
+      scene.after(900);
+      expect(flood.hear()).toBe("");
+      scene.after(150);
+      expect(flood.hear()).toStartWith("PONG\r\n");
+      scene.client(publishes(1, 0, "b"));
+      expect(received(flood)).toBe(1);
+    });
+
+    test.each([
+      "PUB $JS.ACK.S.C.1.1.1.1.0 4\r\n+ACK\r\n",
+      "PUB $JS.FC.S.C.x 0\r\n\r\n",
+      "PUB $JS.API.CONSUMER.MSG.NEXT.S.C r 1\r\n1\r\n",
+      "PUB a.CONSUMER.MSG.NEXT.S.C r 1\r\n1\r\n",
+      "pub\t a  \t1 \nx\r\n",
+    ])("cannot pass the limit with %j", (text) => {
+      const scene = open("rate_limit { messages: 10, message_burst: 1 }");
+      scene.client(`SUB > 1\r\n${text.repeat(100)}`);
+      expect(scene.after(1050)).toEqual([11]);
+    });
+
+    test.each([1, 2, 7, 150, 1000])("may send its input in pieces of %d bytes", (size) => {
+      const ops = `${publishes(2, 300)}PUB ${"s".repeat(400)} r 6\r\nPING\r\n\r\nPING\r\n${publishes(3)}`;
+      const text = `SUB > 1\r\n${ops.repeat(2)}`;
+      const [free, limited] = ["", "rate_limit { messages: 100, message_burst: 1 }"].map(
+        (config) => {
+          const scene = open(config);
+          const client = scene.client();
+          for (let at = 0; at < text.length; at += size) {
+            client.sayOnly(text.slice(at, at + size));
+          }
+          scene.after(500);
+          return client.hear();
+        },
+      );
+      expect(limited).toBe(free);
+    });
+
+    test.each([
+      ["an unknown operation", "WHAT\r\n"],
+      ["a bad size", "PUB a x\r\n"],
+      ["a wrong size", "PUB a 1\r\nxyz\r\n"],
+      ["a large message", "PUB a 99999999\r\n"],
+      ["a long line", `PUB ${"a".repeat(5000)}`],
+    ])("gets the usual error for %s, after its earlier messages", (_what, text) => {
+      const [free, limited] = ["", "rate_limit { messages: 10 }"].map((config) => {
+        const scene = open(config);
+        const client = scene.client(`SUB a 1\r\n${publishes(10)}${text}`);
+        expect(scene.after(1500)).toEqual([]);
+        return client.hear();
+      });
+      expect(limited).toBe(free);
+    });
+
+    test("frees its connection when it closes, and too many backlogs lock out only its user", () => {
+      const scene = open(
+        `max_connections: 1\n${accounts("limits { max_connections: 1 }", "rate_limit { messages: 1 }")}`,
+      );
+      for (let count = 0; count < maxLeftBacklogs; count++) {
+        const job = scene.client(publishes(2));
+        expect(job.hear()).toBe("");
+        job.socket.hangUp();
+      }
+      expect(scene.client().hear()).toContain("maximum account active connections");
+      const other = scene.client("SUB a 1\r\n", "b");
+      scene.after(1050);
+      expect(received(other)).toBe(1);
+    });
+
+    test.each([
+      "PUB $JS.ACK..*.> > 0\r\n\r\n",
+      "PUB $O.. .. 0\r\n\r\n",
+      "PUB $O.B.C.a \r 0\r\n\r\n",
+      "HPUB $O.B.M.a * x 1\r\n{\r\n",
+      "PUB $JS.API.STREAM.PURGE.OBJ_ r 4\r\nnull\r\n",
+    ])("loses no earlier message by sending %j", (text) => {
+      const scene = open("rate_limit { messages: 10 }");
+      const client = scene.client(`SUB a 1\r\n${publishes(50)}PUB $O.B.C.b r 0\r\n\r\n${text}`);
+      scene.after(6000);
+      expect(received(client)).toBe(50);
+    });
+
     test("still receives messages", () => {
       const scene = open("rate_limit { messages: 1 }");
       const flood = scene.client(`SUB b 1\r\n${publishes(10)}`);
@@ -268,15 +354,16 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       expect(flood.socket.isPaused).toBeFalse();
     });
 
-    test("is not read ahead while the backlogs of all clients are at their limit", () => {
+    test("is hardly read ahead while the backlogs of all clients are at their limit", () => {
       const scene = open("rate_limit { messages: 1 }");
       const text = publishes(maxReadAheadBytes / 1000 + 20, 1000);
       for (let count = 0; count < maxTotalReadAheadBytes / maxReadAheadBytes; count++) {
         scene.client(text);
       }
-      expect(scene.client(publishes(2)).socket.isPaused).toBeTrue();
-      scene.rig.broker.closeAll(closedReason.kicked);
       expect(scene.client(publishes(2)).socket.isPaused).toBeFalse();
+      expect(scene.client(publishes(2, minReadAheadBytes)).socket.isPaused).toBeTrue();
+      scene.rig.broker.closeAll(closedReason.kicked);
+      expect(scene.client(publishes(2, minReadAheadBytes)).socket.isPaused).toBeFalse();
     });
 
     test("gets the replies to its backlog after it has sent FIN", () => {
@@ -302,6 +389,7 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       scene.client(publishes(20, 0, "b"));
       expect(scene.after(2000)).toHaveLength(2);
       expect(early + received(subscriber)).toBe(120);
+      expect(scene.rig.broker.rates.status().droppedMessages).toBe(50);
     });
 
     test("is not stale while it is throttled, but is once its backlog has ended", () => {
@@ -320,6 +408,7 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       const { broker } = scene.rig;
       broker.kick([...broker.connections.clients][1]?.connection.cid ?? 0);
       expect(scene.after(1050)).toEqual([11]);
+      expect(broker.rates.status().droppedMessages).toBe(100);
       broker.stop();
       expect(broker.rates.status().throttledConnections).toBe(0);
     });

@@ -1,0 +1,44 @@
+// Declares what the parts of a rate limit know about their client, and finds its subscription for a reply.
+
+import type { Account } from "../../accounts/account.ts";
+import type { ClosedReason } from "../../protocol/closed-reason.ts";
+import type { Fabric, SlotIndex, SubscriptionDetail } from "../../wasm/fabric.ts";
+import type { Throttle } from "./throttle.ts";
+
+/** Longer subjects are not looked up, because the fabric has not checked their control line yet. */
+const maxReplyLength = 1024;
+
+export interface LimitedConnection {
+  readonly cid: number;
+  readonly slot: SlotIndex;
+  readonly kind: string;
+  readonly label: string;
+  readonly isHeld: boolean;
+  lastInMillis: number;
+  hold(): void;
+  resumeInput(): void;
+  continueBacklog(): void;
+  write(bytes: Uint8Array): void;
+  closeFor(reason: ClosedReason): void;
+}
+
+export interface LimitedClient {
+  readonly connection: LimitedConnection;
+  readonly account: Account;
+  readonly throttle: Throttle;
+  /** The connection remains only for its backlog. */
+  readonly isDisconnected: boolean;
+  countDropped(messages: number): void;
+}
+
+export function listenerOf(
+  fabric: Fabric,
+  { account, connection }: LimitedClient,
+  reply: string,
+): SubscriptionDetail | undefined {
+  return reply.length > maxReplyLength
+    ? undefined
+    : fabric
+        .match(account.index, reply)
+        .find(({ slot, isShadow }) => slot === connection.slot && !isShadow);
+}

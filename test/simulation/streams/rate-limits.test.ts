@@ -1,0 +1,124 @@
+// Tests workers, stream publishers and object uploads under a rate limit, on a whole server.
+
+import { expect, test } from "bun:test";
+import { connect, dial, pub } from "../../unit/config/key-effects/probe.ts";
+import { ConfiguredServers } from "../cluster/configured-servers.ts";
+
+const config = `jetstream { store_dir: /data }
+http: "0.0.0.0:8222"
+authorization { users: [{ user: free, password: free }, { user: slow, password: slow, rate_limit { messages: 10, message_burst: 1 } }] }`;
+const pull = pub("$JS.API.CONSUMER.MSG.NEXT.S.C", { batch: 100 }, "jobs");
+const chunks = (times: number): string => pub("$O.B.C.id", "x", "r").repeat(times);
+const metadata = pub("$O.B.M.name", { nuid: "id" }, "r");
+
+class World {
+  readonly servers = new ConfiguredServers();
+
+  static async start(): Promise<World> {
+    const world = new World();
+    world.servers.start(0, config);
+    await world.servers.run(500);
+    await world.api("STREAM.CREATE.S", { name: "S", subjects: ["s", "$O.>"] });
+    await world.api("CONSUMER.CREATE.S.C", {
+      stream_name: "S",
+      config: { durable_name: "C", ack_policy: "explicit" },
+    });
+    return world;
+  }
+
+  async client(user: string, ...steps: (string | number)[]): Promise<ReturnType<typeof dial>> {
+    const client = dial(this.servers, 4222);
+    await client.follow(this.servers, [
+      20,
+      connect({ user, pass: user }),
+      "SUB r 1\r\n",
+      ...steps,
+      100,
+    ]);
+    return client;
+  }
+
+  async api(subject: string, body: object = {}): Promise<unknown> {
+    const { received } = await this.client(
+      "free",
+      pub(`$JS.API.${subject}`, body, "r"),
+      100,
+      "UNSUB 1\r\n",
+    );
+    return JSON.parse(received.split("\r\n").findLast((line) => line.startsWith("{")) ?? "");
+  }
+}
+
+const count = (text: string, part: string): number => text.split(part).length - 1;
+const acksOf = (received: string): string =>
+  (received.match(/\$JS\.ACK\S+/g) ?? []).map((subject) => pub(subject, "+ACK")).join("");
+
+test("pulls and acknowledgements overtake the backlog, also while a client observes them", async () => {
+  const world = await World.start();
+  await world.client("free", pub("s", "job").repeat(100), "SUB $JS.ACK.> 2\r\n");
+  const worker = await world.client("slow", pub("log", "x").repeat(1000), "SUB jobs 2\r\n", pull);
+  await worker.follow(world.servers, [acksOf(worker.received), 100]);
+  expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({ ack_floor: { stream_seq: 100 } });
+});
+
+test("the acknowledgements of an earlier connection's messages are free", async () => {
+  const world = await World.start();
+  await world.client("free", pub("s", "job").repeat(100));
+  const { received } = await world.client("slow", "SUB jobs 2\r\n", pull);
+  await world.client("slow", acksOf(received));
+  expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({ ack_floor: { stream_seq: 100 } });
+});
+
+test("a flood of empty pulls ends with the reserve", async () => {
+  const world = await World.start();
+  const empty = pub("$JS.API.CONSUMER.MSG.NEXT.S.C", { batch: 1, no_wait: true }, "r");
+  const { received } = await world.client("slow", empty.repeat(2000), 900);
+  expect(count(received, "MSG r")).toBeWithin(1000, 1100);
+});
+
+test("a stream publish is stored or rejected within five seconds, and a core request waits", async () => {
+  const world = await World.start();
+  const service = await world.client("free", "SUB service 2\r\n");
+  const { received } = await world.client(
+    "slow",
+    (pub("s", "x", "r") + pub("service", "x", "r")).repeat(50),
+    4500,
+  );
+  const rejected = count(received, "10167");
+  expect(count(received, "MSG r")).toBe(50);
+  expect(rejected).toBeWithin(28, 32);
+  await world.servers.run(5000);
+  expect([count(service.received, "MSG service"), count(service.received, "10167")]).toEqual([
+    50, 0,
+  ]);
+  expect(await world.api("STREAM.INFO.S")).toMatchObject({ state: { messages: 50 - rejected } });
+  const metrics = await world.servers.get(0, "/metrics");
+  expect(/^midge_throttled_rejected_messages_total\S* (\d+)$/m.exec(metrics)?.[1]).toBe(
+    `${rejected}`,
+  );
+});
+
+test.each([
+  ["is in time", [chunks(30), metadata], true],
+  ["has a late chunk", [chunks(60), 3900, metadata], false],
+  [
+    "its client has purged",
+    [chunks(30), metadata, 1000, pub("$JS.API.STREAM.PURGE.OBJ_B", { filter: "$O.B.C.id" }, "r")],
+    false,
+  ],
+])("only a complete upload replaces the object: one that %s", async (_what, steps, isStored) => {
+  const world = await World.start();
+  await world.client("slow", ...steps, 8000);
+  expect(await world.api("STREAM.MSG.GET.S", { last_by_subj: "$O.B.M.name" })).toHaveProperty(
+    isStored ? "message" : "error",
+  );
+});
+
+test("a shutdown publishes the backlog", async () => {
+  const world = await World.start();
+  await world.client("slow", pub("s", "x").repeat(1000));
+  await world.servers.finish(world.servers.at(0).stop());
+  world.servers.start(0, config);
+  await world.servers.run(500);
+  expect(await world.api("STREAM.INFO.S")).toMatchObject({ state: { messages: 1000 } });
+});
