@@ -306,8 +306,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       route.reject(error);
       return;
     }
-    const wanted =
-      route.isDialled || !server.hasPool ? server.freePoolIndex() : info.routePoolIndex;
+    // Without a pool, another Midge server's dial competes for the only index, so that simultaneous dials have one winner.
+    const unpooled = info.meshVersion > 0 ? 0 : server.freePoolIndex();
+    const requested = server.hasPool ? info.routePoolIndex : unpooled;
+    const wanted = route.isDialled ? server.freePoolIndex() : requested;
     const other = server.at(Math.max(wanted, 0));
     if (wanted < 0 || (other !== undefined && !this.#supersedes(route, other))) {
       this.#closeSurplus(route, other);

@@ -40,6 +40,19 @@ describe("routes", () => {
     },
   );
 
+  test("without a pool are stable after two distant servers have dialled each other at once", async () => {
+    const servers = new ConfiguredServers();
+    servers.delay(2, 75);
+    for (const index of [0, 1]) {
+      servers.start(index, clusterOf([ip(1 - index)], "pool_size: -1"));
+    }
+    await servers.run(1000);
+    const [route] = servers.at(0).cluster.mesh.routes;
+    await servers.run(healMillis);
+    expect(route?.isProven).toBe(true);
+    expect(servers.at(0).cluster.mesh.routes.map((one) => one === route)).toEqual([true]);
+  });
+
   test("are complete after a machine reboots without closing its connections", async () => {
     const servers = await withOneSeed();
     for (const index of three) {
