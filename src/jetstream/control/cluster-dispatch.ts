@@ -31,7 +31,7 @@ const maxRetryMillis = 50;
 const watchMillis = 50;
 /** A pass over many requests is followed by a longer pause, so that the server has time to serve them. */
 const pauseMillisPerRequest = 0.01;
-/** The time that an execution has to finish after its server lost the leadership. */
+/** The time that an execution has to finish after its server lost the leadership, plus four round trips for an election. */
 const graceMillis = 500;
 /** How long a stopping server waits for the requests that it owns or executes. */
 const maxRetireMillis = 1000;
@@ -332,7 +332,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     for (const running of this.#running) {
       if (!isOfStream(running.request) || running.execution.isCurrent()) {
         running.currentMillis = now;
-      } else if (now - running.currentMillis > graceMillis) {
+      } else if (
+        now - running.currentMillis >
+        graceMillis + 4 * this.#deps.replicator.maxDelayMillis
+      ) {
         running.execution.onAbandoned();
       }
     }

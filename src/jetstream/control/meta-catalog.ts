@@ -62,7 +62,7 @@ const maxHoldMillis = 2000;
 /** How long a create waits for servers that are connected and about to join the meta group. */
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
-/** How long consumers cannot be created while an update with new consumer limits is on its way. */
+/** How long consumers cannot be created while an update with new consumer limits is on its way, plus four round trips. */
 const consumerHoldMillis = 1000;
 
 export interface MetaCatalogDeps extends ControlDeps {
@@ -83,7 +83,7 @@ type Form = "create" | "update";
 
 /** How long a wait lasts on a server that is not the meta leader. */
 const followerWaitMillis = 4000;
-/** A follower that hangs delays a reply by at most `appliedCheckMillis * maxAppliedChecks`. */
+/** A follower that hangs delays a reply by at most `appliedCheckMillis * maxAppliedChecks` and a round trip. */
 const appliedCheckMillis = 2;
 const maxAppliedChecks = 250;
 
@@ -386,7 +386,8 @@ export class MetaCatalog implements StreamCatalog {
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
       const error = consumerLimitError(local.consumerSet.all, limits);
       if (error === null) {
-        const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
+        const holdMillis = consumerHoldMillis + 4 * this.#deps.replicator.maxDelayMillis;
+        const untilMillis = this.#deps.context().clock.monotonicMillis() + holdMillis;
         this.#checked.set(local, { config: local.access.config, untilMillis });
       }
       finish(error);
@@ -594,6 +595,7 @@ class MetaWaits {
         this.#timers.after(appliedCheckMillis, () => check(checksLeft - 1));
       }
     };
-    check(maxAppliedChecks);
+    const roundTripMillis = this.#meta.group?.paths.maxRoundTripMillis ?? 0;
+    check(maxAppliedChecks + Math.floor(roundTripMillis / appliedCheckMillis));
   }
 }

@@ -25,6 +25,8 @@ export interface HoldingDeps {
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
+  /** The longest round trip of a route, a gateway or a link to a hub. */
+  readonly maxRoundTripMillis: () => number;
   readonly isSilent: (server: string) => boolean;
   /**
    * Calls back when the links that lead to the server have answered a PING, and never if one of them closes first. Null stands for

@@ -6,7 +6,7 @@ import type { HoldNotices, Notice } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { openPlaceholder } from "./placeholder.ts";
 
-/** A leader waits this long for the other servers to confirm that they hold a stream's messages. */
+/** A leader waits this long and two round trips for the other servers to confirm that they hold a stream's messages. */
 const maxConfirmMillis = 1000;
 
 interface Led {
@@ -96,7 +96,9 @@ export class LedStreams {
       awaited: new Set([self().id, ...this.#notices.servers].filter((id) => !isSilent(id))),
       isFar: false,
       onHeld,
-      timer: timers.after(maxConfirmMillis, () => this.#conclude(handover)),
+      timer: timers.after(maxConfirmMillis + 2 * this.#deps.maxRoundTripMillis(), () =>
+        this.#conclude(handover),
+      ),
     };
     return handover;
   }

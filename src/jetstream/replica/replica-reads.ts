@@ -14,7 +14,7 @@ const renewMillis = 1000;
 /** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
 const maxStaleWaitMillis = 250;
 
-/** A replica that is to be removed keeps serving this long as a follower, until a new leader has subscribed. */
+/** A replica that is to be removed keeps serving this long and three round trips as a follower, until a new leader has subscribed. */
 const leaveMillis = 200;
 
 /** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */
@@ -118,7 +118,8 @@ export class ReplicaReads implements ReadGate {
 
   #stopIfLeaving(): void {
     if (this.#isLeaving) {
-      this.#stream.timers.after(leaveMillis, () => {
+      const millis = leaveMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
+      this.#stream.timers.after(millis, () => {
         if (this.#isLeaving && this.#queue.group?.isLeading !== true) {
           this.stop();
         }

@@ -283,6 +283,49 @@ for (const [conditions, count, maxMillis] of [
   );
 }
 
+story(
+  "a busy stream gains a replica behind a thin line, and its publisher notices nothing",
+  thin,
+  async (world, cluster) => {
+    await world.create();
+    const scale = (replicas: number): Promise<string> =>
+      cluster.ask(0, `${api}.UPDATE.S`, { name: "S", num_replicas: replicas }, success);
+    await scale(1);
+    await cluster.pause(5000);
+    await world.publish(40, 50_000);
+    const [began, before] = [world.now, world.line.carriedBytes];
+    await scale(3);
+    while ((await world.info()).replicas?.filter(({ current }) => current).length !== 2) {
+      const sent = world.now;
+      await world.publish(1, 50_000);
+      expect(world.now - sent).toBeLessThan(100);
+      await cluster.pause(1000);
+    }
+    // 2 MB need 27 seconds on the 60% of the line that the publisher leaves.
+    expect(world.now - began).toBeLessThan(33_000);
+    expect(world.line.carriedBytes - before).toBeLessThan(world.held(0) * 50_000 * 1.1);
+  },
+);
+
+story(
+  "publishers get no error from a leadership transfer over 600 ms",
+  { roundTripMillis: 600 },
+  async (world, cluster) => {
+    await world.create();
+    await cluster.pause(1000);
+    const body = JSON.stringify({ placement: { preferred: "three" } });
+    const reply = cluster.client(0).request(`${api}.LEADER.STEPDOWN.S`, body, "", 5000);
+    const publishes: Promise<void>[] = [];
+    for (let count = 0; count < 120; count++) {
+      publishes.push(world.publish(1, 10, "S", count % 3));
+      await cluster.pause(50);
+    }
+    await Promise.all(publishes);
+    expect((await reply)?.body).toContain('"success":true');
+    expect([(await world.info()).leader, world.held(far)]).toEqual(["three", 120]);
+  },
+);
+
 test("servers that are 1.2 seconds apart replace their leader in one election", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {

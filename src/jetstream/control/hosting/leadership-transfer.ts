@@ -15,7 +15,7 @@ import type { CarriedBatches } from "./carried-batches.ts";
 
 /** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
-/** A transfer that has not completed after this long has failed. */
+/** A transfer that has not completed after this long and four round trips has failed. */
 const transferMillis = 1500;
 /** How long a stopping server waits for its streams to have other leaders. */
 const maxStopMillis = 3000;
@@ -119,7 +119,8 @@ export class LeadershipTransfer {
       if (isCurrent()) {
         this.#batches.send(stream, group?.peers ?? []);
         action?.();
-        this.#timers.after(transferMillis, () => isCurrent() && this.#resume(local));
+        const millis = transferMillis + 4 * (replicated.group?.paths.maxDelayMillis ?? 0);
+        this.#timers.after(millis, () => isCurrent() && this.#resume(local));
       }
     };
     const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
