@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Subprocess } from "bun";
 import { HeldPorts } from "../test/support/held-ports.ts";
+import { Relay } from "../test/support/relay.ts";
 
 export const serverNames: readonly string[] = ["n1", "n2", "n3"];
 export const pauseMillis = 10;
@@ -18,8 +19,14 @@ export class ThreeServers implements AsyncDisposable {
     () => ({ client: this.#held.take(), route: this.#held.take(), monitor: this.#held.take() }),
   );
   readonly #servers: Subprocess[] = [];
+  readonly #relays: readonly Relay[];
 
-  constructor(command: readonly string[]) {
+  /** With a `roundTripMillis`, all routes lead through relays that delay them. */
+  constructor(command: readonly string[], roundTripMillis = 0) {
+    this.#relays =
+      roundTripMillis > 0
+        ? this.#ports.map(({ route }) => new Relay(route, roundTripMillis / 2))
+        : [];
     this.#command = command;
     this.#held[Symbol.dispose]();
   }
@@ -34,12 +41,16 @@ export class ThreeServers implements AsyncDisposable {
 
   start(at: number): void {
     const { client = 0, route = 0, monitor = 0 } = this.#ports[at] ?? {};
-    const others = this.#ports.filter((_, other) => other !== at);
+    const addresses = this.#ports.map(
+      (ports, one) => `127.0.0.1:${this.#relays[one]?.port ?? ports.route}`,
+    );
+    const others = addresses.filter((_, other) => other !== at);
     const words = [
       ...["-js", "-a", "127.0.0.1", "-p", `${client}`, "-m", `${monitor}`],
       ...["-n", `${serverNames[at]}`, "-sd", join(this.#directory, `${at}`)],
       ...["--cluster_name", "C", "--cluster", `nats://127.0.0.1:${route}`],
-      ...["--routes", others.map((one) => `nats://127.0.0.1:${one.route}`).join(",")],
+      ...["--routes", others.map((one) => `nats://${one}`).join(",")],
+      ...["--cluster_advertise", `${addresses[at]}`],
     ];
     this.#servers[at] = Bun.spawn([...this.#command, ...words], {
       stdout: "ignore",
@@ -68,8 +79,17 @@ export class ThreeServers implements AsyncDisposable {
     }
   }
 
+  /** The messages that this server itself stores. */
+  async messagesAt(at: number): Promise<number> {
+    const response = await fetch(`http://127.0.0.1:${this.#ports[at]?.monitor}/jsz`);
+    return ((await response.json()) as { readonly messages: number }).messages;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stopAll();
+    for (const relay of this.#relays) {
+      relay[Symbol.dispose]();
+    }
     rmSync(this.#directory, { recursive: true });
   }
 }

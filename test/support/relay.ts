@@ -1,4 +1,4 @@
-// Relays TCP connections between two programs on loopback. The relay can be cut and restored.
+// Relays TCP connections between two programs on loopback. The relay can delay data, and can be cut and restored.
 
 interface End {
   write(bytes: Uint8Array): number;
@@ -27,9 +27,11 @@ export class Relay implements Disposable {
   readonly #targetPort: number;
   readonly #lines: Set<Line> = new Set();
   readonly #listener: Bun.TCPSocketListener<Line | null>;
+  readonly #delayMillis: number;
   #isCut = false;
 
-  constructor(targetPort: number) {
+  constructor(targetPort: number, delayMillis = 0) {
+    this.#delayMillis = delayMillis;
     this.#targetPort = targetPort;
     this.#listener = Bun.listen<Line | null>({
       hostname: "127.0.0.1",
@@ -37,10 +39,11 @@ export class Relay implements Disposable {
       data: null,
       socket: {
         open: (near) => this.#open(near),
-        data: ({ data: line }, chunk) => {
-          line?.waiting.toFar.push(Uint8Array.from(chunk));
-          write(line?.far ?? null, line?.waiting.toFar ?? []);
-        },
+        data: ({ data: line }, chunk) =>
+          this.#delay(chunk, (bytes) => {
+            line?.waiting.toFar.push(bytes);
+            write(line?.far ?? null, line?.waiting.toFar ?? []);
+          }),
         drain: (near) => write(near, near.data?.waiting.toNear ?? []),
         close: ({ data: line }) => this.#end(line),
       },
@@ -76,10 +79,11 @@ export class Relay implements Disposable {
         line.far = far;
         write(far, line.waiting.toFar);
       },
-      data: (_far, chunk) => {
-        line.waiting.toNear.push(Uint8Array.from(chunk));
-        write(near, line.waiting.toNear);
-      },
+      data: (_far, chunk) =>
+        this.#delay(chunk, (bytes) => {
+          line.waiting.toNear.push(bytes);
+          write(near, line.waiting.toNear);
+        }),
       drain: (far) => write(far, line.waiting.toFar),
       close: () => this.#end(line),
       connectError: () => this.#end(line),
@@ -87,6 +91,15 @@ export class Relay implements Disposable {
     void Bun.connect({ hostname: "127.0.0.1", port: this.#targetPort, socket }).catch(
       () => undefined,
     );
+  }
+
+  #delay(chunk: Uint8Array, forward: (bytes: Uint8Array) => void): void {
+    const bytes = new Uint8Array(chunk);
+    if (this.#delayMillis > 0) {
+      setTimeout(forward, this.#delayMillis, bytes);
+    } else {
+      forward(bytes);
+    }
   }
 
   #end(line: Line | null): void {
