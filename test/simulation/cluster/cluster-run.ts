@@ -2,6 +2,7 @@
 // failures, each subscriber receives each message once and in its publisher's order, and each queue group receives it once.
 // During failures messages may be lost but never duplicated, and the cluster must recover within a bounded time.
 
+import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { addressOf, ClusterWorld, type World } from "./cluster-world.ts";
 
 const rounds = 8;
@@ -30,9 +31,11 @@ interface Sent {
 class ClusterRun {
   readonly #world: World;
   readonly #wishes: Set<Wish> = new Set();
+  readonly #line: DrawnLine | null;
   #count = 0;
 
-  constructor(world: World) {
+  constructor(world: World, seed: number) {
+    this.#line = lineOfSeed(seed, world.size);
     this.#world = world;
   }
 
@@ -226,6 +229,11 @@ class ClusterRun {
       }
       world.start(index);
     }
+    layLine(
+      network,
+      Array.from({ length: world.size }, (_, index) => addressOf(index)),
+      this.#line,
+    );
     const latest = time.monotonicMillis() + healMillis;
     await time.until(() => this.#isWell || time.monotonicMillis() > latest);
     if (!this.#isWell) {
@@ -275,7 +283,7 @@ export async function runCluster(
   world: World = new ClusterWorld(seed),
 ): Promise<void> {
   try {
-    await new ClusterRun(world).run();
+    await new ClusterRun(world, seed).run();
   } catch (cause) {
     throw new Error(`seed ${seed}: ${cause instanceof Error ? cause.message : String(cause)}`, {
       cause,

@@ -6,6 +6,7 @@ import type { MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts"
 import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta-group/meta-state.ts";
 import { type Candidate, choosePeers } from "../../../src/jetstream/meta-group/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
+import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "../replication/key-value-state.ts";
@@ -27,6 +28,7 @@ export class MetaRun {
     this.#random = this.#simulation.random;
     const count = 3 + this.#random.below(3);
     const addresses = Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}`);
+    this.history.push(layLine(this.#simulation.network, addresses, lineOfSeed(seed, count)));
     this.#servers = addresses.map(
       (address) => new ClusteredServer(this.#simulation, address, addresses),
     );

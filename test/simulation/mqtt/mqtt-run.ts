@@ -4,6 +4,7 @@
 
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
+import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 import { silenceMillis, Workloads } from "./run-workloads.ts";
 
@@ -136,6 +137,8 @@ export class MqttRun {
     const admin = await world.nats();
     await world.request(admin, "$JS.API.STREAM.CREATE.S", stream);
     admin.close();
+    const { network } = world.servers.simulation;
+    this.history.push(layLine(network, [0, 1, 2].map(ip), lineOfSeed(this.#seed, 3)));
     for (const at of world.fronts) {
       world.servers.reload(at, world.config(at, `max_session_queue: ${600 + at * 100}K`));
     }

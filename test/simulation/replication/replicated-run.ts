@@ -2,6 +2,7 @@
 // replica must hold every committed entry within a bounded time.
 
 import { ServerError } from "../../../src/base/server-error.ts";
+import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { PlayedGroup } from "./played-group.ts";
@@ -42,6 +43,7 @@ export class ReplicatedRun {
       link.delayMillis = this.#random.below(4);
       link.jitterMillis = jitter;
     }
+    this.history.push(layLine(this.#simulation.network, addresses, lineOfSeed(seed, count)));
     for (const server of this.#servers) {
       server.onState = (name, state) => groups.find((group) => group.name === name)?.watch(state);
       server.begin();

@@ -30,6 +30,7 @@ const cycle: readonly AnyStory[] = [
   ...common,
   "keys-standalone",
   "damage",
+  "distance",
   "regions",
   "balancing",
   ...common,

@@ -1,9 +1,11 @@
 // One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the checks of the workload afterwards.
 // A story says which workload and which faults belong together.
 
+import { type DrawnLine, drawLine, lineOfSeed } from "../host/drawn-line.ts";
 import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
+import { checkBusyCatchUp, checkMirror, createMirror } from "./convergence.ts";
 import { KeyOrderWorkload } from "./key-order-workload.ts";
 import { LinearizableWorkload, UnreplicatedLinearizableWorkload } from "./linearizable-workload.ts";
 import { LogWorkload } from "./log-workload.ts";
@@ -51,6 +53,7 @@ export type Story =
   | "reads"
   | "reads-unreplicated"
   | "orders"
+  | "distance"
   | "regions"
   | "leafnodes";
 
@@ -143,6 +146,12 @@ export const plots: Readonly<Record<Story, Plot>> = {
     faultCount: 2,
     layout: "four",
   },
+  distance: {
+    workloads: [LogWorkload],
+    faults: ["interruptedCatchUp", "crash", "partition", "oneSidedReset"],
+    faultCount: 1,
+    layout: "three",
+  },
   regions: { workloads: either, faults: crossings, faultCount: 2, layout: "gateways" },
   leafnodes: { workloads: either, faults: crossings, faultCount: 2, layout: "leafnodes" },
 };
@@ -153,6 +162,8 @@ export class ClusterRun {
   readonly #load: Load;
   readonly #workload: Workload;
   readonly #faults: ClusterFaults;
+  readonly #story: Story;
+  readonly #line: DrawnLine | null;
 
   constructor(seed: number, story: Story, plot: Plot = plots[story]) {
     this.#plot = plot;
@@ -168,14 +179,33 @@ export class ClusterRun {
     } else {
       this.#cluster = new StreamCluster(seed, [0, 1, 2], jetStream);
     }
+    this.#story = story;
+    this.#line = this.#layLine(seed);
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
     if (story === "busy") {
       this.#load.maxPauseMillis = busyPauseMillis;
     }
     this.#workload = new (this.#cluster.simulation.random.pick(workloads))(this.#load);
     this.#faults = new ClusterFaults(this.#load, this.#workload);
-    const settings = JSON.stringify({ ...this.#workload.config, ...jetStream });
+    const settings = JSON.stringify({ ...this.#workload.config, ...jetStream, line: this.#line });
     this.#faults.note(`${story}, seed ${seed}: ${settings}`);
+  }
+
+  #layLine(seed: number): DrawnLine | null {
+    const { alive } = this.#cluster;
+    const drawn = (this.#story === "distance" ? drawLine : lineOfSeed)(seed, alive.length);
+    if (drawn === null) {
+      return null;
+    }
+    const west = alive.filter((at) => regions[at] === "west");
+    const line = {
+      ...drawn,
+      distant: west.length > 0 ? west : drawn.distant,
+      // The balancer leaves a stream alone if the other servers are distant.
+      roundTripMillis: this.#story === "balancing" ? 2 : drawn.roundTripMillis,
+    };
+    this.#cluster.moveAway(line.distant, line);
+    return line;
   }
 
   /** The faults so far, and the last warnings and errors of each running server. */
@@ -191,13 +221,25 @@ export class ClusterRun {
 
   run(): Promise<void> {
     return this.#cluster.play(async () => {
+      const { name } = this.#workload.config;
+      const hasMirror =
+        this.#line !== null && this.#workload instanceof LogWorkload && this.#story !== "balancing";
       await this.#workload.create();
+      if (hasMirror) {
+        await createMirror(this.#cluster, name);
+      }
       if (this.#plot.layout === "four") {
         this.#cluster.start(3);
       }
       await Promise.all([this.#workload.run(), this.#injectFaults()]);
       await this.#workload.check();
-      const { size } = localReplicas(this.#cluster, this.#workload.config.name);
+      if (hasMirror) {
+        await checkMirror(this.#cluster, name);
+      }
+      if (this.#line !== null && this.#story === "distance") {
+        await checkBusyCatchUp(this.#cluster, this.#line);
+      }
+      const { size } = localReplicas(this.#cluster, name);
       if (this.#plot.layout === "three" && !this.#plot.faults.includes("scale") && size !== 3) {
         throw new Error(`the stream ends with ${size} replicas instead of 3`);
       }

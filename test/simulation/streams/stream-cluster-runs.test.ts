@@ -17,6 +17,7 @@ test.each([
   ["faults during an automatic leadership transfer", "balancing", 1],
   ["stream churn and meta leader changes", "churn", 2],
   ["membership changes", "orders", 2],
+  ["faults and a busy catch-up over a long or thin line", "distance", 2],
   ["faults between two clusters", "regions", 1],
   ["faults between a hub and its leaf nodes", "leafnodes", 1],
 ] as const)(

@@ -4,6 +4,7 @@
 
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
 import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
+import { lineOfSeed } from "../host/drawn-line.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { untilHealthy } from "../streams/server-health.ts";
 import type { StreamCluster } from "../streams/stream-cluster.ts";
@@ -48,6 +49,10 @@ export class TierRun {
     });
     const { cluster, bucket } = this.#world;
     this.#cluster = cluster;
+    const line = lineOfSeed(seed, servers);
+    if (line !== null) {
+      cluster.moveAway(line.distant, line);
+    }
     Object.assign(bucket, {
       latencyMillis: random.pick([4, 30, 160]),
       pageSize: random.pick([3, 1000]),

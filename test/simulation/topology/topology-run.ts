@@ -2,6 +2,7 @@
 // shows what the client should receive. Rounds of traffic alternate with reloads, restarts and partitions.
 
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import {
@@ -40,6 +41,8 @@ const rounds = 3;
 const healMillis = 2000;
 /** Enough for a request and its response to cross the longest path. */
 const settleMillis = 120;
+/** Over a line, each of the two times grows by this many round trips. A path may cross the line at every hop. */
+const lineRoundTrips = 8;
 const burstSize = 120;
 const keys = ["a", "a", restrictedKey, secretKey];
 
@@ -57,12 +60,19 @@ export class TopologyRun {
   readonly #clients: Map<string, Client> = new Map();
   readonly #subscribers: Map<Subscriber, readonly Disposable[]> = new Map();
   readonly #messages: Map<number, Message> = new Map();
+  readonly #line: DrawnLine | null;
+  readonly #settleMillis: number;
+  readonly #healMillis: number;
   #lastNumber = 0;
 
   constructor(seed: number) {
     this.#servers = new ConfiguredServers(seed);
     this.#random = new SimulatedRandom(seed).fork();
     this.#plan = makePlan(this.#random);
+    this.#line = lineOfSeed(seed, this.#plan.serverCount);
+    const lineMillis = lineRoundTrips * (this.#line?.roundTripMillis ?? 0);
+    this.#settleMillis = settleMillis + lineMillis;
+    this.#healMillis = healMillis + lineMillis;
     this.history.push(...describePlan(this.#plan));
   }
 
@@ -74,6 +84,8 @@ export class TopologyRun {
       Math.max(1, this.#random.below(3)),
       this.#random.below(4),
     );
+    const addresses = Array.from({ length: plan.serverCount }, (_, index) => ip(index));
+    this.history.push(layLine(this.#servers.simulation.network, addresses, this.#line));
     this.#servers.start(this.#oracle, oracleConfig(plan));
     this.#forEachServer((index, site) =>
       this.#servers.start(index, serverConfig(plan, site, index)),
@@ -206,7 +218,7 @@ export class TopologyRun {
       const distinct = new Map(clients.map((client) => [client.server, client]));
       return [...distinct.values()].map((client) => ({ client, topic }));
     });
-    await this.#servers.run(settleMillis);
+    await this.#servers.run(this.#settleMillis);
     for (const { client, topic } of [...senders, ...senders, ...senders]) {
       this.#publish(client, topic, random.pick(keys), random.isOne(3));
     }
@@ -214,7 +226,7 @@ export class TopologyRun {
 
   async #exchange(): Promise<void> {
     await this.#publishSome();
-    await this.#servers.run(settleMillis);
+    await this.#servers.run(this.#settleMillis);
     this.#check(checkDeliveries);
   }
 
@@ -237,11 +249,11 @@ export class TopologyRun {
       this.#subscribe(this.#clientIn(account), pattern, "workers"),
     );
     const publisher = this.#clientIn(topic.accounts[0] ?? "");
-    await this.#servers.run(settleMillis);
+    await this.#servers.run(this.#settleMillis);
     const sent = Array.from({ length: burstSize }, () =>
       this.#publish(publisher, topic, "a", false),
     );
-    await this.#servers.run(settleMillis);
+    await this.#servers.run(this.#settleMillis);
     for (const first of sent.slice(0, 1)) {
       checkSharing(first, members);
     }
@@ -253,7 +265,7 @@ export class TopologyRun {
     const servers = this.#servers;
     const owner = servers.client(0, "A");
     const [first, second] = [this.#clientIn(account).real, this.#clientIn(account).real];
-    await servers.run(settleMillis);
+    await servers.run(this.#settleMillis);
     const stream = JSON.stringify({ name: "S", subjects: ["stored"], storage: "memory" });
     const config = { durable_name: "w", ack_policy: "explicit" };
     await servers.finish(owner.request("$JS.API.STREAM.CREATE.S", stream));
@@ -267,14 +279,14 @@ export class TopologyRun {
     }
     const abandoned = first.subscribe("abandoned", () => undefined);
     first.publish(pullSubject, '{"batch":2}', "abandoned");
-    await servers.run(settleMillis);
+    await servers.run(this.#settleMillis);
     abandoned[Symbol.dispose]();
-    await servers.run(settleMillis);
+    await servers.run(this.#settleMillis);
     owner.publishAll(["stored", "stored", "stored"], "stored");
     let count = 0;
     second.subscribe("pulled", () => count++);
     second.publish(pullSubject, '{"batch":3}', "pulled");
-    await servers.run(settleMillis);
+    await servers.run(this.#settleMillis);
     if (count !== 3) {
       throw new Error(
         `a pull through an import got ${count} of 3 messages after an abandoned pull`,
@@ -297,7 +309,7 @@ export class TopologyRun {
         this.#servers.reload(index, serverConfig(plan, site, index));
       }
     });
-    await this.#servers.run(settleMillis);
+    await this.#servers.run(this.#settleMillis);
   }
 
   async #fail(): Promise<void> {
@@ -338,12 +350,12 @@ export class TopologyRun {
   }
 
   async #awaitMesh(): Promise<void> {
-    await this.#servers.run(healMillis);
+    await this.#servers.run(this.#healMillis);
     this.#forEachServer((index, site) => {
       const missing = this.#missingLink(index, site);
       if (missing !== null) {
         const log = this.#servers.complaints(index).slice(-3).join("; ");
-        throw new Error(`server ${index} lacks ${missing} after ${healMillis} ms: ${log}`);
+        throw new Error(`server ${index} lacks ${missing} after ${this.#healMillis} ms: ${log}`);
       }
     });
   }
