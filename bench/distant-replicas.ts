@@ -1,4 +1,4 @@
-// Measures pipelined publishes to an R3 stream, and the catch-up of a restarted replica, with 80 and 150 ms between all servers. Run
+// Measures pipelined publishes to an R3 stream, and the catch-up of a restarted replica, with 0, 80 and 150 ms between all servers. Run
 // `bun bench/distant-replicas.ts PATH` with a server's command. Relays delay the routes; the publisher is next to the leader.
 
 import { jetstreamManager } from "@nats-io/jetstream";
@@ -9,6 +9,8 @@ import { serverNames, ThreeServers, until } from "./three-servers.ts";
 const messageBytes = 4000;
 /** The default of the Go client's asynchronous publishes. */
 const maxPending = 4000;
+/** Not measured. They open the windows and warm up the JIT compiler. */
+const warmUpMessages = 10_000;
 const publishedMessages = 50_000;
 const missedMessages = 50_000;
 const timeoutMillis = 120_000;
@@ -60,9 +62,10 @@ async function measure(roundTripMillis: number): Promise<readonly string[]> {
   const untilHeld = (count: number): Promise<unknown> =>
     until(async () => {
       await Bun.sleep(50);
-      return (await servers.messagesAt(follower)) >= count || null;
+      return (await servers.messagesAt(follower)) >= warmUpMessages + count || null;
     });
   const connection = await connect({ servers: servers.urls.slice(leader, leader + 1) });
+  await publish(connection, warmUpMessages);
   const publishing = await bytesPerSecond(publishedMessages, () =>
     publish(connection, publishedMessages),
   );
@@ -78,4 +81,4 @@ async function measure(roundTripMillis: number): Promise<readonly string[]> {
 }
 
 const head = ["round trip", "publishes, bytes/s", "restart and catch-up, bytes/s"];
-process.stdout.write(`${table(head, [await measure(80), await measure(150)])}\n`);
+process.stdout.write(`${table(head, [await measure(0), await measure(80), await measure(150)])}\n`);

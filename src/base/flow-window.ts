@@ -94,11 +94,12 @@ export class FlowWindow {
     if (this.#suspendedBytes > 0) {
       return;
     }
-    const hasQueue = queueMillis > targetQueueMillis / maxGrowth;
-    this.#isStarting &&= isLight || !hasQueue;
+    this.#isStarting &&= isLight || queueMillis < targetQueueMillis / 2;
+    // A window below the line's capacity leaves in one burst, whose queue shows the line's rate.
+    const burstGrowth = this.#isStarting ? targetQueueMillis / Math.max(1, queueMillis) : 0;
     const spanMillis = Math.max(
       this.#baseMillis + targetQueueMillis,
-      this.#isStarting && !hasQueue ? maxGrowth * roundTripMillis : 0,
+      Math.min(maxGrowth, burstGrowth) * roundTripMillis,
     );
     const fitting = Math.ceil(
       inFlightBytes * Math.min(maxGrowth, spanMillis / (now - sinceMillis)),
@@ -109,7 +110,7 @@ export class FlowWindow {
 
   /** Starts measuring again, because the path may have changed. The bytes in flight stay counted until a later mark is confirmed. */
   restart(): void {
-    this.bytes = Math.min(this.bytes, initialWindowBytes);
+    this.bytes = Math.min(this.bytes, Math.max(initialWindowBytes, this.bytes >> 2));
     this.#baseMillis = Number.POSITIVE_INFINITY;
     this.#isStarting = true;
     this.#suspendedBytes = 0;

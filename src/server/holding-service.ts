@@ -55,10 +55,11 @@ export class HoldingService implements Service {
         return session instanceof LeafnodeSession ? session : null;
       },
       maxRoundTripMillis: () =>
-        [...deps.cluster.mesh.routes, ...deps.gateways.mesh.outbound, ...deps.leafnodes.leafnodes.toHubs].reduce(
-          (max, { connection }) => Math.max(max, connection.roundTripMillis),
-          0,
-        ),
+        [
+          ...deps.cluster.mesh.routes,
+          ...deps.gateways.mesh.outbound,
+          ...deps.leafnodes.leafnodes.toHubs,
+        ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
       isSilent: (server) => this.#silentIds().includes(server),
       flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
       exists: (stream, lastLeader) => this.#exists(stream, lastLeader),
