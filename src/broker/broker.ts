@@ -385,7 +385,7 @@ export class Broker {
   get #peerView(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis"> {
     return {
       serverId: this.#deps.serverInfo.serverId,
-      linkBacklogMillis: (slot) => this.connections.backlogMillisAt(slot),
+      linkBacklogMillis: (slot, sinceMillis) => this.connections.backlogMillisAt(slot, sinceMillis),
     };
   }
 
