@@ -15,9 +15,13 @@ const maxBytesPerSecond = 2_500_000;
 /** The time for a restart, the routes and an election. */
 const rejoinMillis = 6000;
 
+/** Call this before the origin exists. Otherwise the mirror would serve its direct gets, and could return older messages. */
 export async function createMirror(cluster: StreamCluster, origin: string): Promise<void> {
   const config = { name: mirrorName, mirror: { name: origin }, num_replicas: 3 };
-  await cluster.ask(0, `$JS.API.STREAM.CREATE.${mirrorName}`, config, success);
+  // The mirror's status in the response may have an error, because there is no origin.
+  await cluster.ask(0, `$JS.API.STREAM.CREATE.${mirrorName}`, config, ({ body }) =>
+    body.includes('"created"') ? body : null,
+  );
 }
 
 /** For an origin from which nothing is removed. */

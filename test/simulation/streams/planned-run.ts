@@ -1,6 +1,7 @@
 // One simulated run in which an operator works on a healthy cluster. Applications that never retry must see no error, no repeat and no
 // pause of a second.
 
+import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
 import { Application } from "./application.ts";
 import { Conversations } from "./conversations.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -22,6 +23,8 @@ const eventsPerRun = 2;
 const restarted = 0;
 const spare = 3;
 const ackWaitMillis = 2000;
+/** A handover takes several round trips, and must stay below the limit on pauses. */
+const maxRoundTripMillis = 30;
 
 interface Placement {
   readonly leader?: string;
@@ -33,6 +36,7 @@ export class PlannedRun {
   readonly #cluster: StreamCluster;
   readonly #events: readonly PlannedEvent[];
   readonly #config: object;
+  readonly #line: DrawnLine | null;
   readonly #conversations: Conversations[] = [];
 
   constructor(seed: number, events?: readonly PlannedEvent[]) {
@@ -45,7 +49,10 @@ export class PlannedRun {
     };
     const features = { allow_direct: true, allow_atomic: true, allow_batched: true };
     this.#config = { name: "S", subjects: ["s.*", "b.*"], num_replicas: 3, ...features, ...drawn };
-    this.#note(`planned, seed ${seed}: ${JSON.stringify(drawn)}`);
+    const line = lineOfSeed(seed, spare);
+    const roundTripMillis = Math.min(line?.roundTripMillis ?? 0, maxRoundTripMillis);
+    this.#line = line && { ...line, roundTripMillis };
+    this.#note(`planned, seed ${seed}: ${JSON.stringify({ ...drawn, line: this.#line })}`);
   }
 
   run(): Promise<void> {
@@ -91,6 +98,9 @@ export class PlannedRun {
     await untilHealthy(cluster);
     await cluster.pause(1500);
     cluster.delayAll(cluster.simulation.random.pick([1, 1, 5]));
+    if (this.#line !== null) {
+      cluster.moveAway(this.#line.distant, this.#line);
+    }
   }
 
   // --- events

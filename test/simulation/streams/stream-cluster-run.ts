@@ -224,10 +224,10 @@ export class ClusterRun {
       const { name } = this.#workload.config;
       const hasMirror =
         this.#line !== null && this.#workload instanceof LogWorkload && this.#story !== "balancing";
-      await this.#workload.create();
       if (hasMirror) {
         await createMirror(this.#cluster, name);
       }
+      await this.#workload.create();
       if (this.#plot.layout === "four") {
         this.#cluster.start(3);
       }
