@@ -30,6 +30,8 @@ const minFreedBytes = 2 * 1024 * 1024;
 const maxBusyBytes = 16 * 1024 * 1024;
 /** A rewrite must free at least this many times the bytes that it writes. */
 const minGain = 4;
+/** With this many batches between two calls of `rest`, the last segment soon fills up, and ending it early would only cause rewrites. */
+const minBusyBatches = 100;
 const ownerLength = 12;
 /** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
 const minReserveBytes = 32 * 1024;
@@ -103,6 +105,7 @@ export class Journal {
   #hasRewrites = false;
   /** The value of `#nextBatch` when old segments were last considered for freeing. */
   #plannedAt = -1;
+  #batchesSinceRest = 0;
   #failure: string | null = null;
   readonly #writeBatch = (): void => this.#write();
 
@@ -264,9 +267,11 @@ export class Journal {
   rest(): void {
     this.#writer.trim(0);
     if (this.#plannedAt !== this.#nextBatch && this.#failure === null) {
-      this.#plannedAt = this.#nextBatch;
-      this.#freeSegments();
+      const isBusy = this.#batchesSinceRest >= minBusyBatches;
+      this.#plannedAt = isBusy ? -1 : this.#nextBatch;
+      this.#freeSegments(isBusy ? this.#segments.slice(0, -1) : this.#segments);
     }
+    this.#batchesSinceRest = 0;
     this.#syncWatermark();
   }
 
@@ -287,10 +292,10 @@ export class Journal {
   }
 
   /** Without this, an idle group would keep the segment of its last entry and all later ones. */
-  #freeSegments(): void {
+  #freeSegments(candidates: readonly number[]): void {
     const { segmentBytes = maxSegmentBytes } = this.#options;
     const current = this.#lastSegment;
-    const sizes = this.#segments.map((number) => ({
+    const sizes = candidates.map((number) => ({
       number,
       bytes: number === current ? this.#end : (this.#endedBytes.get(number) ?? segmentBytes),
     }));
@@ -445,6 +450,7 @@ export class Journal {
       this.#reserve(path, segmentBytes);
     }
     this.#nextBatch++;
+    this.#batchesSinceRest++;
     this.#writer.trim(maxBusyBytes);
     if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
       this.#drop();

@@ -75,3 +75,22 @@ test("a follower writes new entries before it applies the committed ones", async
     expect([storedAtWrites[0], stored()]).toEqual([1, 2]);
   });
 });
+
+test("a busy journal keeps its segment, and frees it once it is quiet", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const leader = await busyLeader(cluster);
+    const segments = (): string[] =>
+      [...cluster.machine(leader).disk.files()]
+        .map(([path]) => path)
+        .filter((path) => path.endsWith(".raft"));
+    const [first = ""] = segments();
+    for (let count = 0; count < 2500; count++) {
+      cluster.client(leader).publish("s", "x".repeat(4000));
+      await cluster.pause(6);
+    }
+    expect(segments()).toEqual([first]);
+    await cluster.pause(15_000);
+    expect(segments()).not.toContain(first);
+  });
+}, 120_000);
