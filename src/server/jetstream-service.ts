@@ -136,7 +136,11 @@ export class JetStreamService implements Service {
     deps.broker.rates.isStreamSubject = ({ name, mappings }, subject) =>
       mappings
         .destinationsOf(subject)
-        .some((to) => this.#engine?.configOn(name, to)?.noAck === false);
+        .some((to) =>
+          this.#engine === null
+            ? deps.holding.acknowledges(name, to)
+            : this.#engine.configOn(name, to)?.noAck === false,
+        );
   }
 
   /** Null when JetStream is disabled. */

@@ -51,6 +51,11 @@ export class Holding implements NoticeListener, Disposable {
     return this.#total.bytes;
   }
 
+  /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
+  acknowledges(account: string, subject: string): boolean {
+    return this.#known.acknowledges(account, subject);
+  }
+
   // --- for the streams of this server
 
   /** Whether no client would notice a handover of one of the account's streams, even without the help of a hub. */

@@ -1,6 +1,7 @@
 // Tracks the leader of every stream, and holds the messages that enter the cluster at this server while a stream has none. After a
 // leader has failed, it makes up for what that leader lost (failovers.ts).
 
+import { readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -70,6 +71,18 @@ export class KnownStreams implements Disposable {
     this.#failovers = new Failovers(deps);
     this.#lostGets = new LostGets(deps);
     this.#total = total;
+  }
+
+  acknowledges(account: string, subject: string): boolean {
+    const text = readableText(subject);
+    return this.#known
+      .values()
+      .some(
+        ({ stream }) =>
+          stream.account === account &&
+          stream.acknowledges &&
+          stream.subjects.some((one) => collide(one, text)),
+      );
   }
 
   // --- notices

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { connect, dial, pub } from "../../unit/config/key-effects/probe.ts";
-import { ConfiguredServers } from "../cluster/configured-servers.ts";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 
 const config = `jetstream { store_dir: /data }
 http: "0.0.0.0:8222"
@@ -112,6 +112,31 @@ test.each([
   expect(await world.api("STREAM.MSG.GET.S", { last_by_subj: "$O.B.M.name" })).toHaveProperty(
     isStored ? "message" : "error",
   );
+});
+
+test("a server without JetStream also rejects late stream publishes", async () => {
+  const servers = new ConfiguredServers();
+  const cluster = `cluster { name: C, port: 6222, routes: ["nats://${ip(1)}:6222", "nats://${ip(2)}:6222"] }`;
+  for (const at of [0, 1, 2]) {
+    servers.start(
+      at,
+      `${cluster}\n${at === 0 ? "rate_limit { messages: 10 }" : "jetstream { store_dir: /data }"}`,
+    );
+  }
+  await servers.run(3000);
+  const create = pub("$JS.API.STREAM.CREATE.S", { name: "S" }, "r");
+  const client = dial(servers, 4222);
+  await client.follow(servers, [
+    20,
+    connect(),
+    "SUB r 1\r\n",
+    create,
+    1000,
+    pub("S", "x", "r").repeat(100),
+    4500,
+  ]);
+  expect(count(client.received, '"seq":')).toBe(100);
+  expect(count(client.received, '"err_code":10167')).toBeWithin(55, 62);
 });
 
 test("a shutdown publishes the backlog", async () => {
