@@ -4,10 +4,13 @@
 import type { AccountClient } from "../../client/account-client.ts";
 import { maxWindowBytes } from "./flow-control.ts";
 
-/** The time that data should spend in queues on its way. */
-const targetQueueMillis = 250;
+/** The time that data should spend in queues on its way. The windows of several servers or accounts on one line each add this. */
+const targetQueueMillis = 125;
+/** A new window aims at this queue, to grow quickly, for as long as the actual queue is below `noQueueMillis`. */
+const startingQueueMillis = 500;
+const noQueueMillis = 30;
 /** A flow control request follows each part. In smaller parts, those requests would take too much of the line. */
-const minPartBytes = 4096;
+const minPartBytes = 2048;
 const maxPartBytes = 1024 * 1024;
 const partsPerWindow = 4;
 const minWindowBytes: number = 2 * minPartBytes;
@@ -50,6 +53,7 @@ export class SharedWindow {
   /** The lowest one-way delay. It includes the difference between the two servers' clocks. */
   #baseMillis = Number.POSITIVE_INFINITY;
   #baseSince = 0;
+  #isStarting = true;
   /**
    * To measure `#baseMillis`, the window drains and then waits for the response to an empty part. Messages that followed that part
    * at once would delay it, because compression and TLS deliver them together.
@@ -112,8 +116,9 @@ export class SharedWindow {
     const { flightBytes, excessBytes } = part;
     const bytesPerMilli = flightBytes / Math.max(1, now - part.startedMillis);
     const unqueuedMillis = Math.max(0, now - part.sentMillis - queueMillis);
-    // Almost no queue means that the line is not full yet.
-    const aimMillis = targetQueueMillis * (queueMillis < targetQueueMillis / 8 ? 2 : 1);
+    this.#isStarting &&= queueMillis <= targetQueueMillis;
+    const aimMillis =
+      this.#isStarting && queueMillis < noQueueMillis ? startingQueueMillis : targetQueueMillis;
     // The excess lets a large message start before the previous one is confirmed.
     const ideal = Math.min(
       bytesPerMilli * (unqueuedMillis + aimMillis) + excessBytes,
