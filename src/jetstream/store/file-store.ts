@@ -34,6 +34,7 @@ import type {
   SubjectTotals,
 } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
+import { RecordPass } from "./record-pass.ts";
 import { backPointer, fillView, messageAt } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -482,6 +483,18 @@ export class FileStore implements MessageStore {
       return true;
     }
     return this.#isTakenOver(sequence) && this.#describe(sequence, into);
+  }
+
+  beginPass(from: number): RecordPass | null {
+    const { list } = this.#log;
+    const borrow = (sequence: number): Block | null => {
+      try {
+        return list.headsWith(sequence) ? null : list.uncachedBlockOf(sequence, "borrowed");
+      } catch (failure) {
+        throw this.#readErrors.report(failure);
+      }
+    };
+    return this.#tierOf(from) === null ? new RecordPass(borrow) : null;
   }
 
   backLink(subject: TextBytes, sequence: number): number {

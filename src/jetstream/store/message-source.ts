@@ -2,6 +2,7 @@
 
 import type { MessageIndex } from "./message-index.ts";
 import type { MessageView } from "./message-view.ts";
+import type { RecordPass } from "./record-pass.ts";
 import type { ChainSource } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
@@ -27,6 +28,8 @@ export interface MessageSource extends ChainSource {
   readonly remote?: RemoteSearch | null;
   /** Fills the view with a present message's metadata. Returns false if it is damaged, which removes it from the index. */
   describePresent(sequence: number, into: MessageView): boolean;
+  /** For one step of a long scan. Returns null if the message at `from` is remote. */
+  beginPass?(from: number): RecordPass | null;
   /** Returns the subject's first message at or after `from` if links lead to it quickly, 0 if there is none, and otherwise -1. */
   nextLinked?(subject: string, from: number): number;
 }

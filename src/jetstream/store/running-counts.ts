@@ -1,7 +1,7 @@
 // Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass.
 
 import { required } from "../../base/assert.ts";
-import { byteTextAt } from "../../base/byte-text.ts";
+import { ByteTextCache } from "../../base/byte-text-cache.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { maxPositions } from "./match-positions.ts";
@@ -17,6 +17,9 @@ const maxComparedFilters = 4;
 const maxMatchedSubjects = 8192;
 /** A remote object has at most this many subjects, and one step compares twice as many with a filter. */
 const maxObjectSubjects = 65_536;
+
+/** Gives repeated subjects the same string. It is created on first use, because only a pass for many filters needs it. */
+let subjectTexts: ByteTextCache | null = null;
 
 /** A count of the matching messages from `from` on. `value` is exact for the part that has been examined. */
 export class RunningCount {
@@ -198,9 +201,10 @@ export class RunningCounts implements IndexObserver {
   #scanRecords(groups: readonly Group[], from: number, below: number): number {
     const source = this.#source;
     const view = this.#view;
+    const pass = below - from > maxStepCost ? source.beginPass?.(from) : null;
     let sequence = from;
     for (let cost = 0; sequence < below && cost < maxStepCost; cost += recordCost(view)) {
-      if (source.describePresent(sequence, view)) {
+      if (pass?.describe(sequence, view) || source.describePresent(sequence, view)) {
         this.#countRecord(groups, view);
       }
       sequence = source.index.nextPresent(sequence + 1);
@@ -218,7 +222,8 @@ export class RunningCounts implements IndexObserver {
         }
       }
     } else {
-      for (const group of this.#matching(byteTextAt(bytes, subjectStart, subjectLength))) {
+      subjectTexts ??= new ByteTextCache();
+      for (const group of this.#matching(subjectTexts.at(bytes, subjectStart, subjectLength))) {
         group.matches++;
         group.found?.push(view.sequence);
       }

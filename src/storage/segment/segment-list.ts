@@ -109,15 +109,15 @@ export class SegmentList {
     }
   }
 
-  /** Like `blockOf`, but does not add the block to the cache. Throws DiskError. */
-  uncachedBlockOf(sequence: number): Block | null {
+  /** Like `blockOf`, but does not add the block to the cache. `read` names the reader's method. Throws DiskError. */
+  uncachedBlockOf(sequence: number, read: "uncached" | "borrowed" = "uncached"): Block | null {
     const segment = this.segmentOf(sequence);
     if (segment === null) {
       return null;
     }
     const restored = restoredBlock(segment, sequence);
     const entry = restored === null ? this.reader.table(segment).find(sequence) : -1;
-    return entry < 0 ? restored : this.reader.uncached(segment, entry);
+    return entry < 0 ? restored : this.reader[read](segment, entry);
   }
 
   /** The first sequence of the segment after this one; Infinity for the last segment. */

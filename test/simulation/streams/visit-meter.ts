@@ -5,6 +5,7 @@ import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
+import { RecordPass } from "../../../src/jetstream/store/record-pass.ts";
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
 import { SubjectBytes } from "../../../src/subjects/subject-walk.ts";
@@ -17,6 +18,7 @@ const visits: readonly (readonly [object, readonly string[], number?])[] = [
   [Consumer.prototype, ["start"], 40],
   [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "backLink"]],
+  [RecordPass.prototype, ["describe"]],
   [MemoryStore.prototype, ["describePresent", "backLink"]],
   [MessageIndex.prototype, ["added", "removed"]],
   [ObjectIndex.prototype, ["subjectAt"]],
