@@ -119,6 +119,12 @@ export class Leadership {
     return index;
   }
 
+  /** The number of committed entries that the follower lacks, as far as its responses show. */
+  lagOf(id: MemberId): number {
+    const { match = 0, hintedIndex = 0 } = this.#progressOf(id) ?? {};
+    return Math.max(0, this.#store.committed - (match || hintedIndex));
+  }
+
   stalledTicksOf(id: MemberId): number {
     return this.#progressOf(id)?.stalledTicks ?? 0;
   }

@@ -26,6 +26,8 @@ export class Progress {
   readonly id: MemberId;
   /** The follower's durable log matches the leader's up to this index. */
   match = 0;
+  /** Where its log probably ends, from its last rejection. Only for reporting the lag before anything has matched. */
+  hintedIndex = 0;
   /** The index of the next entry to send: match < next <= the leader's last index + 1. */
   next: number;
   mode: "probing" | "replicating" | "snapshot" = "probing";
@@ -167,6 +169,7 @@ export class Progress {
     }
     this.probe();
     this.next = Math.max(this.match, Math.min(common, previous - 1)) + 1;
+    this.hintedIndex = this.next - 1;
   }
 
   /** Returns to probing, because the messages in flight may have been lost. */

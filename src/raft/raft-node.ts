@@ -168,6 +168,7 @@ export class RaftNode {
     | "transfereeOf"
     | "commitTogether"
     | "neededIndex"
+    | "lagOf"
     | "stalledTicksOf"
     | "snapshotAdvanced"
   > | null {

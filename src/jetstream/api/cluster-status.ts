@@ -39,7 +39,7 @@ export interface ReplicationProgress {
   readonly followers: readonly {
     readonly name: string;
     readonly isSilent: boolean;
-    /** The index of the last entry that the follower has stored. */
+    /** The index of the last committed entry that the follower has stored. */
     readonly match: number;
     /** For how long it has needed data and taken none; 0 while it advances. */
     readonly stalledMillis: number;

@@ -116,7 +116,7 @@ export class ClusterView implements ClusterStatus {
         followers: (group.isLeading ? group.peers : []).map((id) => ({
           name: this.nameOf(id),
           isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,
-          match: group.matchOf(id),
+          match: group.committed - (group.followers?.lagOf(id) ?? 0),
           stalledMillis: group.stalledMillisOf(id),
         })),
       }
@@ -279,7 +279,7 @@ export class ClusterView implements ClusterStatus {
     const isHere = id === group.id;
     // A learner does not count towards the quorum yet, so it is not reported as current.
     const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
-    const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
+    const lag = isHere ? 0 : (group.followers?.lagOf(id) ?? 0);
     // The heartbeats of its server say nothing about a replica that takes no data.
     const stalledMillis = group.stalledMillisOf(id);
     return {

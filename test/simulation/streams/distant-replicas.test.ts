@@ -326,6 +326,19 @@ story(
   },
 );
 
+story("a new leader reports only the missing entries as lag", thin, async (world, cluster) => {
+  await world.create();
+  for (let count = 0; count < 100; count++) {
+    await world.publish(1, 10);
+  }
+  await world.untilHeld(100);
+  await world.miss(40, 50_000);
+  await cluster.ask(0, `${api}.LEADER.STEPDOWN.S`, { placement: { preferred: "two" } }, success);
+  await world.untilHeld(101);
+  const { lag } = (await world.info()).replicas.find(({ name }) => name === "three") ?? {};
+  expect(lag).toBeWithin(2, 45);
+});
+
 test("servers that are 1.2 seconds apart replace their leader in one election", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {
