@@ -85,6 +85,8 @@ export class ReplicaGroup {
   #leaderlessTicks = 0;
   /** The ticks until this replica campaigns, unless there is a leader by then. */
   #turnTicks = 0;
+  /** The term when that wait began. A later one means an election, which a campaign would interrupt. */
+  #turnTerm = 0;
   /** The most recent serving leader since this process started; initially `noMember`. */
   lastLeader: MemberId = noMember;
   /** True if this replica has been the leader since this process started, so that peers may still believe that it is. */
@@ -401,7 +403,7 @@ export class ReplicaGroup {
     this.#leaderlessTicks++;
     this.#turnTicks--;
     this.withNode((node) => node.tick());
-    if (this.#turnTicks === 0 && this.leader === noMember) {
+    if (this.#turnTicks === 0 && this.leader === noMember && this.term === this.#turnTerm) {
       this.withNode((node) => node.campaign());
     }
   }
@@ -409,6 +411,7 @@ export class ReplicaGroup {
   /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at staggered times. */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
+    this.#turnTerm = this.term;
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * this.#node.turnTicks;
   }
 

@@ -43,4 +43,5 @@ test("acknowledged messages survive faults of a busy leader that batches and del
 test.each([
   ["a new leader's gets see the messages that it has just applied as a follower", "reads", 670],
   ["a source that was removed just before a crash keeps its position", "restarts", 1048],
+  ["the voters of a new stream do not interrupt its first election over a line", "planned", 10],
 ] as const)("%s", (_what, story, seed) => runWithHistory(runOf(seed, story)));
