@@ -34,6 +34,8 @@ interface Effort {
   /** The work since the last pause, and whether there was one. */
   cost: number;
   hasPaused: boolean;
+  /** So many counts have begun after this one that it starts again, to share their scan. */
+  mustScan: boolean;
 }
 
 /** `sequences` are the first matches from `from` on. */
@@ -57,7 +59,7 @@ export class MatchCounter {
   /** See `StoreSearch.count`. */
   *count(filter: SubjectFilter, from: number): Gradual<number> {
     const { index } = this.#source;
-    const effort: Effort = { divided: 0, cost: 0, hasPaused: false };
+    const effort: Effort = { divided: 0, cost: 0, hasPaused: false, mustScan: false };
     for (;;) {
       const start = Math.max(from, index.state.firstSequence);
       const known = index.countAtOnce(filter, start) ?? this.#fromRecent(filter, start);
@@ -100,7 +102,7 @@ export class MatchCounter {
       // Counts that begin in the same turn can share a pass, so the method is chosen after them.
       yield* pause(effort);
     }
-    if (chainCost < Math.min(costAfter, costBefore) / this.#running.size) {
+    if (!effort.mustScan && chainCost < Math.min(costAfter, costBefore) / this.#running.size) {
       if (!(yield* this.#followChains(count, effort))) {
         yield* this.#scan(count, effort, false);
       }
@@ -153,7 +155,13 @@ export class MatchCounter {
     };
     count.walk = walk;
     count.value = 0;
+    const scanCost = this.#scanCost(from, index.state.lastSequence);
     while (!walk.isComplete && !count.isStale) {
+      if (effort.divided * linkCost > scanCost / this.#running.size) {
+        effort.mustScan = true;
+        count.isStale = true;
+        break;
+      }
       index.eachBounds(filter, walk.allow(maxStepNodes), visit);
       effort.cost += (maxStepNodes - walk.nodesLeft) * nodeCost + linkCost;
       if (count.chainSubject !== "" && !(yield* this.#followChain(count, effort))) {
