@@ -177,7 +177,7 @@ export class Leadership {
     if (!this.isServing) {
       return "notLeading";
     }
-    if (this.#transferee !== noMember) {
+    if (this.#transferee !== noMember || this.isOver) {
       return "transferring";
     }
     return this.#proposedBytes > maxProposedBytes ? "full" : null;
@@ -191,7 +191,7 @@ export class Leadership {
 
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     const { log, committed } = this.#store;
-    if (!this.isServing || this.#transferee !== noMember) {
+    if (!this.isServing || this.#transferee !== noMember || this.isOver) {
       return "notLeading";
     }
     if (log.membersIndex > committed || log.members.leaving.length > 0) {
@@ -407,7 +407,7 @@ export class Leadership {
     }
     if (leaving.length > 0) {
       this.#appendMembers({ voters, leaving: [], learners });
-    } else if (!voters.includes(this.#self)) {
+    } else if (!voters.includes(this.#self) && !this.isOver) {
       this.#outbox.sendStored(this.#bestTransferee(), { kind: "takeOver", term: this.term });
       this.isOver = true;
     }

@@ -374,9 +374,6 @@ export class RaftNode {
     storesFirst = false,
   ): readonly Action[] {
     this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
-    if (this.#leadership?.isOver) {
-      this.#follow(noMember);
-    }
     if (this.#error === null) {
       this.#assertInvariants();
     }
@@ -389,6 +386,11 @@ export class RaftNode {
       this.#outbox.moveTo(actions);
     } else {
       this.#outbox.clear();
+    }
+    if (this.#leadership?.isOver && this.#store.storedIndex >= this.committed) {
+      // The remaining voters may have committed entries before this disk had them. Their proposers must still get the result.
+      this.#apply(actions);
+      this.#follow(noMember);
     }
     if (this.#announcedTerm !== 0 && this.#leadership?.term !== this.#announcedTerm) {
       actions.push({ kind: "stopLeading", term: this.#announcedTerm });
