@@ -2,7 +2,7 @@
 // TypeScript reads the log only after a stream has lost its leader. It has two halves, and a full half replaces the older one.
 
 import { alloc } from "../memory/arena";
-import { copyBytes } from "../memory/copy";
+import { copyBytes, equalBytes } from "../memory/copy";
 import { Account } from "../subject/account";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { message } from "./message";
@@ -42,6 +42,7 @@ let currentBytes: u32 = 0;
 let older: usize = 0;
 let olderBytes: u32 = 0;
 let total: u64 = 0;
+let latest: Entry | null = null;
 
 /** The memory is allocated on first use. Without it, nothing is logged. */
 export function setLogsTraffic(account: Account, isOn: u32): void {
@@ -80,6 +81,7 @@ function add(replyLength: usize, bodyLength: u32, isResponse: u32): void {
     currentBytes = 0;
   }
   const entry = changetype<Entry>(current + currentBytes);
+  latest = entry;
   currentBytes += bytes;
   total += bytes;
   entry.millis = message.nowMillis;
@@ -122,9 +124,28 @@ function isDirectGet(): bool {
   );
 }
 
+/** A consumer's delivery to an inbox responds to a pull request. One entry is enough for consecutive ones. */
+function logDelivery(): void {
+  const subject = message.subject;
+  if (load<u8>(subject) != UNDERSCORE || !isAcknowledgement(message.reply, message.replyLength)) {
+    return;
+  }
+  const last = latest;
+  const isRepeated =
+    last != null &&
+    last.isResponse != 0 &&
+    last.account == message.account.index &&
+    <usize>last.subjectLength == message.subjectLength &&
+    equalBytes(changetype<usize>(last) + offsetof<Entry>(), subject, message.subjectLength);
+  if (!isRepeated) {
+    add(0, 0, 1);
+  }
+}
+
 /** The current message came from a route or gateway. A stream responds with JSON, or to an inbox with headers or an empty body. */
 export function logArrived(): void {
   if (message.replyLength > 0) {
+    logDelivery();
     return;
   }
   const bodyLength = message.payloadLength - message.headerLength;

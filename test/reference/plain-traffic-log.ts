@@ -38,6 +38,12 @@ export class PlainTrafficLog {
 
   arrived(message: Seen, millis: number): void {
     const { subject, reply, body } = message;
+    const last = this.#current.at(-1);
+    const isRepeated =
+      last?.isResponse && last.account === message.account && last.subject === subject;
+    if (subject.startsWith("_") && /^\$JS\.ACK\../s.test(reply) && !isRepeated) {
+      this.#add({ ...message, reply: "", body: "" }, millis, true);
+    }
     const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
     if (
       reply === "" &&

@@ -106,9 +106,9 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#byName.values();
   }
 
-  expirePulls(): void {
+  expirePulls(hasSuccessor: boolean): void {
     for (const consumer of this.#running.values()) {
-      consumer.expirePulls();
+      consumer.expirePulls(hasSuccessor);
     }
   }
 

@@ -184,9 +184,9 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Ends the waiting pull requests, so that their clients send them again. */
-  expirePulls(): void {
-    this.#pull?.expireAll();
+  /** Ends the waiting pull requests, so that their clients send them again, or passes them on to the next leader. */
+  expirePulls(hasSuccessor: boolean): void {
+    this.#pull?.expireAll(hasSuccessor ? nextSubject(this.#deps.stream.name, this.name) : null);
   }
 
   /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */

@@ -60,15 +60,18 @@ export class Failovers implements Disposable {
 
 /** The acknowledgements come first, so that the new pull requests do not get their messages again. */
 function makeUp(failovers: readonly Failover[], client: InternalClient, deps: HoldingDeps): void {
+  const unanswered: Map<string, string> = new Map();
   for (const { kind, tenure, logged } of lostRequests(client, failovers)) {
     const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
       refusePublish(client, tenure.stream, reply);
+    } else if (kind === "pull") {
+      unanswered.set(reply, subject);
     } else {
       tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
     }
   }
   for (const { pulls, noticedMillis, stream } of failovers) {
-    pulls?.expire(noticedMillis, deps, stream.account);
+    pulls?.expire(noticedMillis, deps, stream.account, unanswered);
   }
 }

@@ -2,7 +2,11 @@
 // It does not see their deliveries, so some of them are already complete. Clients tolerate a status for those.
 
 import type { InternalClient } from "../../broker/internal-client.ts";
-import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
+import {
+  PullRequestReader,
+  type PullSpec,
+  repeatedPull,
+} from "../consumer/receive/pull-request.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 
@@ -47,15 +51,34 @@ export class ForwardedPulls {
     }
   }
 
-  /** Ends the requests as if they had expired. Only after that status do all clients pull again at once. */
-  expire(nowMillis: number, { timers, clientOf }: HoldingDeps, account: string): void {
+  /**
+   * Ends the requests as if they had expired, after which clients pull again at once. A request for one message is repeated instead, if
+   * `unanswered` has its subject under its reply subject.
+   */
+  expire(
+    nowMillis: number,
+    { clock, timers, clientOf }: HoldingDeps,
+    account: string,
+    unanswered: ReadonlyMap<string, string> = new Map(),
+  ): void {
     const waiting = this.#waiting(nowMillis);
     this.#pulls = new Map();
     const expireFrom = (first: number): void => {
       const end = first + maxExpiredPerTurn;
-      for (const [reply, { wanted }] of waiting.slice(first, end)) {
-        const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
-        this.#client.publish(reply, "", { headers });
+      for (const [reply, { wanted, sinceMillis }] of waiting.slice(first, end)) {
+        const subject = unanswered.get(reply);
+        const body = repeatedPull(
+          wanted,
+          sinceMillis + wanted.expiresMillis - clock.monotonicMillis(),
+        );
+        if (
+          subject === undefined ||
+          body === null ||
+          this.#client.publish(subject, body, { reply }) === 0
+        ) {
+          const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
+          this.#client.publish(reply, "", { headers });
+        }
       }
       if (end < waiting.length) {
         // The account may be closed meanwhile.

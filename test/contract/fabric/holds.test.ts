@@ -184,6 +184,19 @@ describeFabrics("holds", ({ create }) => {
     expect(holds.readLog(here.account, 0)).toMatchObject([{ body: "{}" }, { isResponse: true }]);
   });
 
+  test("the log has one entry for consecutive deliveries to an inbox", () => {
+    const { holds } = here.fabric;
+    holds.setLogsTraffic(here.account, true);
+    here.client().send("SUB * 1\r\n");
+    const frames = ["_a", "_a", "c", "_b", "_a"].map((to) => `RMSG A ${to} $JS.ACK.x 1\r\nx\r\n`);
+    link(route).send(frames.join(""));
+    expect(holds.readLog(here.account, 0).map(({ subject }) => subject)).toEqual([
+      "_a",
+      "_b",
+      "_a",
+    ]);
+  });
+
   test("an observer sees only forwarded messages, and is no responder", () => {
     listen(observer, holdRole.observer, 0, interestSource.unshared);
     here.fabric.holds.setLogsTraffic(here.account, true);

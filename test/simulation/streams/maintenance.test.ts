@@ -274,6 +274,40 @@ test.each(["kill", "freeze"])(
   120_000,
 );
 
+test.each(["step-down", "stop", "scaling", "crash"])(
+  "a pull request for one message continues after a %s, unless it was served",
+  async (event) => {
+    const cluster = new StreamCluster(590);
+    await cluster.play(async () => {
+      await prepare(cluster, {}, { ack_wait: 60e9 });
+      const leader = await leaderOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      const [served = [], waiting] = ["_INBOX.served", "_INBOX.waiting"].map((inbox) => {
+        const bodies: string[] = [];
+        client.subscribe(inbox, ({ body }) => bodies.push(body));
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", '{"batch":1,"expires":30000000000}', inbox);
+        return bodies;
+      });
+      await cluster.ask(client, "s.a", "first", succeeded);
+      await cluster.pause(200);
+      if (event === "step-down") {
+        await stepDown(cluster);
+      } else if (event === "scaling") {
+        await update(cluster, { num_replicas: 1 });
+      } else {
+        await (event === "stop" ? cluster.stop(leader) : null);
+        cluster.kill(leader);
+      }
+      await cluster.pause(1000);
+      await cluster.ask(client, "s.a", "second", succeeded);
+      await cluster.ask(client, "s.a", "third", succeeded);
+      await cluster.pause(100);
+      expect([served.filter((body) => body !== ""), waiting]).toEqual([["first"], ["second"]]);
+    });
+  },
+  120_000,
+);
+
 test("clients on both sides can publish after a stream has moved between a hub and a leaf cluster", async () => {
   const cluster = new StreamCluster(
     587,

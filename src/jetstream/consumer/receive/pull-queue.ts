@@ -10,6 +10,7 @@ export class PullRequest {
   /** The reply subject, as bytes and as byte text. */
   readonly to: Uint8Array;
   readonly reply: string;
+  readonly wanted: PullSpec;
   readonly noWait: boolean;
   /** Infinity if the request does not expire. */
   readonly expiresAt: number;
@@ -30,6 +31,7 @@ export class PullRequest {
   constructor(to: Uint8Array, reply: string, wanted: PullSpec, now: number) {
     this.to = to;
     this.reply = reply;
+    this.wanted = wanted;
     this.left = wanted.batch;
     this.bytesLeft = Math.max(0, wanted.maxBytes);
     this.noWait = wanted.noWait;

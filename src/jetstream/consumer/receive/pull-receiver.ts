@@ -17,7 +17,7 @@ import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { PullQueue, PullRequest } from "./pull-queue.ts";
-import type { PullPriority, PullSpec } from "./pull-request.ts";
+import { type PullPriority, type PullSpec, repeatedPull } from "./pull-request.ts";
 import type { Receiver } from "./receiver.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 
@@ -262,12 +262,28 @@ export class PullReceiver implements Receiver {
     }
   }
 
-  /** Ends the waiting requests as if they had expired. All clients then pull again at once, which no other status achieves. */
-  expireAll(): void {
-    this.#each((request) => this.#end(request, "408 Request Timeout"));
+  /**
+   * Ends the waiting requests as if they had expired, after which clients pull again at once. With `requestSubject`, whose messages must
+   * be held for a next leader, the requests for one message are sent there again instead.
+   */
+  expireAll(requestSubject: string | null): void {
+    const { accountClient, now } = this.#core;
+    const repeated: (readonly [string, string])[] = [];
+    this.#each((request) => {
+      const body = requestSubject && repeatedPull(request.wanted, request.expiresAt - now);
+      if (body) {
+        this.#queue.remove(request);
+        repeated.push([request.reply, body]);
+      } else {
+        this.#end(request, "408 Request Timeout");
+      }
+    });
+    for (const [reply, body] of repeated) {
+      accountClient.publish(requestSubject ?? "", body, { reply });
+    }
   }
 
-  /** Like `expireAll`, once the next leader accepts requests. For `unserved`, see `endAll`. */
+  /** Ends the waiting requests as if they had expired, once the next leader accepts requests. For `unserved`, see `endAll`. */
   expireWhenServed(requestSubject: string, unserved: Map<string, number> = new Map()): void {
     const { deps, accountClient, sender } = this.#core;
     const subject = byteTextOf(requestSubject);

@@ -48,6 +48,9 @@ export class LeadershipTransfer {
   readonly #keptUntil: WeakMap<object, number> = new WeakMap();
   readonly #handovers: WeakMap<AccountStream, Handover> = new WeakMap();
 
+  /** The remaining streams stop with this server, which forwards nothing afterwards. */
+  #isStopping = false;
+
   constructor({ clock, timers, holding, pauses, batches }: LeadershipTransferDeps) {
     this.#clock = clock;
     this.#timers = timers;
@@ -142,7 +145,7 @@ export class LeadershipTransfer {
     }
     const onHeld = (): void => {
       if (isHidden) {
-        local.consumerSet.expirePulls();
+        local.consumerSet.expirePulls(!this.#isStopping);
       }
       onQuiet();
     };
@@ -168,7 +171,8 @@ export class LeadershipTransfer {
     if (meta?.transferLeadership()) {
       groups.push(meta);
     }
-    await this.#while(() => groups.some((group) => group?.isLeading));
+    const isHolding = (): boolean => leaving.length > 0 && this.#holding.heldBytes > 0;
+    await this.#while(() => groups.some((group) => group?.isLeading) || isHolding());
     if (leaving.some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
       await this.#pause(pullsMillis);
     }
@@ -176,6 +180,7 @@ export class LeadershipTransfer {
 
   /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
   holdAll(streams: Iterable<AccountStream>): Promise<void> {
+    this.#isStopping = true;
     const running: Set<AccountStream> = new Set();
     for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {

@@ -19,7 +19,6 @@ import type { LocalReplica } from "../../assets/local-replica.ts";
 import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StreamLocation } from "../../store/stores.ts";
-import type { Stream } from "../../stream/stream.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
@@ -187,10 +186,12 @@ export class ReplicaRegistry {
   }
 
   /** Stops the stream, and holds its messages until it serves again or `endHold` is called. */
-  stopAndHold(id: ReplicaId, stream: Stream | null): void {
+  stopAndHold(id: ReplicaId, local: AccountStream): void {
+    const { stream } = local;
     if (stream !== null && !this.#held.has(id)) {
       this.#held.set(id, this.deps.holding.reopen(heldStreamOf(stream)));
       this.deps.batches.keep(stream);
+      local.consumerSet.expirePulls(true);
     }
     stream?.stop();
   }

@@ -30,7 +30,7 @@ export async function promote(
 ): Promise<void> {
   const { id, account, location } = replica;
   replica.state = { kind: "promoting" };
-  registry.stopAndHold(id, local.stream);
+  registry.stopAndHold(id, local);
   await local.consumerSet.stop("leadership");
   if (stream.isInMemory) {
     account.host.unlist(local);
@@ -93,7 +93,7 @@ export async function demote(
 ): Promise<void> {
   const state = { kind: "demoting", local, replicated } as const;
   replica.state = state;
-  registry.stopAndHold(replica.id, local.stream);
+  registry.stopAndHold(replica.id, local);
   await local.consumerSet.stop("leadership");
   await replicated.settle();
   if (replica.state === state) {
