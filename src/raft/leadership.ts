@@ -394,8 +394,11 @@ export class Leadership {
    */
   commitAgreed(): void {
     const { log, committed } = this.#store;
+    const ofQuorum = quorumIndex(log.quorumMembers, this.#matchOf, log.loweredQuorum);
+    // A leader that removes itself waits for its own disk, so that it applies the earlier proposals and answers their proposers.
+    const isRemoving = log.members.leaving.length > 0 && !log.members.voters.includes(this.#self);
     const agreed = this.#withoutPartialGroup(
-      quorumIndex(log.quorumMembers, this.#matchOf, log.loweredQuorum),
+      isRemoving ? Math.min(ofQuorum, this.#store.storedIndex) : ofQuorum,
     );
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;
