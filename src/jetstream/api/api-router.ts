@@ -196,12 +196,12 @@ export class ApiRouter {
       route.isAnnounced ||
       watch.isOn ||
       account.accountClient.hasInterest(auditSubject);
-    const { scope = "stream", isInfo = false, isReadOnly = isInfo } = route;
+    const { scope = "stream", isInfo = false } = route;
     const request: ApiRequest = {
       scope,
       account: name,
       stream: tokens[route.pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "",
-      isReadOnly,
+      isReadOnly: isInfo || route.isIdempotent?.(tokens) === true,
       operation: {
         kind: "api",
         subject,

@@ -49,8 +49,8 @@ export interface Route extends ReplyForm {
   readonly serve: Serve;
   /** A read-only request. It is executed only when no other requests are queued. */
   readonly isInfo?: boolean;
-  /** A read-only request with the usual priority. */
-  readonly isReadOnly?: boolean;
+  /** Whether a second execution of the request with these subject tokens has no further effect. */
+  readonly isIdempotent?: (tokens: readonly string[]) => boolean;
   /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
@@ -90,7 +90,12 @@ const metaInfo: RouteOptions = { isInfo: true, scope: "meta" };
 const consumerPage: RouteOptions = { isInfo: true, always: { ...noPage, consumers: [] } };
 /** The handler makes its own checks, because another error takes precedence over them. */
 const unchecked: RouteOptions = { checks: [] };
-const newConsumer: RouteOptions = { ...unchecked, earlyRefusal: refusalForOlderServers };
+const newConsumer: RouteOptions = {
+  ...unchecked,
+  earlyRefusal: refusalForOlderServers,
+  // The subject names the consumer.
+  isIdempotent: (tokens) => tokens.length > 3,
+};
 const streamChange: RouteOptions = { scope: "change", earlyRefusal: streamRefusalForOlderServers };
 const ofBucket: RouteOptions = { earlyRefusal: tierRefusalForOlderServers };
 const admin: RouteOptions = { ...unchecked, scope: "meta" };
@@ -100,7 +105,10 @@ const everyServer: RouteOptions = { ...systemAdmin, scope: "each" };
 
 export const routes: readonly Route[] = [
   route("INFO", "account_info", accountInfo, { ...metaInfo, isSystem: "too" }),
-  route("STREAM.CREATE.*", "stream_create", createStream, streamChange),
+  route("STREAM.CREATE.*", "stream_create", createStream, {
+    ...streamChange,
+    isIdempotent: () => true,
+  }),
   route("STREAM.UPDATE.*", "stream_update", updateStream, streamChange),
   route("STREAM.NAMES", "stream_names", streamNames, { ...metaInfo, always: noNames }),
   route("STREAM.LIST", "stream_list", streamList, { ...metaInfo, always: noStreams }),
@@ -114,7 +122,10 @@ export const routes: readonly Route[] = [
     scope: "meta",
   }),
   route("STREAM.PURGE.*", "stream_purge", purgeStream, { always: { purged: 0 } }),
-  route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, { ...withBody, isReadOnly: true }),
+  route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, {
+    ...withBody,
+    isIdempotent: () => true,
+  }),
   route("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMessage, withBody),
   route("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream, { ...withBody, isAnnounced: true }),
   route("STREAM.RESTORE.*", "stream_restore", restoreStream, {

@@ -43,7 +43,7 @@ export interface RoutedRequest<Operation = ApiOperation | CatalogOperation> {
   readonly account: string;
   /** "" is none. */
   readonly stream: string;
-  /** It changes nothing, so it may be sent again when its executor fails. */
+  /** It changes nothing, or nothing the second time, so it may be sent again when its executor fails. */
   readonly isReadOnly: boolean;
   readonly operation: Operation;
 }
@@ -80,6 +80,6 @@ export type Execute<Operation> = (request: RoutedRequest<Operation>, execution: 
 export interface RequestDispatch {
   /** Whether this other server accepts the requests of its own clients. */
   acceptsOwnRequests(serverName: string): boolean;
-  /** Has the request executed at most once, and calls `onResult` once. */
+  /** Has the request executed at most once unless it `isReadOnly`, and calls `onResult` once. */
   send(request: RoutedRequest, onResult: (result: DispatchResult) => void): void;
 }

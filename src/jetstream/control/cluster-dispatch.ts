@@ -1,6 +1,6 @@
 // Gets each request executed by exactly one server of the cluster. The server that accepted a request owns it until it has a
 // result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
-// declines keeps nothing, so no request can run twice, or long after its client has received an error.
+// declines keeps nothing, so no request runs long after its client has received an error, and only an idempotent one can run twice.
 
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -305,7 +305,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     });
   }
 
-  /** A server that failed may have executed the request, so only a read is sent again. */
+  /** A server that failed may have executed the request, so only a read or an idempotent creation is sent again. */
   #checkOffers(): void {
     const { clock, routing } = this.#deps;
     for (const [id, { owned, peer }] of this.#offered) {

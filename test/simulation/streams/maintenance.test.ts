@@ -308,6 +308,30 @@ test.each(["step-down", "stop", "scaling", "crash"])(
   120_000,
 );
 
+test("the creation of a stream or a named consumer succeeds although it was offered to a frozen leader", async () => {
+  const cluster = new StreamCluster(591);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    const placement = { preferred: cluster.options(leader).serverName };
+    await cluster
+      .administrator(0)
+      .request("$JS.API.META.LEADER.STEPDOWN", JSON.stringify({ placement }));
+    await cluster.pause(500);
+    cluster.machine(leader).freeze();
+    const create = (api: string, body: object): Promise<Received | null> =>
+      cluster.client((leader + 1) % 3).request(`$JS.API.${api}`, JSON.stringify(body), "", 4000);
+    const replies = await Promise.all([
+      create("STREAM.CREATE.T", { name: "T", num_replicas: 3 }),
+      create("CONSUMER.CREATE.S.v", { stream_name: "S", config: { durable_name: "v" } }),
+    ]);
+    expect(replies.map((reply) => JSON.parse(reply?.body ?? "{}").config?.name)).toEqual([
+      "T",
+      "v",
+    ]);
+  });
+}, 120_000);
+
 test("clients on both sides can publish after a stream has moved between a hub and a leaf cluster", async () => {
   const cluster = new StreamCluster(
     587,
