@@ -198,6 +198,17 @@ export interface Streams {
   readonly streams: readonly StreamRow[];
 }
 
+export interface BlockedKey {
+  /** Missing unless the viewer is a user of the consumer's account or of the system account. */
+  readonly key?: string;
+  readonly seq: number;
+  readonly state: string;
+  readonly deliveries: number;
+  readonly held: number;
+  readonly seconds: number;
+  readonly ack_subject?: string;
+}
+
 export interface ConsumerInfo {
   readonly name: string;
   readonly offline: string;
@@ -210,6 +221,8 @@ export interface ConsumerInfo {
   readonly num_waiting: number;
   readonly num_pending: number;
   readonly push_bound?: boolean;
+  /** One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit it. */
+  readonly blocked?: { readonly keys: readonly BlockedKey[]; readonly next: number | null };
   readonly unacknowledged?: readonly {
     readonly seq: number;
     readonly deliveries: number;

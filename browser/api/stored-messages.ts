@@ -14,6 +14,8 @@ interface EncodedMessage {
 
 export interface StoredMessage extends Omit<EncodedMessage, "headers" | "data"> {
   readonly headers: readonly (readonly [string, string])[];
+  /** The headers as they are stored, in base64. */
+  readonly headerBlock: string;
   readonly bytes: Uint8Array;
 }
 
@@ -52,6 +54,7 @@ export async function readStep(stream: string, query: MessageQuery): Promise<Ste
   const messages = listing.messages.map((message) => ({
     ...message,
     headers: headersIn(textOf(message.headers)),
+    headerBlock: message.headers,
     bytes: fromBase64(message.data),
   }));
   const count = (query.count ?? 1) - messages.length;
@@ -76,6 +79,19 @@ export async function messagesOf(
   return rest === null || rest.count <= 0
     ? messages
     : [...messages, ...(await messagesOf(stream, rest))];
+}
+
+/** Rejects if there is no such message. */
+export async function messageAt(
+  stream: string,
+  seq: number,
+  whole: boolean,
+): Promise<StoredMessage> {
+  const [message] = await messagesOf(stream, { from: seq, whole });
+  if (message?.seq !== seq) {
+    throw new Error("The stream no longer has this message.");
+  }
+  return message;
 }
 
 export function headerOf(message: StoredMessage, name: string): string {

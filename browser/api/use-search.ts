@@ -6,7 +6,7 @@ import { errorMessage } from "./http.ts";
 import { type MessageQuery, readStep, type Step } from "./stored-messages.ts";
 
 /** A search pauses after this many messages, until the user continues it. */
-const maxSearchedMessages = 100_000;
+const maxSearchedMessages = 5_000_000;
 
 interface Progress extends Step {
   readonly isRunning: boolean;

@@ -1,21 +1,23 @@
-// Lists the keys that hold back a key-ordered consumer the longest, with buttons to retry or skip a blocked message.
+// Lists the keys that hold back a key-ordered consumer, with buttons to view, retry or skip a blocked message.
 
 import type { JSX } from "preact";
-import type { ConsumerInfo } from "../api/responses.ts";
-import { send, useSession } from "../session/session.ts";
+import { useState } from "preact/hooks";
+import { pathOf } from "../api/http.ts";
+import type { BlockedKey, ConsumerInfo, StreamInfo } from "../api/responses.ts";
+import { readAsViewer, send, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { count, Name, Panel, plural } from "../ui/format.tsx";
-import { type Column, Table } from "../ui/table.tsx";
+import { type Column, type Cursor, CursorPager, Table } from "../ui/table.tsx";
+import { StoredBody } from "./message-body.tsx";
 
-interface BlockedKey {
-  /** Missing unless the viewer is a user of the consumer's account or of the system account. */
-  readonly key?: string;
-  readonly seq: number;
-  readonly state: string;
-  readonly deliveries: number;
-  readonly held: number;
-  readonly seconds: number;
-  readonly ack_subject?: string;
+const retryPageSize = 200;
+/** A session may have only so many requests in progress. */
+const parallelRetries = 4;
+
+interface ConsumerProps {
+  readonly account: string;
+  readonly stream: string;
+  readonly consumer: ConsumerInfo;
 }
 
 /** The server reports the status of key ordering in the metadata of consumer info. Returns "" for a missing entry. */
@@ -32,10 +34,14 @@ export function heldBackCount(consumer: ConsumerInfo): number {
   return Number(orderStatus(consumer, "held"));
 }
 
+function isActionable({ ack_subject: subject = "" }: BlockedKey): boolean {
+  return subject.startsWith("$JS.ACK.");
+}
+
 function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element | null {
   const { seq, ack_subject: subject = "" } = blocked;
-  return subject.startsWith("$JS.ACK.") ? (
-    <div class="buttons">
+  return isActionable(blocked) ? (
+    <>
       <ActionButton
         title="Retry"
         description={`Delivers message ${seq} again.`}
@@ -47,29 +53,130 @@ function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element 
         description={`Terminates message ${seq}, so that the later messages of its key are delivered.`}
         run={() => send(subject, "+TERM")}
       />
-    </div>
+    </>
   ) : null;
 }
 
-const actionsColumn: Column<BlockedKey> = {
-  title: "Actions",
-  render: (blocked) => <KeyActions blocked={blocked} />,
-};
+/** Goes through the keys once in the order of their sequences, so a message that fails again is not retried twice. */
+async function retryAll(
+  { account, stream, consumer }: ConsumerProps,
+  signal: AbortSignal,
+  onRetried: () => void,
+): Promise<void> {
+  const last = consumer.delivered.stream_seq;
+  for (let from: number | null = 1; from !== null && from <= last; ) {
+    const path = pathOf("dashboard/stream", {
+      account,
+      name: stream,
+      consumer: consumer.name,
+      blocked_from: from,
+      limit: retryPageSize,
+    });
+    const page: ConsumerInfo["blocked"] = (await readAsViewer<StreamInfo>(path)).consumers[0]
+      ?.blocked;
+    if (page === undefined) {
+      throw new Error("The consumer's leader did not list its blocked keys. Try again.");
+    }
+    const left = page.keys.filter(isActionable).values();
+    const work = async (): Promise<void> => {
+      for (const { ack_subject: subject = "" } of left) {
+        signal.throwIfAborted();
+        await send(subject, "-NAK", { reply: true });
+        onRetried();
+      }
+    };
+    await Promise.all(Array.from({ length: parallelRetries }, work));
+    from = page.next;
+  }
+}
+
+function RetryAllButton(props: ConsumerProps): JSX.Element {
+  const [retried, setRetried] = useState(0);
+  return (
+    <ActionButton
+      title="Retry all"
+      description="Delivers the failed message of every blocked key again, including those on other pages."
+      run={(_, signal) =>
+        retryAll(props, signal, () => setRetried((before) => before + 1)).finally(() =>
+          setRetried(0),
+        )
+      }
+    >
+      {retried === 0 ? null : <p role="status">{plural(retried, "message")} retried.</p>}
+    </ActionButton>
+  );
+}
+
+const columns: readonly Column<BlockedKey>[] = [
+  {
+    title: "Key",
+    render: ({ key }) => (key === undefined ? <em>hidden</em> : <Name text={key} />),
+  },
+  {
+    title: "State",
+    render: ({ state }) => (
+      <em class={state === "blocked" ? "bad" : ""}>{state.replace("_", " ")}</em>
+    ),
+  },
+  { title: "Sequence", isNumber: true, isOptional: true, render: ({ seq }) => seq },
+  {
+    title: "Deliveries",
+    isNumber: true,
+    isOptional: true,
+    render: ({ deliveries }) => count(deliveries),
+  },
+  {
+    title: "Held back",
+    isNumber: true,
+    isOptional: true,
+    render: ({ held }) => count(held),
+  },
+  {
+    title: "Seconds",
+    isNumber: true,
+    isOptional: true,
+    render: ({ seconds }) => count(seconds),
+  },
+];
+
+/** The last page also has the keys that only wait for a slow message. */
+function keysOf(consumer: ConsumerInfo): readonly BlockedKey[] {
+  const longest = JSON.parse(
+    orderStatus(consumer, "longest_blocked") || "[]",
+  ) as readonly BlockedKey[];
+  const { blocked } = consumer;
+  const waiting = longest.filter(({ state }) => state !== "blocked" && blocked?.next === null);
+  return blocked === undefined ? longest : [...blocked.keys, ...waiting];
+}
 
 export function BlockedKeys({
-  account,
-  consumer,
-}: {
-  readonly account: string;
-  readonly consumer: ConsumerInfo;
-}): JSX.Element | null {
+  cursor,
+  ...props
+}: ConsumerProps & { readonly cursor: Cursor }): JSX.Element | null {
+  const { account, stream, consumer } = props;
   const isOwn = useSession()?.account === account;
+  const [opened, setOpened] = useState(0);
   const status = (name: string): string => orderStatus(consumer, name);
   if (status("status") !== "active") {
     return null;
   }
-  const keys = JSON.parse(status("longest_blocked") || "[]") as readonly BlockedKey[];
+  const keys = keysOf(consumer);
   const totals = `${count(blockedKeyCount(consumer))} blocked, ${count(Number(status("keys_in_flight")))} in flight, ${plural(heldBackCount(consumer), "message")} held back`;
+  const actions: Column<BlockedKey> = {
+    title: "Actions",
+    render: (blocked) => (
+      <div class="buttons">
+        <button
+          type="button"
+          aria-expanded={opened === blocked.seq}
+          onClick={() => setOpened(opened === blocked.seq ? 0 : blocked.seq)}
+        >
+          Message
+        </button>
+        <KeyActions blocked={blocked} />
+      </div>
+    ),
+  };
   return (
     <Panel title="Blocked keys" note={totals}>
       {status("limit") === "" ? null : <p class="error">{status("limit")}</p>}
@@ -77,40 +184,20 @@ export function BlockedKeys({
         label="Blocked keys"
         rows={keys}
         keyOf={({ seq }) => seq}
-        empty="No key holds back any messages."
-        columns={[
-          {
-            title: "Key",
-            render: ({ key }) => (key === undefined ? <em>hidden</em> : <Name text={key} />),
-          },
-          {
-            title: "State",
-            render: ({ state }) => (
-              <em class={state === "blocked" ? "bad" : ""}>{state.replace("_", " ")}</em>
-            ),
-          },
-          { title: "Sequence", isNumber: true, isOptional: true, render: ({ seq }) => seq },
-          {
-            title: "Deliveries",
-            isNumber: true,
-            isOptional: true,
-            render: ({ deliveries }) => count(deliveries),
-          },
-          {
-            title: "Held back",
-            isNumber: true,
-            isOptional: true,
-            render: ({ held }) => count(held),
-          },
-          {
-            title: "Seconds",
-            isNumber: true,
-            isOptional: true,
-            render: ({ seconds }) => count(seconds),
-          },
-          ...(isOwn ? [actionsColumn] : []),
-        ]}
+        empty={
+          cursor.position === undefined ? "No key holds back any messages." : "No further keys."
+        }
+        columns={isOwn ? [...columns, actions] : columns}
+        detailOf={({ seq }) =>
+          isOwn && seq === opened ? <StoredBody stream={stream} seq={seq} /> : null
+        }
       />
+      <CursorPager cursor={cursor} next={consumer.blocked?.next ?? null} />
+      {isOwn && blockedKeyCount(consumer) > 0 ? (
+        <div class="buttons">
+          <RetryAllButton {...props} />
+        </div>
+      ) : null}
       {isOwn || keys.length === 0 ? null : (
         <p>
           <a href="#/login">Log in</a> as a user of the account <Name text={account} /> to

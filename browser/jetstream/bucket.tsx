@@ -3,8 +3,9 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
+import { subjectCounts } from "../api/stream-subjects.ts";
 import { useFetched } from "../api/use-fetched.ts";
-import { api, request } from "../session/session.ts";
+import { request } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { bytes, count, ErrorText, Name, Panel } from "../ui/format.tsx";
 import { Payload, preview } from "../ui/payload.tsx";
@@ -15,11 +16,6 @@ const maxHistory = 64;
 /** A search for a part of a key covers this many keys. A whole key is found in a bucket of any size. */
 const maxSearchedKeys = 2_000_000;
 const keyPattern = /^[-/_=a-zA-Z0-9]+(?:\.[-/_=a-zA-Z0-9]+)*$/;
-
-interface SubjectsInfo {
-  readonly total?: number;
-  readonly state: { readonly subjects?: Readonly<Record<string, number>> };
-}
 
 interface Subjects {
   readonly total: number;
@@ -39,9 +35,8 @@ function keyOf(subject: string): string {
 
 /** Returns the subjects of the matching keys from `offset` on, as many as the server sends in one reply. */
 async function subjectsOf(stream: string, keys: string, offset: number): Promise<Subjects> {
-  const filter = { subjects_filter: `$KV.*.${keys}`, offset };
-  const { total = 0, state } = await api<SubjectsInfo>(`STREAM.INFO.${stream}`, filter);
-  return { total, subjects: Object.keys(state.subjects ?? {}) };
+  const { total, counts } = await subjectCounts(stream, `$KV.*.${keys}`, offset);
+  return { total, subjects: counts.map(([subject]) => subject) };
 }
 
 /** Returns the subjects of all keys that contain the text. A key that equals the text comes first. */

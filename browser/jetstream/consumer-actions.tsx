@@ -1,4 +1,4 @@
-// Renders the actions that create, edit, pause and delete a consumer.
+// Renders the actions that create, edit, pause, reset and delete a consumer.
 
 import type { JSX } from "preact";
 import type { ConsumerInfo } from "../api/responses.ts";
@@ -7,6 +7,7 @@ import { ActionButton } from "../ui/action-button.tsx";
 import { linkTo } from "../ui/route.ts";
 import type { Config, ConfigField } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
+import { ResetButton } from "./consumer-reset.tsx";
 import { currentConfig } from "./stream-forms.tsx";
 
 const minuteMillis = 60_000;
@@ -145,6 +146,7 @@ export function ConsumerActions(props: {
           </label>
         </ActionButton>
       )}
+      <ResetButton stream={stream} consumer={props.consumer} />
       <ActionButton
         title="Delete consumer"
         isDestructive

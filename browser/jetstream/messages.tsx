@@ -1,10 +1,9 @@
 // Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered by subject, header and
-// payload text.
+// payload text. The search is kept in the URL, so that it can be shared.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { type MessageQuery, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
-import { useFetched } from "../api/use-fetched.ts";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { MessageQuery, StoredMessage } from "../api/stored-messages.ts";
 import { type Search, useSearch } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
@@ -18,12 +17,17 @@ import {
   Panel,
   plural,
 } from "../ui/format.tsx";
-import { Expandable, MessageView } from "../ui/message-view.tsx";
+import { Expandable } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
+import { type Route, setQuery } from "../ui/route.ts";
+import { MessageBody } from "./message-body.tsx";
 
 const pageSize = 20;
+const minuteMillis = 60_000;
+const noFilter = { subject: "", header: "", text: "", from: 0, since: "", until: "" };
 
 interface MessagesProps {
+  readonly route: Route;
   readonly stream: string;
   readonly lastSequence: number;
   /** Messages may be deleted. */
@@ -52,16 +56,37 @@ function queryOf(form: FormData): MessageQuery {
   }
 }
 
-function SearchForm({ onSearch }: { onSearch(filter: MessageQuery): void }): JSX.Element {
-  const [start, setStart] = useState<Start>("latest");
+/** Ignores an invalid position. */
+function filterIn({ query }: Route): MessageQuery {
+  const field = (name: string): string => query.get(name) ?? "";
+  const time = (name: string): string => (Number.isNaN(Date.parse(field(name))) ? "" : field(name));
+  const filters = { subject: field("subject"), header: field("header"), text: field("text") };
+  const from = Number(field("from"));
+  if (Number.isSafeInteger(from) && from > 0) {
+    return { ...filters, from };
+  }
+  return time("since") === ""
+    ? filters
+    : { ...filters, since: time("since"), until: time("until") };
+}
+
+/** Converts a time to the value of a `datetime-local` input. */
+function localTime(time = ""): string {
+  const date = new Date(time);
   return (
-    <form
-      class="filters"
-      onSubmit={(event) => {
-        event.preventDefault();
-        onSearch(queryOf(new FormData(event.currentTarget)));
-      }}
-    >
+    time &&
+    new Date(date.getTime() - date.getTimezoneOffset() * minuteMillis)
+      .toISOString()
+      .replace(/\.\d+Z$/, "")
+  );
+}
+
+function StartFields({ initial }: { readonly initial: MessageQuery }): JSX.Element {
+  const [start, setStart] = useState<Start>(
+    initial.from ? "sequence" : initial.since ? "time" : "latest",
+  );
+  return (
+    <>
       <label>
         Show
         <select
@@ -77,34 +102,91 @@ function SearchForm({ onSearch }: { onSearch(filter: MessageQuery): void }): JSX
       {start === "sequence" ? (
         <label>
           Sequence
-          <input name="at" required type="number" min={1} step={1} />
+          <input
+            name="at"
+            required
+            type="number"
+            defaultValue={String(initial.from ?? "")}
+            min={1}
+            step={1}
+          />
         </label>
       ) : null}
       {start === "time" ? (
         <>
           <label>
             From
-            <input name="at" required type="datetime-local" step={1} />
+            <input
+              name="at"
+              required
+              type="datetime-local"
+              defaultValue={localTime(initial.since)}
+              step={1}
+            />
           </label>
           <label>
             Until
-            <input name="until" type="datetime-local" step={1} />
+            <input
+              name="until"
+              defaultValue={localTime(initial.until)}
+              type="datetime-local"
+              step={1}
+            />
           </label>
         </>
       ) : null}
+    </>
+  );
+}
+
+function SearchForm({
+  initial,
+  onSearch,
+}: {
+  readonly initial: MessageQuery;
+  onSearch(filter: MessageQuery): void;
+}): JSX.Element {
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => {
+    if (Object.values(initial).some(Boolean)) {
+      form.current?.scrollIntoView({ block: "center" });
+    }
+  }, []);
+  return (
+    <form
+      ref={form}
+      class="filters"
+      onSubmit={(event) => {
+        event.preventDefault();
+        onSearch(queryOf(new FormData(event.currentTarget)));
+      }}
+    >
+      <StartFields initial={initial} />
       <label>
         Subject
-        <input name="subject" type="search" placeholder="all, or orders.*.new" {...oneSubject} />
+        <input
+          name="subject"
+          defaultValue={initial.subject ?? ""}
+          type="search"
+          placeholder="all, or orders.*.new"
+          {...oneSubject}
+        />
       </label>
       <label>
         Header
-        <input name="header" type="search" placeholder="Name, or Name: text" />
+        <input
+          name="header"
+          defaultValue={initial.header ?? ""}
+          type="search"
+          placeholder="Name, or Name: text"
+        />
       </label>
       <label>
         Payload contains
-        <input name="text" type="search" />
+        <input name="text" defaultValue={initial.text ?? ""} type="search" />
       </label>
       <button type="submit">Search</button>
+      <a href={location.hash}>Link to this search</a>
     </form>
   );
 }
@@ -141,21 +223,44 @@ function SearchStatus({
   );
 }
 
-export function Messages({ stream, lastSequence, isEditable }: MessagesProps): JSX.Element {
+/** Starts again when a link or the browser's history changes the search. A search from the form keeps the form and its focus. */
+export function Messages(props: MessagesProps): JSX.Element {
+  const filter = filterIn(props.route);
+  const shown = useRef({ filter, round: 0 });
+  if (JSON.stringify(filter) !== JSON.stringify(shown.current.filter)) {
+    shown.current = { filter, round: shown.current.round + 1 };
+  }
+  const onSearch = (next: MessageQuery): void => {
+    shown.current.filter = next;
+    const { subject, header, text, from, since, until } = { ...noFilter, ...next };
+    setQuery(props.route, { subject, header, text, from, since, until });
+  };
+  return <MessageList key={shown.current.round} {...props} onSearch={onSearch} />;
+}
+
+function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): void }): JSX.Element {
+  const { route, stream, lastSequence, isEditable, onSearch } = props;
+  const [initial] = useState(() => filterIn(route));
   // Messages that arrive later are only announced, so that the list does not move while the user reads it.
   const firstPage = (filter: MessageQuery): { query: MessageQuery; newest: number } => {
     const start =
       filter.from === undefined && filter.since === undefined ? { before: lastSequence + 1 } : {};
     return { query: { ...filter, ...start, count: pageSize }, newest: lastSequence };
   };
-  const [{ query, newest }, setPage] = useState(() => firstPage({}));
+  const [{ query, newest }, setPage] = useState(() => firstPage(initial));
   const search = useSearch(stream, query);
   const { rest } = search;
   const { before, header = "", text = "" } = query;
   const arrived = lastSequence - newest;
   return (
     <Panel title="Messages">
-      <SearchForm onSearch={(filter) => setPage(firstPage(filter))} />
+      <SearchForm
+        initial={initial}
+        onSearch={(filter) => {
+          onSearch(filter);
+          setPage(firstPage(filter));
+        }}
+      />
       <ErrorText text={search.error} />
       {before !== undefined && (arrived > 0 || before <= newest) ? (
         <button type="button" onClick={() => setPage(firstPage(query))}>
@@ -209,38 +314,18 @@ export function Message({ message, stream, isEditable, onDeleted }: MessageProps
   return (
     <li>
       <Expandable summary={summary}>
-        <MessageBody message={message} stream={stream} />
-        {isEditable ? (
-          <ActionButton
-            title="Delete message"
-            description={`Permanently deletes message ${seq} from ${stream}.`}
-            isDestructive
-            run={() => api(`STREAM.MSG.DELETE.${stream}`, { seq })}
-            onDone={onDeleted}
-          />
-        ) : null}
+        <MessageBody message={message} stream={stream}>
+          {isEditable ? (
+            <ActionButton
+              title="Delete message"
+              description={`Permanently deletes message ${seq} from ${stream}.`}
+              isDestructive
+              run={() => api(`STREAM.MSG.DELETE.${stream}`, { seq })}
+              onDone={onDeleted}
+            />
+          ) : null}
+        </MessageBody>
       </Expandable>
     </li>
-  );
-}
-
-function MessageBody({ message, stream }: Pick<MessageProps, "message" | "stream">): JSX.Element {
-  const [loadsAll, setLoadsAll] = useState(false);
-  const { value, error } = useFetched(`${message.seq} ${loadsAll}`, async () =>
-    loadsAll
-      ? (await messagesOf(stream, { from: message.seq, count: 1, whole: true }))[0]
-      : message,
-  );
-  const loaded = value?.seq === message.seq ? value : message;
-  return (
-    <>
-      <MessageView {...loaded} />
-      <ErrorText text={error} />
-      {loaded.isTruncated ? (
-        <button type="button" onClick={() => setLoadsAll(true)}>
-          Payload truncated: load all {bytes(loaded.size)}
-        </button>
-      ) : null}
-    </>
   );
 }

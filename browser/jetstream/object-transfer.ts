@@ -3,10 +3,10 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { messagesOf } from "../api/stored-messages.ts";
 import { api, request, toBase64 } from "../session/session.ts";
+import { saveFile } from "../ui/save-file.ts";
 
 const chunkBytes: number = 128 * 1024;
 const chunksPerRequest = 16;
-const revokeMillis = 60_000;
 
 export interface ObjectInfo {
   readonly name: string;
@@ -112,11 +112,7 @@ export class ObjectStore {
     if (object.digest && !object.digest.includes(digest)) {
       throw new Error("The object's content does not match its digest.");
     }
-    const link = document.createElement("a");
-    link.href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
-    link.download = object.name;
-    link.click();
-    window.setTimeout(() => URL.revokeObjectURL(link.href), revokeMillis);
+    saveFile(object.name, parts);
   }
 
   /** `subject` is that of the stored metadata, because client libraries differ in how they encode names outside ASCII. */

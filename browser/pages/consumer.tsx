@@ -10,6 +10,7 @@ import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
 import { BlockedKeys, blockedKeyCount, heldBackCount } from "../jetstream/blocked-keys.tsx";
 import { ConsumerActions, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
+import { StoredBody } from "../jetstream/message-body.tsx";
 import { Message } from "../jetstream/messages.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { api, useSession } from "../session/session.ts";
@@ -26,10 +27,12 @@ import {
   subjectList,
   visible,
 } from "../ui/format.tsx";
-import { Expandable, MessageView } from "../ui/message-view.tsx";
+import { Expandable } from "../ui/message-view.tsx";
 import { linkTo, type Route } from "../ui/route.ts";
+import { useCursor } from "../ui/table.tsx";
 
 const pendingListed = 10;
+const blockedListed = 20;
 /** Each filter needs its own requests, and a session may have only so many in progress. */
 const maxFilters = 16;
 
@@ -67,25 +70,6 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
         Replicas: <Replicas cluster={cluster} />,
       }}
     />
-  );
-}
-
-function StoredBody({
-  stream,
-  seq,
-}: {
-  readonly stream: string;
-  readonly seq: number;
-}): JSX.Element {
-  const { value, error } = useFetched(`${stream} ${seq}`, () => messagesOf(stream, { from: seq }));
-  const [message] = value ?? [];
-  return message?.seq === seq ? (
-    <>
-      <Name text={message.subject} />
-      <MessageView {...message} />
-    </>
-  ) : (
-    <ErrorText text={value === null ? error : "The stream no longer has this message."} />
   );
 }
 
@@ -206,8 +190,15 @@ function ConsumerDeadLetters({ subject }: { readonly subject: string }): JSX.Ele
 
 export function Consumer({ route }: { readonly route: Route }): JSX.Element {
   const [account = "", stream = "", name = ""] = route.names;
+  const cursor = useCursor();
   const { value, error } = usePolled<StreamInfo>(
-    pathOf("dashboard/stream", { account, name: stream, consumer: name }),
+    pathOf("dashboard/stream", {
+      account,
+      name: stream,
+      consumer: name,
+      blocked_from: cursor.position ?? 1,
+      limit: blockedListed,
+    }),
     2000,
   );
   const isOwn = useSession()?.account === account;
@@ -233,7 +224,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
         <ConfigJson config={consumer.config} />
         {isOwn ? <ConsumerActions {...props} /> : <LoginHint account={account} />}
       </Panel>
-      <BlockedKeys account={account} consumer={consumer} />
+      <BlockedKeys {...props} cursor={cursor} />
       {value.history === undefined ? null : <AssetGraphs history={value.history} />}
       <Unacknowledged {...props} />
       {isOwn ? <Pending {...props} /> : null}

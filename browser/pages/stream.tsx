@@ -13,6 +13,7 @@ import { Messages } from "../jetstream/messages.tsx";
 import { Objects } from "../jetstream/objects.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { StreamActions } from "../jetstream/stream-actions.tsx";
+import { Subjects } from "../jetstream/subjects.tsx";
 import { TierDetails } from "../jetstream/tier-details.tsx";
 import { useSession } from "../session/session.ts";
 import {
@@ -162,12 +163,17 @@ function BucketContent({ info: { config }, lastSequence }: ContentProps): JSX.El
   return config.name.startsWith("OBJ_") ? <Objects {...props} lastSequence={lastSequence} /> : null;
 }
 
-function Content({ info: { config }, lastSequence }: ContentProps): JSX.Element {
+function Content({
+  info: { config },
+  lastSequence,
+  route,
+}: ContentProps & { readonly route: Route }): JSX.Element {
   const props = { stream: config.name, lastSequence };
   return (
     <>
       {config.name.startsWith("OBJ_") ? null : <DeadLetters {...props} />}
-      <Messages {...props} isEditable={config["deny_delete"] !== true} />
+      <Subjects account={route.names[0] ?? ""} stream={config.name} />
+      <Messages {...props} route={route} isEditable={config["deny_delete"] !== true} />
     </>
   );
 }
@@ -213,7 +219,9 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
             <div class="buttons">{isOwn ? <CreateConsumerButton stream={name} /> : null}</div>
           </Panel>
           {value.history === undefined ? null : <AssetGraphs history={value.history} />}
-          {isOwn ? <Content info={value} lastSequence={value.state.last_seq} /> : null}
+          {isOwn ? (
+            <Content route={route} info={value} lastSequence={value.state.last_seq} />
+          ) : null}
         </>
       )}
     </>

@@ -1,17 +1,19 @@
-// Renders a stored payload as JSON, text or a hex dump. The content is always inserted as text, never as HTML.
+// Renders a stored payload as JSON, text, MessagePack or a hex dump. The content is always inserted as text, never as HTML.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { visible } from "./format.tsx";
+import { messagePackAsJson } from "./message-pack.ts";
 
-export type Format = "json" | "text" | "bytes";
+export type Format = "json" | "text" | "msgpack" | "bytes";
 
-const formats: readonly Format[] = ["json", "text", "bytes"];
+const formats: readonly Format[] = ["json", "text", "msgpack", "bytes"];
 const bytesPerRow = 16;
 const maxRows = 512;
 /** The size of indented JSON grows with the square of its depth, so deeper JSON is shown as it is. */
 const maxIndentedDepth = 32;
 const previewBytes = 200;
+const maxUnpackedPreviewBytes = 4096;
 
 /** Returns null if the bytes are not valid UTF-8. */
 function textIn(bytes: Uint8Array): string | null {
@@ -70,8 +72,18 @@ function hexDump(bytes: Uint8Array): string {
   return rows.join("\n");
 }
 
+/** Recognizes only a map or an array, because almost any few bytes are some other MessagePack value. */
+function looksPacked(json: string | null): json is string {
+  return json !== null && /^[[{]/.test(json);
+}
+
 /** Returns the start of the payload on one line, or "bytes" if it does not look like text. */
 export function preview(bytes: Uint8Array): string {
+  const isBinary = bytes.length <= maxUnpackedPreviewBytes && textIn(bytes) === null;
+  const unpacked = isBinary ? messagePackAsJson(bytes) : null;
+  if (looksPacked(unpacked)) {
+    return visible(unpacked.slice(0, previewBytes));
+  }
   const start = bytes.subarray(0, previewBytes);
   const text = new TextDecoder().decode(start);
   const strange = text.match(/(?!\s)[\p{Cc}\ufffd]/gu)?.length ?? 0;
@@ -81,12 +93,15 @@ export function preview(bytes: Uint8Array): string {
 export function Payload({ bytes }: { readonly bytes: Uint8Array }): JSX.Element {
   const text = textIn(bytes);
   const json = jsonIn(text);
-  const natural: Format = json === null ? (text === null ? "bytes" : "text") : "json";
+  const unpacked = useMemo(() => messagePackAsJson(bytes), [bytes]);
+  const binary = looksPacked(unpacked) ? "msgpack" : "bytes";
+  const natural: Format = json === null ? (text === null ? binary : "text") : "json";
   const [chosen, setChosen] = useState<Format | null>(null);
   const format = chosen ?? natural;
   const shown = {
     json: json ?? "The payload is not valid JSON.",
     text: text ?? "The payload is not valid text.",
+    msgpack: unpacked === null ? "The payload is not valid MessagePack." : indented(unpacked),
     bytes: "",
   };
   return (

@@ -1,6 +1,6 @@
 // Renders tables that the server sorts, and the controls for paging through them.
 
-import type { ComponentChildren, JSX } from "preact";
+import { type ComponentChildren, Fragment, type JSX } from "preact";
 import { useState } from "preact/hooks";
 
 export interface Column<Row> {
@@ -20,6 +20,8 @@ interface TableProps<Row> {
   readonly rows: readonly Row[];
   readonly sort?: string;
   keyOf(row: Row): string | number;
+  /** Content to show below the row, or null. */
+  detailOf?(row: Row): JSX.Element | null;
   onSort?(sort: string): void;
   readonly empty?: string;
 }
@@ -60,15 +62,27 @@ export function Table<Row>(props: TableProps<Row>): JSX.Element {
           </tr>
         </thead>
         <tbody>
-          {rows.map((row) => (
-            <tr key={keyOf(row)}>
-              {columns.map((column) => (
-                <td key={column.title} class={classOf(column)}>
-                  {column.render(row)}
-                </td>
-              ))}
-            </tr>
-          ))}
+          {rows.map((row) => {
+            const detail = props.detailOf?.(row);
+            return (
+              <Fragment key={keyOf(row)}>
+                <tr>
+                  {columns.map((column) => (
+                    <td key={column.title} class={classOf(column)}>
+                      {column.render(row)}
+                    </td>
+                  ))}
+                </tr>
+                {detail ? (
+                  <tr>
+                    <td class="expanded" colSpan={columns.length}>
+                      {detail}
+                    </td>
+                  </tr>
+                ) : null}
+              </Fragment>
+            );
+          })}
         </tbody>
       </table>
     </section>

@@ -6,14 +6,18 @@ import { Fields } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";
 import { requestApi } from "./api-request.ts";
-import type { ClientConnection, Publication } from "./client-connection.ts";
-import { defaultQuery, type StoredMessage, StoredMessages } from "./stored-messages.ts";
+import type { ClientConnection } from "./client-connection.ts";
+import { isServerSubject, publishToStream } from "./republish.ts";
+import {
+  defaultQuery,
+  type StoredMessage,
+  StoredMessages,
+  wholeMessage,
+} from "./stored-messages.ts";
 
 const headerPrefix = "Nats-Dead-Letter-";
 const timeoutMillis = 5000;
 const pageSize = 100;
-/** Any publisher can store a message that looks like a dead letter. Resending it must not make an API request as the operator. */
-const serverSubject = /^\$(?:JS|JSC|SYS|NRG|MQTT)\./;
 
 export interface DeadLetter {
   /** The sequence in the dead letter stream. */
@@ -82,7 +86,7 @@ export class DeadLetterStream {
       return found.refusal;
     }
     const { message, letter } = found.value;
-    if (serverSubject.test(letter.subject)) {
+    if (isServerSubject(letter.subject)) {
       return `its original subject ${letter.subject} is reserved`;
     }
     const own = withoutHeaders(Uint8Array.fromBase64(message.headers), (key) =>
@@ -90,13 +94,12 @@ export class DeadLetterStream {
     );
     // The ID makes a retry harmless. It differs from the dead letter's, because one stream may hold both messages.
     const id = `resent.${this.#stream}.${sequence}.${message.time}`;
-    const stored = await this.#request({
+    const reason = await publishToStream(this.#client, {
       subject: letter.subject,
       headers: withOnlyHeader(own, "Nats-Msg-Id", id),
       payload: Uint8Array.fromBase64(message.data),
     });
-    if (!stored.ok || stored.value.string("stream", "") === "") {
-      const reason = stored.ok ? "the reply is not from a stream" : stored.refusal;
+    if (reason !== null) {
       return `it was not resent to ${letter.subject}: ${reason}`;
     }
     const error = await this.#delete(sequence);
@@ -112,14 +115,15 @@ export class DeadLetterStream {
   async #find(
     sequence: number,
   ): Promise<Result<{ message: StoredMessage; letter: DeadLetter }, string>> {
-    const found = await this.#read({ from: sequence, isWhole: true });
+    const found = await wholeMessage(this.#client, this.#clock, {
+      stream: this.#stream,
+      prefix: this.#prefix,
+      from: sequence,
+    });
     if (!found.ok) {
       return found;
     }
-    const [message] = found.value;
-    if (message?.seq !== sequence) {
-      return refused("no message found");
-    }
+    const message = found.value;
     const letter = deadLetterOf(message);
     return letter === null ? refused("it is not a dead letter") : accepted({ message, letter });
   }
@@ -134,13 +138,10 @@ export class DeadLetterStream {
     return deleted.ok ? null : deleted.refusal;
   }
 
-  #api(operation: string, body: object): Promise<Result<Fields, string>> {
+  async #api(operation: string, body: object): Promise<Result<Fields, string>> {
     const subject = `${this.#prefix}.STREAM.${operation}.${this.#stream}`;
-    return this.#request({ subject, payload: utf8Bytes(JSON.stringify(body)) });
-  }
-
-  async #request(message: Publication): Promise<Result<Fields, string>> {
-    const reply = await requestApi(this.#client, { ...message, timeoutMillis });
+    const payload = utf8Bytes(JSON.stringify(body));
+    const reply = await requestApi(this.#client, { subject, payload, timeoutMillis });
     return reply.ok ? accepted(new Fields(reply.value)) : refused(reply.refusal.description);
   }
 }

@@ -1,11 +1,14 @@
-// Reads and searches a stream's messages, one at a time through the ordinary JetStream API. Long messages are truncated.
+// Reads and searches a stream's messages through the JetStream API. The stream's leader does the searching if it can. Long messages
+// are truncated.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { trimEnd } from "../base/trim.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
+import { ContentFilter, searchHeader } from "../protocol/content-filter.ts";
+import { headerBlock } from "../protocol/headers.ts";
 import { apiErrorCode, requestApi } from "./api-request.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
 
@@ -15,6 +18,8 @@ const readingMillis = 6000;
 /** A search by header or text responds after this long, so that its caller can show progress and cancel it. */
 const searchStepMillis = 500;
 const replyTimeoutMillis = 1000;
+/** The leader may wait four seconds for a download. */
+const searchTimeoutMillis = 4500;
 const maxMessages = 100;
 /** A listing ends early after this much message data. */
 const maxListingBytes: number = 8 * 1024 * 1024;
@@ -81,6 +86,9 @@ export class StoredMessages {
   readonly #wanted: MessagesQuery;
   readonly #end: number;
   readonly #stepEnd: number;
+  readonly #filter: ContentFilter;
+  /** Null unless the leader has searched. */
+  #leaderHasMore: boolean | null = null;
   #reads = 0;
   #searched = 0;
   #lastSearched = 0;
@@ -95,26 +103,27 @@ export class StoredMessages {
     this.#clock = clock;
     this.#wanted = wanted;
     this.#end = clock.monotonicMillis() + readingMillis;
-    const isSearch = wanted.header !== "" || wanted.text !== "";
-    this.#stepEnd = isSearch ? clock.monotonicMillis() + searchStepMillis : this.#end;
+    this.#filter = new ContentFilter(wanted.header, wanted.text);
+    this.#stepEnd = this.#filter.isAll ? this.#end : clock.monotonicMillis() + searchStepMillis;
   }
 
-  read(): Promise<Messages> {
+  async read(): Promise<Messages> {
     const { lastOf, before, since, from } = this.#wanted;
     if (lastOf.length > 0) {
-      return this.#lastOfEach(lastOf.slice(0, maxMessages));
-    }
-    if (before > 0) {
-      return this.#before(before);
+      return this.#getEach(lastOf.map((subject) => ({ last_by_subj: subject })));
     }
     const first = since === "" ? { seq: Math.max(1, from) } : { start_time: since };
-    return this.#forward(first);
+    const searched =
+      this.#filter.isAll || before === 1
+        ? null
+        : await this.#searchAtLeader(before > 0 ? { seq: before - 1 } : first);
+    return searched ?? (before > 0 ? this.#before(before) : this.#forward(first));
   }
 
   /** After `read`: whether a listing with fewer messages than requested may have ended before the stream did. */
   get hasReachedLimit(): boolean {
     const isStepOver = this.#searched > 0 && this.#clock.monotonicMillis() >= this.#stepEnd;
-    return this.#isOver || isStepOver || this.#bytes >= maxListingBytes;
+    return this.#leaderHasMore ?? (this.#isOver || isStepOver || this.#bytes >= maxListingBytes);
   }
 
   /** After `read`: how many messages were examined, and the sequence of the last one, after which the caller can continue. */
@@ -130,10 +139,33 @@ export class StoredMessages {
     return this.#reads >= maxReads || this.#clock.monotonicMillis() >= this.#end;
   }
 
-  async #lastOfEach(subjects: readonly string[]): Promise<Messages> {
+  /** Returns null if the leader did not search, such as one of an earlier release. Reading each message then reveals any error. */
+  async #searchAtLeader(start: JsonObject): Promise<Messages | null> {
+    const { prefix, stream, subject, header, text, until, before } = this.#wanted;
+    const range = before > 0 ? { backward: true } : { until: until || undefined };
+    const reply = await requestApi(this.#client, {
+      subject: `${prefix}.STREAM.MSG.GET.${stream}`,
+      headers: headerBlock([
+        [searchHeader, JSON.stringify({ header, text, count: this.#count, ...range })],
+      ]),
+      payload: utf8Bytes(JSON.stringify({ ...start, next_by_subj: subject || ">" })),
+      timeoutMillis: searchTimeoutMillis,
+    });
+    const result = reply.ok ? new Fields(reply.value).object("search") : null;
+    if (result === null) {
+      return null;
+    }
+    const fields = new Fields(result);
+    this.#searched = fields.number("searched", 0);
+    this.#lastSearched = fields.number("last_seq", 0);
+    this.#leaderHasMore = !fields.boolean("end", false);
+    return this.#getEach(fields.array("matches").map((seq) => ({ seq })));
+  }
+
+  async #getEach(requests: readonly JsonObject[]): Promise<Messages> {
     const found: StoredMessage[] = [];
-    for (const subject of subjects) {
-      const message = await this.#get({ last_by_subj: subject });
+    for (const request of requests.slice(0, maxMessages)) {
+      const message = await this.#get(request);
       if (!message.ok) {
         return message;
       }
@@ -230,12 +262,10 @@ export class StoredMessages {
 
   /** Counts the message as searched, and returns whether it passes the header and text filters. */
   #examine({ seq, headers, data }: StoredMessage): boolean {
-    const { header, text } = this.#wanted;
     this.#searched += 1;
     this.#lastSearched = seq;
     return (
-      (header === "" || hasHeader(lowerCaseText(headers), header.toLowerCase())) &&
-      (text === "" || lowerCaseText(data).includes(text.toLowerCase()))
+      this.#filter.isAll || this.#filter.matches({ headers: bytesOf(headers), body: bytesOf(data) })
     );
   }
 
@@ -279,6 +309,24 @@ export class StoredMessages {
   }
 }
 
+/** Reads the whole message with the sequence `from`. */
+export async function wholeMessage(
+  client: Pick<ClientConnection, "request">,
+  clock: Pick<Clock, "monotonicMillis">,
+  wanted: Pick<MessagesQuery, "stream" | "prefix" | "from">,
+): Promise<Result<StoredMessage, string>> {
+  const found = await new StoredMessages(client, clock, {
+    ...defaultQuery,
+    ...wanted,
+    isWhole: true,
+  }).read();
+  if (!found.ok) {
+    return found;
+  }
+  const [message] = found.value;
+  return message?.seq === wanted.from ? accepted(message) : refused("no message found");
+}
+
 function truncated(message: StoredMessage): StoredMessage {
   return message.data.length > maxPreviewLength
     ? { ...message, data: message.data.slice(0, maxPreviewLength), isTruncated: true }
@@ -289,24 +337,10 @@ function isAfter({ time }: StoredMessage, untilNanos: bigint | null): boolean {
   return untilNanos !== null && (parseGoTime(time) ?? 0n) > untilNanos;
 }
 
-function lowerCaseText(base64: string): string {
+function bytesOf(base64: string): Uint8Array {
   try {
-    return utf8Text(Uint8Array.fromBase64(base64)).toLowerCase();
+    return Uint8Array.fromBase64(base64);
   } catch {
-    return "";
+    return new Uint8Array(0);
   }
-}
-
-function hasHeader(block: string, wanted: string): boolean {
-  const [name, part] = nameAndValue(wanted);
-  return block
-    .split("\r\n")
-    .slice(1)
-    .map(nameAndValue)
-    .some(([found, value]) => found === name && value.includes(part));
-}
-
-function nameAndValue(line: string): readonly [string, string] {
-  const [name = "", ...rest] = line.split(":");
-  return [name.trim(), rest.join(":").trim()];
 }

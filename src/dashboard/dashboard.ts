@@ -141,6 +141,7 @@ export class Dashboard implements Disposable {
       account,
       showsOrderingKeys: user !== null,
       stream: query.get("name") ?? "",
+      blockedFrom: numberOf(query, "blocked_from", 0),
       consumer: query.get("consumer") ?? "",
       ...windowOf(query),
     });

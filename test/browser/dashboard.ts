@@ -3,6 +3,7 @@
 
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkCluster } from "./cluster.ts";
+import { checkIncident } from "./incident.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { checkLogins } from "./logins.ts";
 import { checkOidc } from "./oidc.ts";
@@ -22,6 +23,7 @@ async function countFailures(): Promise<number> {
   await checkOidc(checks);
   await checkTenants(checks);
   await checkSearching(checks);
+  await checkIncident(checks);
   await checkUnusualContent(checks);
   await checkCluster(checks);
   return checks.failed;

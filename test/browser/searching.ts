@@ -48,14 +48,14 @@ async function fill(connection: NatsConnection): Promise<void> {
   }
 }
 
-async function search(page: Page, fields: Readonly<Record<string, string>>): Promise<void> {
+export async function search(page: Page, fields: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, value] of Object.entries({ subject: "", header: "", text: "", ...fields })) {
     await panelOf(page, "Messages").locator(`[name=${name}]`).fill(value);
   }
   await page.getByRole("button", { name: "Search", exact: true }).click();
 }
 
-async function ensureFound(page: Page, status: string, sequences: string): Promise<void> {
+export async function ensureFound(page: Page, status: string, sequences: string): Promise<void> {
   await page.getByText(status).waitFor();
   const found = await panelOf(page, "Messages").locator("summary b").allTextContents();
   ensure(found.join() === sequences, `found ${found}, not ${sequences}`);
@@ -79,9 +79,19 @@ async function checkFilters(checks: BrowserChecks, page: Page): Promise<void> {
   await checks.screenshot(page, "search");
 }
 
+/** Makes the stream seem endless to a search for the text "absent", each step of which covers this many messages. */
+async function prolongSearches(page: Page, searched: number): Promise<AsyncDisposable> {
+  const json = { messages: [], hasReachedLimit: true, searched, lastSearched: manyKeys + 1 };
+  await page.route("**/dashboard/messages", (route) =>
+    route.request().postDataJSON().text === "absent" ? route.fulfill({ json }) : route.continue(),
+  );
+  return { [Symbol.asyncDispose]: () => page.unrouteAll({ behavior: "wait" }) };
+}
+
 async function checkCancelling(checks: BrowserChecks, page: Page): Promise<void> {
+  await using _ = await prolongSearches(page, 2);
   await goTo(page, "#/stream/$G/KV_big");
-  await search(page, { text: "value 1." });
+  await search(page, { text: "absent" });
   await page.getByText(/Searching: [1-9]/).waitFor();
   await page.getByRole("button", { name: "Cancel search" }).click();
   await page.getByText(/Stopped: [\d,]+ messages searched, 0 found/).waitFor();
@@ -93,12 +103,14 @@ async function checkCancelling(checks: BrowserChecks, page: Page): Promise<void>
 }
 
 async function checkBound(page: Page): Promise<void> {
-  const timeout = 10 * waitMillis;
   await goTo(page, "#/stream/$G/KV_big");
-  await search(page, { header: "Absent" });
-  await page.getByText(/Stopped: 10[01][.\d]*K messages searched/).waitFor({ timeout });
+  {
+    await using _ = await prolongSearches(page, 1_000_000);
+    await search(page, { text: "absent" });
+    await page.getByText(/Stopped: 5M messages searched/).waitFor();
+  }
   await page.getByRole("button", { name: "Continue search" }).click();
-  await page.getByText(/^120K messages searched, 0 found/).waitFor({ timeout });
+  await page.getByText(/^5\.12?M messages searched, 0 found/).waitFor({ timeout: waitMillis });
 }
 
 async function checkLargeBucket(checks: BrowserChecks, page: Page): Promise<void> {

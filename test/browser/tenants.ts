@@ -62,7 +62,7 @@ async function checkOwner(checks: BrowserChecks, page: Page, user: string): Prom
   await goTo(page, keyed);
   const row = page.getByRole("row", { name: "customer.alice blocked" });
   await row.waitFor();
-  ensure((await row.getByRole("button").count()) === (user === "red" ? 2 : 0), "wrong buttons");
+  ensure((await row.getByRole("button").count()) === (user === "red" ? 3 : 0), "wrong buttons");
   await checks.screenshot(page, `blocked-${user}`);
   await logOut(page);
   await ensureAbsent(page, "alice");

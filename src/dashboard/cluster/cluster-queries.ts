@@ -225,6 +225,7 @@ function* streamReport(view: ServerView, history: AssetHistory, query: Fields): 
         stream: text("stream"),
         consumer: text("consumer"),
         showsOrderingKeys: query.boolean("showsOrderingKeys", false),
+        blockedFrom: number("blockedFrom"),
         offset: number("offset"),
         limit: number("limit"),
       });

@@ -9,7 +9,7 @@ import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts"
 import type { AssignedStream } from "../../jetstream/api/cluster-status.ts";
 import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
-import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
+import { busyKeyJson, withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import { tierStatusJson } from "../../jetstream/stream/tier/tier-status.ts";
 import type { JetStreamView } from "../../monitor/server-view.ts";
@@ -38,6 +38,8 @@ export interface StreamQuery {
   readonly consumer: string;
   /** The viewer belongs to the stream's account or to the system account. */
   readonly showsOrderingKeys: boolean;
+  /** Lists up to `limit` of the consumer's blocked keys, from this sequence on. */
+  readonly blockedFrom?: number;
   readonly offset: number;
   readonly limit: number;
 }
@@ -230,6 +232,7 @@ export function* streamDetail(
       offline: consumer.offlineReason,
       ...consumerInfoJson(context, stream, consumer, isList),
       unacknowledged: isList ? undefined : oldestUnacknowledged(consumer),
+      blocked: isList ? undefined : yield* blockedKeys(stream, consumer, query),
     });
     yield;
   }
@@ -249,6 +252,26 @@ function selectedConsumers(stream: ApiStream, query: StreamQuery): readonly ApiC
   }
   const all = [...stream.consumers()].sort((one, other) => (one.name < other.name ? -1 : 1));
   return all.slice(query.offset, query.offset + Math.min(query.limit, maxRows));
+}
+
+/** Returns undefined unless the consumer runs on this server. Each key takes a step, because it is read from its message. */
+function* blockedKeys(
+  stream: ApiStream,
+  consumer: ApiConsumer,
+  { blockedFrom = 0, limit, showsOrderingKeys }: StreamQuery,
+): Gradual<object | undefined> {
+  const keys: JsonObject[] = [];
+  let from = Math.max(blockedFrom, 1);
+  while (consumer.blockedKeyFrom !== undefined && stream.consumer(consumer.name) === consumer) {
+    const found = consumer.blockedKeyFrom(from);
+    if (found === null || keys.length >= Math.min(limit, maxRows)) {
+      return { keys, next: found?.sequence ?? null };
+    }
+    keys.push({ ...busyKeyJson(found), key: showsOrderingKeys ? found.key : undefined });
+    from = found.sequence + 1;
+    yield;
+  }
+  return undefined;
 }
 
 /** Lists the oldest messages that are delivered but not acknowledged. */

@@ -8,7 +8,8 @@ import {
   protocolWord,
 } from "../../client/client-connection.ts";
 import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
-import { StoredMessages } from "../../client/stored-messages.ts";
+import { republish } from "../../client/republish.ts";
+import { StoredMessages, wholeMessage } from "../../client/stored-messages.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import { splitHostPort } from "../../formats/http-origin.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -74,6 +75,7 @@ export class SessionPages implements Disposable {
       ["request", this.#inSession((fields, client) => this.#request(fields, client))],
       ["watch", this.#inSession(async (fields, client) => this.#watch(fields, client))],
       ["dead-letter", this.#inSession((fields, client) => this.#deadLetter(fields, client))],
+      ["republish", this.#inSession((fields, client) => this.#republish(fields, client))],
       ["messages", this.#inSession((fields, client) => this.#messages(fields, client))],
     ]);
   }
@@ -212,6 +214,20 @@ export class SessionPages implements Disposable {
       return refusal(badRequest, "the request requires a stream, a sequence and an action");
     }
     const error = await new DeadLetterStream(client, this.#deps.clock, stream)[action](sequence);
+    return error === null ? jsonResponse({}) : refusal(badGateway, error);
+  }
+
+  async #republish(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
+    const [stream, subject] = [fields.string("stream", ""), fields.string("subject", "")];
+    const from = fields.integer("seq", 0);
+    const found = await wholeMessage(client, this.#deps.clock, {
+      stream,
+      prefix: usualPrefix,
+      from,
+    });
+    const error = found.ok
+      ? await republish(client, found.value, subject, fields.boolean("ack", true))
+      : found.refusal;
     return error === null ? jsonResponse({}) : refusal(badGateway, error);
   }
 

@@ -21,6 +21,7 @@ import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
+import type { BusyKey } from "../consumer/order/order-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ArchiveCatalog } from "../store/tier/archive-catalog.ts";
@@ -164,6 +165,8 @@ export interface ApiConsumer extends ConsumerDescription {
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
   /** Restarts flow control for a mirror or source, which may have named its server. Absent unless the consumer runs here. */
   paceFor?(reader: string | null): void;
+  /** The first blocked ordering key whose message has at least this sequence. Absent unless the consumer runs here. */
+  blockedKeyFrom?(sequence: number): BusyKey | null;
   /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */
   unpin(group: string): boolean;
   /**

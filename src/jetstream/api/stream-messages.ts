@@ -14,6 +14,7 @@ import {
   subjectText,
   timeNanos,
 } from "../../formats/json-kinds.ts";
+import { searchHeader } from "../../protocol/content-filter.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { type ReadResult, readLast, readMessage, readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -25,6 +26,7 @@ import { locate, needsSearch } from "../stream/read/located-get.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
+import { searchMessages } from "./stream-search.ts";
 
 const damaged = "the message is in a missing or corrupt object of tiered storage";
 
@@ -73,6 +75,11 @@ function replyWithMessage(call: ApiCall, stream: ApiStream, wanted: GetRequest):
   const from = needsSearch(wanted) ? startOf(store, wanted) : "unavailable";
   if (from === "unavailable") {
     replyWithLocated(call, stream, wanted);
+    return;
+  }
+  const json = call.header(searchHeader);
+  if (json !== null && wanted.next_by_subj !== "") {
+    searchMessages(call, stream.access, { json, subject: wanted.next_by_subj, from });
     return;
   }
   scans.request(locate(store, wanted, from, visibleSequence), (seq) =>

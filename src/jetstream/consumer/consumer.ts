@@ -22,6 +22,7 @@ import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
+import type { BusyKey } from "./order/order-status.ts";
 import { Pacing } from "./pacing.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
@@ -325,6 +326,10 @@ export class Consumer implements StreamListener, CoreOwner {
   /** The current state, as the consumer log needs it. */
   get logged(): ConsumerCore["logged"] {
     return this.#core.logged;
+  }
+
+  blockedKeyFrom(sequence: number): BusyKey | null {
+    return this.#order?.blockedKeyFrom(sequence) ?? null;
   }
 
   /** Unpins the client that is pinned to this group. Returns false if the group does not exist. */

@@ -27,6 +27,8 @@ export class Scans {
   /** In the order of their next steps. */
   readonly #scans: Set<Scan> = new Set();
   #isScheduled = false;
+  /** Set by `failAll`. Work that pauses between its scans must then stop. */
+  isEnded = false;
 
   constructor(work: Pick<TurnWork, "add" | "isSpent"> | null) {
     this.#work = work;
@@ -78,6 +80,7 @@ export class Scans {
 
   /** Ends the unfinished scans, before the store is closed or after it has failed. */
   failAll(): void {
+    this.isEnded = true;
     for (const scan of [...this.#scans]) {
       if (this.#scans.has(scan)) {
         scan.fail();

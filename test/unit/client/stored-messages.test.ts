@@ -7,11 +7,14 @@ import { defaultQuery, StoredMessages } from "../../../src/client/stored-message
 
 const plain = { ...defaultQuery, stream: "S", count: 5 };
 
-/** A fake JetStream API for a stream with these sequences. */
+/** A fake JetStream API for a stream with these sequences. Like an earlier release, it ignores the search header. */
 function apiOf(sequences: readonly number[], data = ""): { reads: number; request: typeof answer } {
   const api = { reads: 0, request: answer };
-  function answer({ payload }: Request): Promise<ReturnType<typeof accepted<readonly object[]>>> {
-    api.reads += 1;
+  function answer({
+    payload,
+    headers,
+  }: Request): Promise<ReturnType<typeof accepted<readonly object[]>>> {
+    api.reads += headers === undefined ? 1 : 0;
     const { seq: from } = JSON.parse(utf8Text(payload)) as { seq: number };
     const seq = sequences.find((one) => one >= from);
     const body =

@@ -466,7 +466,14 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return { limit: this.#limit, longestBlocked: shown };
   }
 
-  #describe(sequence: number, key: Key): BusyKey {
+  /** Returns the first blocked key whose message has at least this sequence. */
+  blockedKeyFrom(from: number): BusyKey | null {
+    const sequence = this.#state.blocked.nextPresent(from);
+    return sequence < 0 ? null : this.#describe(sequence, this.#holders.get(sequence));
+  }
+
+  /** After a start, the key is unknown until it has been claimed. */
+  #describe(sequence: number, key: Key | undefined): BusyKey {
     const { ledger, now, ackNames } = this.#core;
     const isRead = this.#readKey(sequence) === "found";
     const index = ledger.pending.find(sequence);
@@ -478,8 +485,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       sequence,
       state: index === -1 ? failed : "in_flight",
       deliveries: ledger.exceeded.get(sequence) ?? ledger.pending.deliveries(index),
-      heldBack: this.#queues.heldBackOf(key),
-      seconds: Math.floor((now - key.since) / millisPerSecond),
+      heldBack: key === undefined ? 0 : this.#queues.heldBackOf(key),
+      seconds: Math.floor((now - (key?.since ?? now)) / millisPerSecond),
       // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an operator's.
       ackSubject: isBlocked ? `${readableText(prefix)}0.${sequence}.0.0.0` : "",
     };

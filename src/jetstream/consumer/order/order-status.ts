@@ -51,9 +51,8 @@ export function shownKey(key: string): string {
     : key;
 }
 
-/** Returns the metadata entries that report the status. */
-export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
-  const keys = status.longestBlocked.map((one) => ({
+export function busyKeyJson(one: BusyKey): JsonObject {
+  return {
     key: one.key,
     seq: one.sequence,
     state: one.state,
@@ -61,7 +60,12 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
     held: one.heldBack,
     seconds: one.seconds,
     ack_subject: one.ackSubject === "" ? undefined : one.ackSubject,
-  }));
+  };
+}
+
+/** Returns the metadata entries that report the status. */
+export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
+  const keys = status.longestBlocked.map(busyKeyJson);
   return {
     [names.status]: "active",
     [names.keysInFlight]: String(status.keysInFlight),

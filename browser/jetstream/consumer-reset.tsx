@@ -1,0 +1,86 @@
+// Renders the action that moves a consumer to another position in its stream.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { ConsumerInfo } from "../api/responses.ts";
+import { messagesOf } from "../api/stored-messages.ts";
+import { api } from "../session/session.ts";
+import { ActionButton } from "../ui/action-button.tsx";
+
+/** With any other deliver policy, the server resets a consumer only to its ack floor. */
+const movablePolicies: readonly unknown[] = ["all", "by_start_sequence", "by_start_time"];
+
+/** 0 stands for the ack floor. */
+async function sequenceOf(stream: string, form: FormData): Promise<number> {
+  if (form.get("to") === "floor") {
+    return 0;
+  }
+  // The end is read first, so that a message which arrives meanwhile is not skipped.
+  const last = (await api<{ state: { last_seq: number } }>(`STREAM.INFO.${stream}`)).state.last_seq;
+  if (form.get("to") === "time") {
+    const since = new Date(String(form.get("time"))).toISOString();
+    return (await messagesOf(stream, { since }))[0]?.seq ?? last + 1;
+  }
+  const sequence = Number(form.get("sequence"));
+  if (sequence > last + 1) {
+    throw new Error(`The stream ends at sequence ${last}.`);
+  }
+  return sequence;
+}
+
+function PositionFields({ policy }: { readonly policy: unknown }): JSX.Element {
+  const isMovable = movablePolicies.includes(policy);
+  const [to, setTo] = useState(isMovable ? "sequence" : "floor");
+  return (
+    <>
+      <label>
+        Deliver from
+        <select name="to" value={to} onChange={(event) => setTo(event.currentTarget.value)}>
+          <option value="sequence" disabled={!isMovable}>
+            a sequence
+          </option>
+          <option value="time" disabled={!isMovable}>
+            a time
+          </option>
+          <option value="floor">the first unacknowledged message</option>
+        </select>
+      </label>
+      {isMovable ? null : (
+        <p class="quiet">The deliver policy "{String(policy)}" allows no other position.</p>
+      )}
+      {to === "sequence" ? (
+        <label>
+          Sequence
+          <input name="sequence" required type="number" min={1} step={1} />
+        </label>
+      ) : null}
+      {to === "time" ? (
+        <label>
+          Local time
+          <input name="time" required type="datetime-local" step={1} />
+        </label>
+      ) : null}
+    </>
+  );
+}
+
+export function ResetButton({
+  stream,
+  consumer: { name, config },
+}: {
+  readonly stream: string;
+  readonly consumer: ConsumerInfo;
+}): JSX.Element {
+  return (
+    <ActionButton
+      title="Reset"
+      isDestructive
+      description={`The consumer ${name} delivers every message from this position on, even those that were acknowledged. It skips the earlier ones, which a work queue or interest stream may then delete permanently.`}
+      run={async (form) =>
+        api(`CONSUMER.RESET.${stream}.${name}`, { seq: await sequenceOf(stream, form) })
+      }
+    >
+      <PositionFields policy={config["deliver_policy"]} />
+    </ActionButton>
+  );
+}

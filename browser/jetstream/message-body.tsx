@@ -1,0 +1,113 @@
+// Renders the content of a stored message, with the actions that export or republish it.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { errorMessage } from "../api/http.ts";
+import { messageAt, type StoredMessage } from "../api/stored-messages.ts";
+import { useFetched } from "../api/use-fetched.ts";
+import { asUser, toBase64 } from "../session/session.ts";
+import { ActionButton } from "../ui/action-button.tsx";
+import { bytes, ErrorText, Name } from "../ui/format.tsx";
+import { MessageView } from "../ui/message-view.tsx";
+import { saveFile } from "../ui/save-file.ts";
+
+interface MessageBodyProps {
+  readonly stream: string;
+  readonly message: StoredMessage;
+  /** Further buttons. */
+  readonly children?: ComponentChildren;
+}
+
+/** Has the form of the JetStream API, in which headers and payload are in base64. */
+function exported({ subject, seq, time, headerBlock, bytes: payload }: StoredMessage): string {
+  return `${JSON.stringify({ subject, seq, hdrs: headerBlock || undefined, data: toBase64(payload), time }, null, 2)}\n`;
+}
+
+function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps): JSX.Element {
+  return (
+    <ActionButton
+      title="Republish"
+      description={`Publishes a copy of message ${seq}, without its message ID and other Nats- headers except Nats-TTL and Nats-Incr. The original stays.`}
+      run={(form) =>
+        asUser("republish", {
+          stream,
+          seq,
+          subject: String(form.get("subject")).trim(),
+          ack: form.get("target") === "stream",
+        })
+      }
+    >
+      <label>
+        Subject
+        <input name="subject" required defaultValue={subject} />
+      </label>
+      <label>
+        Wait for
+        <select name="target">
+          <option value="stream">a stream to store it</option>
+          <option value="core">nothing (core NATS)</option>
+        </select>
+      </label>
+    </ActionButton>
+  );
+}
+
+export function MessageBody({ stream, message, children }: MessageBodyProps): JSX.Element {
+  const [loaded, setLoaded] = useState<StoredMessage | null>(null);
+  const [error, setError] = useState("");
+  const shown = loaded ?? message;
+  const withWhole = (use: (whole: StoredMessage) => void) => async (): Promise<void> => {
+    try {
+      use(shown.isTruncated ? await messageAt(stream, message.seq, true) : shown);
+      setError("");
+    } catch (failure) {
+      setError(errorMessage(failure));
+    }
+  };
+  const name = `${stream}-${message.seq}`;
+  return (
+    <>
+      <MessageView {...shown} />
+      <ErrorText text={error} />
+      <div class="buttons">
+        {shown.isTruncated ? (
+          <button type="button" onClick={withWhole(setLoaded)}>
+            Payload truncated: load all {bytes(shown.size)}
+          </button>
+        ) : null}
+        <button
+          type="button"
+          onClick={withWhole((whole) => saveFile(`${name}.json`, [exported(whole)]))}
+        >
+          Export message
+        </button>
+        <button
+          type="button"
+          onClick={withWhole((whole) => saveFile(`${name}.bin`, [whole.bytes.slice()]))}
+        >
+          Export payload
+        </button>
+        <RepublishButton stream={stream} message={message} />
+        {children}
+      </div>
+    </>
+  );
+}
+
+export function StoredBody({
+  stream,
+  seq,
+}: {
+  readonly stream: string;
+  readonly seq: number;
+}): JSX.Element {
+  const { value, error } = useFetched(`${stream} ${seq}`, () => messageAt(stream, seq, false));
+  return value?.seq === seq ? (
+    <>
+      <Name text={value.subject} />
+      <MessageBody key={seq} stream={stream} message={value} />
+    </>
+  ) : (
+    <ErrorText text={error} />
+  );
+}
