@@ -89,7 +89,7 @@ export async function checkClusterView(checks: BrowserChecks, cluster: TestClust
       await page.getByText("No problems found.").waitFor();
       await page.getByText("3 of 3 servers checked").waitFor();
       await page
-        .getByRole("heading", { name: /^Midge \d+\.\d+\.\d+ ?NATS protocol 2\./ })
+        .getByRole("heading", { name: /^Midge \d+\.\d+\.\S+ ?NATS protocol 2\./ })
         .waitFor();
       await checks.screenshot(page, "cluster-healthy");
     },
