@@ -490,6 +490,9 @@ export class RaftNode {
       case "askVote":
         if (this.#election.handleVote(from, message, hasLeader)) {
           this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+        } else if (message.isWanted && !hasLeader && this.#store.state.vote === noMember) {
+          // The leader appended an entry after it had asked the transferee, which may therefore lose.
+          this.#loseLeader();
         }
         break;
       case "preVote":

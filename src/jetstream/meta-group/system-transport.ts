@@ -61,7 +61,10 @@ export class SystemTransport implements PeerTransport, Disposable {
       const { length } = prefix;
       if (replyLength >= length && prefixText.equalsAt(bytes, replyStart, length)) {
         const peer = message.textAt(replyStart + length, replyLength - length) as PeerId;
-        this.#missed.delete(peer);
+        // A stopping server of this cluster sends its last frames after it has withdrawn its interest.
+        if (this.#missed.size > 0 && !this.#near.has(peer)) {
+          this.#missed.delete(peer);
+        }
         this.#origins.set(peer, message.origin);
         listener.frame(peer, message.body);
       }
@@ -86,15 +89,14 @@ export class SystemTransport implements PeerTransport, Disposable {
     const isThere = this.#client.hasListener(subject);
     if (isThere && !this.#peers.has(peer)) {
       this.#peers.set(peer, subject);
-      if (this.#isNear(peer)) {
-        this.#near.add(peer);
-      }
+      this.#isNear(peer) ? this.#near.add(peer) : this.#near.delete(peer);
       listener.connected(peer);
     } else if (!isThere && this.#peers.delete(peer)) {
       this.#missed.add(peer);
       this.#origins.delete(peer);
-      this.#timers.after(this.#near.delete(peer) ? nearGoneMillis : goneMillis, () => {
+      this.#timers.after(this.#near.has(peer) ? nearGoneMillis : goneMillis, () => {
         if (this.#missed.delete(peer) && !this.#peers.has(peer)) {
+          this.#near.delete(peer);
           listener.refused(peer);
         }
       });

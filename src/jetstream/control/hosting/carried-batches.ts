@@ -68,6 +68,8 @@ export class CarriedBatches implements Disposable {
     const carried = carriedOf(stream);
     if (carried !== null) {
       const body = encode(codec, carried);
+      // This server may be elected again if the next leader stops.
+      this.#keep(decode(codec, body));
       for (const replica of replicas) {
         this.#systemClient.publish(prefix + peerOf(replica), body);
       }

@@ -194,6 +194,8 @@ export class ReplicaRegistry {
       local.consumerSet.expirePulls(true);
     }
     stream?.stop();
+    // Gets that wait for a read index are then passed on to the hold.
+    stream?.direct.end();
   }
 
   endHold(id: ReplicaId): void {
