@@ -46,5 +46,6 @@ test.each([
   ["no client notices a step-down in favour of a server that is stopping", "planned", 12],
   ["a linearizable get that waits while its stream is scaled up is served", "planned", 19],
   ["an election follows soon if a transferee lacks the last entry", "planned", 20],
+  ["a server that is elected as it begins to stop hands over unnoticed", "planned", 32],
   ["the voters of a new stream do not interrupt its first election over a line", "planned", 10],
 ] as const)("%s", (_what, story, seed) => runWithHistory(runOf(seed, story)));

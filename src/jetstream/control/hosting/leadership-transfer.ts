@@ -19,6 +19,8 @@ const drainMillis = 60;
 const transferMillis = 1500;
 /** How long a stopping server waits for its streams to have other leaders. */
 const maxStopMillis = 3000;
+/** A leader that was just elected gets this long to start its stream, whose messages cannot be held for a handover before. */
+const maxStartMillis = 500;
 const pollMillis = 10;
 /** Beside older servers: the time for the next leader to start its consumers, after which this server ends their pull requests. */
 const pullsMillis = 250;
@@ -129,13 +131,18 @@ export class LeadershipTransfer {
     const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
     const quieten = (isHidden: boolean): unknown =>
       isCurrent() && this.#quieten(local, isHidden, proceed);
-    if (stream.ingest.isListening) {
-      this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, () =>
-        this.#holding.holdAtHubs(heldStreamOf(stream), quieten),
-      );
-    } else {
-      quieten(this.#holding.hidesHandovers(stream.account));
-    }
+    const begin = (waitedMillis: number): void => {
+      if (stream.ingest.isListening) {
+        this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, () =>
+          this.#holding.holdAtHubs(heldStreamOf(stream), quieten),
+        );
+      } else if (group?.isLeading && waitedMillis < maxStartMillis) {
+        this.#timers.after(pollMillis, () => isCurrent() && begin(waitedMillis + pollMillis));
+      } else {
+        quieten(this.#holding.hidesHandovers(stream.account));
+      }
+    };
+    begin(0);
   }
 
   #quieten(local: AccountStream, isHidden: boolean, onQuiet: () => void): void {
