@@ -179,7 +179,16 @@ export class LeadershipTransfer {
       groups.push(meta);
     }
     const isHolding = (): boolean => leaving.length > 0 && this.#holding.heldBytes > 0;
-    await this.#while(() => groups.some((group) => group?.isLeading) || isHolding());
+    await this.#while(() => {
+      for (const one of leaving) {
+        const { group } = one.replicated;
+        // A step-down may have returned the leadership to this server.
+        if (group?.isLeading && this.#handovers.get(one.local)?.term !== group.term) {
+          this.begin(one);
+        }
+      }
+      return groups.some((group) => group?.isLeading) || isHolding();
+    });
     if (leaving.some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
       await this.#pause(pullsMillis);
     }
