@@ -140,10 +140,10 @@ test("requests that the lists permit are checked too, after mappings and under a
   };
   const expecting = "Nats-Expected-Last-Subject-Sequence-Subject: ";
   for (const user of ["ann", "bob"]) {
-    const subject = `orders.${user}.k`;
+    const [subject, inbox] = [`orders.${user}.k`, `_INBOX.${user}.k`];
     expect([
-      await isDenied("backup", { deliver_subject: subject }),
-      await isDenied("JS.other.API.CONSUMER.CREATE.S", { config: { deliver_subject: subject } }),
+      await isDenied("backup", { deliver_subject: inbox }),
+      await isDenied("JS.other.API.CONSUMER.CREATE.S", { config: { deliver_subject: inbox } }),
       await isDenied("$JS.API.STREAM.CREATE.S", { name: "S", subjects: [subject] }),
       await isDenied("orders.ann.k", {}, `${expecting}${subject}\r\n`),
     ]).toEqual(Array(4).fill(user === "bob"));
@@ -166,6 +166,41 @@ test("a user with a grant cannot have the rollup of another publisher stored aga
   await world.servers.run(200);
   expect((await world.request(admin, "$JS.API.DIRECT.GET.ORDERS.orders.bob.k"))?.body).toBe(secret);
 });
+
+test.each(["get", "pull", "acknowledgement", "push"] as const)(
+  "a user with lists cannot have the rollup of another publisher stored again: %s",
+  async (way) => {
+    const { world, admin } = await TenantWorld.start(1, listsOfAnn(true, ["notes.ann"]));
+    await world.json(admin, "$JS.API.STREAM.CREATE.NOTES", {
+      name: "NOTES",
+      subjects: ["notes.*"],
+      allow_rollup_hdrs: true,
+      allow_direct: true,
+    });
+    await world.json(admin, "orders.ann.k", "reset", "Nats-Rollup: all\r\n");
+    await world.json(admin, "notes.bob", secret);
+    admin.subscribe("notes.ann", () => undefined);
+    const ann = await world.login("ann", "password");
+    await world.request(ann, "$JS.API.CONSUMER.CREATE.ORDERS.own.orders.ann.k", {
+      stream_name: "ORDERS",
+      config: {
+        filter_subject: "orders.ann.k",
+        ack_policy: "explicit",
+        deliver_subject: way === "push" ? "notes.ann" : "",
+      },
+    });
+    if (way === "get") {
+      ann.publish("$JS.API.DIRECT.GET.ORDERS.orders.ann.k", "", "notes.ann");
+    } else if (way === "pull") {
+      ann.publish("$JS.API.CONSUMER.MSG.NEXT.ORDERS.own", "1", "notes.ann");
+    } else if (way === "acknowledgement") {
+      ann.publish("$JS.ACK.ORDERS.own.1.0.0.1.0", "+NXT", "notes.ann");
+    }
+    await world.servers.run(200);
+    expect((await world.request(admin, "$JS.API.DIRECT.GET.NOTES.notes.bob"))?.body).toBe(secret);
+    expect(ann.errors.join()).toContain("Permissions Violation for Publish");
+  },
+);
 
 test("a confined user cannot connect as a leaf node", async () => {
   const { world } = await TenantWorld.start(1, listsOfAnn(true));
