@@ -57,7 +57,11 @@ async function checkKilledServer(cluster: TestCluster, page: Page): Promise<void
 async function checkDoctor({ url }: TestCluster, page: Page): Promise<void> {
   await page.getByText("2 more like this").waitFor();
   const { stdout } = await runProgram(["doctor", url, "--json"], ".", 30_000);
-  const { findings } = JSON.parse(stdout) as { findings: readonly Record<string, string>[] };
+  const report = JSON.parse(stdout) as { findings: readonly Record<string, string>[] };
+  // The command always adds a note on the use of memory, which is not a problem.
+  const findings = report.findings.filter(
+    ({ severity, subject }) => severity !== "note" || subject !== "memory",
+  );
   const items = await page.locator(".findings li").allTextContents();
   ensure(
     items.length === findings.length,
