@@ -80,6 +80,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   #requests = 0;
   #requestBytes = 0;
   #lastAttempt = 0;
+  #isRetiring = false;
   #isDisposed = false;
 
   constructor(deps: ClusterDispatchDeps) {
@@ -98,6 +99,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   /** Leaves further requests to other servers. Resolves when the requests that it has are finished, or after `maxRetireMillis`. */
   async retire(): Promise<void> {
+    this.#isRetiring = this.#advertisement !== null;
     this.#advertisement?.[Symbol.dispose]();
     this.#advertisement = null;
     for (
@@ -242,8 +244,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   // --- as the executor
 
   #consider(request: RoutedRequest, isLate: boolean, respond: (response: Response) => void): void {
-    const destination =
-      this.#advertisement === null ? null : this.#deps.routing.destinationOf(request, isLate);
+    // A stopping server can become the first leader of a stream whose creation it is waiting for.
+    const isAccepted =
+      this.#advertisement !== null || (this.#isRetiring && request.operation.kind === "confirm");
+    const destination = isAccepted ? this.#deps.routing.destinationOf(request, isLate) : null;
     if (destination === null || destination.kind === "wait") {
       respond({ kind: "retry" });
     } else if (destination.kind === "here") {

@@ -141,6 +141,10 @@ test.each([...plannedEvents])(
   600_000,
 );
 
+test("a stream is created although its first leader is the stopping server that has the request", async () => {
+  await runWithHistory(new PlannedRun(67));
+}, 120_000);
+
 test.each([
   ["a plain stream", {}, {}],
   ["a stream with linearizable reads", { metadata: { "midge.reads": "linearizable" } }, {}],
