@@ -238,7 +238,7 @@ export function connectionStats(connection: ConnectionRecord): object {
   };
 }
 
-function security({ tls }: ConnectionRecord, includesAuth: boolean): object {
+export function security({ tls }: ConnectionRecord, includesAuth: boolean): object {
   const certificate = includesAuth ? tls?.peerCertificate : null;
   return {
     tls_version: tls?.version,

@@ -4,7 +4,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
-import { connectionStats, type SubscriptionListing, subscriptionBody } from "./connz.ts";
+import { connectionStats, type SubscriptionListing, security, subscriptionBody } from "./connz.ts";
 
 /**
  * Gateways are always in interest-only mode. Tools expect this mode's name, and the threshold at which it used to be switched on.
@@ -65,6 +65,7 @@ function gatewayBody(view: ServerView, gateway: GatewayRecord, options: Gatewayz
       uptime: goUptime(now - connection.startNanos),
       idle: goUptime(now - connection.lastActivityNanos),
       ...connectionStats({ ...connection, name: serverId }),
+      ...security(connection, false),
     },
     accounts: omitEmpty(accounts.map((account) => accountBody(account, connection.id, options))),
   };

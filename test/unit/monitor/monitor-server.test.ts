@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
+import type { ConnectionRecord } from "../../../src/broker/connection/connection-record.ts";
 import { defaultLeafnodeRemote } from "../../../src/config/options/leafnode-options.ts";
 import { defaultOptions } from "../../../src/config/options/options.ts";
 import { MonitorServer } from "../../../src/monitor/monitor-server.ts";
@@ -345,5 +346,18 @@ describe("the base path", () => {
   test("names in the index cannot inject markup", () => {
     view.who = { ...view.who, name: '<script>"&' };
     expect(get("/").body).toContain("&lt;script&gt;&quot;&amp;");
+  });
+});
+
+test("/gatewayz shows the TLS version and cipher suite of a connection", () => {
+  const tls = { version: "1.3", cipher: "TLS_AES_128_GCM_SHA256" } as ConnectionRecord["tls"];
+  const connection = connectionOf(3, { tls });
+  const outbound = [
+    { connection, cluster: "west", serverId: "N2", isConfigured: true, interest: () => [] },
+  ];
+  view.gatewaysShown = { name: "east", host: "", port: 1, inbound: [], outbound, urlsOf: () => [] };
+  expect(JSON.parse(get("/gatewayz").body).outbound_gateways.west.connection).toMatchObject({
+    tls_version: "1.3",
+    tls_cipher_suite: "TLS_AES_128_GCM_SHA256",
   });
 });
