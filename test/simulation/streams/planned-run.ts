@@ -25,10 +25,20 @@ const spare = 3;
 const ackWaitMillis = 2000;
 /** A handover takes several round trips, and must stay below the limit on pauses. */
 const maxRoundTripMillis = 30;
+/** About as many entries as the applications commit in that round trip. */
+const maxEntriesInFlight = 10;
+
+interface Replica {
+  readonly name: string;
+  readonly current: boolean;
+  readonly pending?: boolean;
+  readonly offline?: boolean;
+  readonly lag?: number;
+}
 
 interface Placement {
   readonly leader?: string;
-  readonly replicas?: readonly { readonly name: string; readonly current: boolean }[];
+  readonly replicas?: readonly Replica[];
 }
 
 export class PlannedRun {
@@ -190,13 +200,19 @@ export class PlannedRun {
   async #untilPlaced(count: number, avoided: string): Promise<void> {
     for (let polls = 0; polls < 200; polls++) {
       const { leader = avoided, replicas = [] } = await this.#placement();
-      const areFit = replicas.every(({ name, current }) => current && name !== avoided);
+      const areFit = replicas.every((one) => this.#keepsUp(one) && one.name !== avoided);
       if (leader !== avoided && replicas.length === count - 1 && areFit) {
         return;
       }
       await this.#cluster.pause(100);
     }
     throw new Error("the replicas do not follow the assignment");
+  }
+
+  /** As in nats-server, "current" means no lag, which a replica of a busy stream never reaches if it is farther away than the quorum. */
+  #keepsUp({ current, pending, offline, lag = 0 }: Replica): boolean {
+    const isInFlight = this.#line !== null && lag > 0 && lag <= maxEntriesInFlight;
+    return current || (isInFlight && !pending && !offline);
   }
 
   async #storedBodies(): Promise<readonly string[]> {
