@@ -329,10 +329,29 @@ async function restoreOne(
   print(
     `${printable(`restored ${name} as copy ${status.string("restore", "")}: ${content}${loss}`)}\n`,
   );
+  if (name !== stream) {
+    await warnOfNewerMessages(stream, state.number("last_seq", 0), ask, print);
+  }
   const refusal = status.string("write_error", "");
   if (refusal !== "") {
     print(
       `the bucket is read-only: new messages stay local, and a running original may delete objects that this stream needs (${printable(refusal)})\n`,
+    );
+  }
+}
+
+/** A running original may have messages that are not uploaded yet. The restore is complete even if the original does not reply. */
+async function warnOfNewerMessages(
+  original: string,
+  restoredSequence: number,
+  ask: Ask,
+  print: Print,
+): Promise<void> {
+  const info = await ask(`STREAM.INFO.${original}`, {}).catch(() => null);
+  const lastSequence = new Fields(info?.object("state") ?? {}).number("last_seq", 0);
+  if (lastSequence > restoredSequence) {
+    print(
+      `warning: ${printable(original)} is at sequence ${lastSequence}; deleting it loses the messages that the restored stream lacks\n`,
     );
   }
 }

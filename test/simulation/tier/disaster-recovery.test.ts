@@ -117,6 +117,16 @@ describe.each([1, 3])("with %i servers", (servers) => {
       expect(await drain(world, "R.C")).toEqual([3, 21]);
     }));
 
+  test("a restore under another name warns of the original's messages that are not uploaded", () =>
+    play(servers, async (world) => {
+      expect(await tier(world, "restore S --as Q --subjects q")).toMatch(/^0 (?!.*warning)/s);
+      refuseObjects(world);
+      await world.publish(10);
+      expect(await tier(world, "restore S --as R --subjects r")).toMatch(
+        /^0 .*up to sequence 20\nwarning: S is at sequence 30;/s,
+      );
+    }));
+
   test("a restore needs only read access, and the stream uploads once it may write", () =>
     play(servers, async (world) => {
       const { bucket } = world;
