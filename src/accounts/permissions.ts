@@ -96,24 +96,15 @@ export class Permissions {
   }
 
   /**
-   * Whether a confined user may have replies sent to this subject. Permission to subscribe suffices only for an inbox,
-   * because other subjects may be read-only. On its own subjects, the server would act on a message that was not inspected.
+   * Whether a confined user may have replies or deliveries sent to this subject. Permission to publish to it does not suffice: an
+   * import can turn any request into a get, and a stream would act on the headers of the result, such as another publisher's rollup.
+   * On its own subjects, the server would act on a message that was not inspected.
    */
   mayDirectTo(subject: string): boolean {
-    if (this.#isInbox(subject)) {
-      return true;
-    }
-    const isForServer = subject.startsWith("$") || isListed(confinedRequests, subject);
-    const isStored = this.options.grants?.streams.some(({ write }) => isListed(write, subject));
-    return !isForServer && isStored !== true && this.mayPublishAll(subject);
-  }
-
-  /**
-   * Whether a confined user may have stored messages sent to this subject. They keep their headers, such as another publisher's
-   * rollup, and a stream would act on those. This server does not know the streams behind leaf nodes, or those created later.
-   */
-  mayDeliverTo(subject: string): boolean {
-    return this.#isInbox(subject) || (this.mayPublishAll(">") && this.mayDirectTo(subject));
+    return (
+      this.#isInbox(subject) ||
+      (this.mayPublishAll(">") && !subject.startsWith("$") && !isListed(confinedRequests, subject))
+    );
   }
 
   #isInbox(pattern: string): boolean {

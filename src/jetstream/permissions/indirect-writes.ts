@@ -15,7 +15,6 @@ import { tracingDisabled } from "../../broker/trace/trace-headers.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { decodeRequest, type Kind, type Strictness } from "../../formats/json-kinds.ts";
 import { headerEntries } from "../../protocol/headers.ts";
-import { ackPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { snapshotKind } from "../api/stream-snapshots.ts";
 import { infoKind } from "../api/streams.ts";
@@ -77,9 +76,6 @@ export function inspectForJetStream(
   const subject = readableText(publish.subject);
   const grants = permissions.grantsBehind(subject);
   let error = permissions.isConfined ? headersError(permissions, publish.headers) : null;
-  if (permissions.isConfined && requestsMessages(subject)) {
-    error ??= deliveryError(permissions, publish.reply);
-  }
   // A grant opens no other request that writes, and `narrowRequest` limits what it reveals.
   const isFullyChecked = permissions.isConfined && grants === null;
   error ??= isFullyChecked ? wildcardError(permissions, subject) : null;
@@ -92,15 +88,6 @@ export function inspectForJetStream(
     return denied(error);
   }
   return grants === null ? allowed : narrowRequest(grants, publish, newName);
-}
-
-/** Whether stored messages can be sent to the reply subject. An acknowledgement requests them with `+NXT`. */
-function requestsMessages(subject: string): boolean {
-  return (
-    subject.includes(".DIRECT.GET.") ||
-    subject.includes(".CONSUMER.MSG.NEXT.") ||
-    subject.startsWith(ackPrefix)
-  );
 }
 
 /** Permissions match `*` and `>` in a published subject literally, but JetStream uses a part of some subjects as a filter. */
@@ -159,7 +146,7 @@ function consumerError(permissions: Permissions, config: ConsumerConfig): string
 }
 
 function deliveryError(permissions: Permissions, subject: string): string | null {
-  return subject === "" || permissions.mayDeliverTo(readableText(subject))
+  return subject === "" || permissions.mayDirectTo(readableText(subject))
     ? null
     : `${forbidden("delivery to", subject)}, because it is not the user's inbox`;
 }

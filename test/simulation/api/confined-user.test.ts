@@ -167,10 +167,18 @@ test("a user with a grant cannot have the rollup of another publisher stored aga
   expect((await world.request(admin, "$JS.API.DIRECT.GET.ORDERS.orders.bob.k"))?.body).toBe(secret);
 });
 
-test.each(["get", "pull", "acknowledgement", "push"] as const)(
+test.each(["get", "renamed get", "pull", "acknowledgement", "push"] as const)(
   "a user with lists cannot have the rollup of another publisher stored again: %s",
   async (way) => {
-    const { world, admin } = await TenantWorld.start(1, listsOfAnn(true, ["notes.ann"]));
+    const get = "$JS.API.DIRECT.GET.ORDERS.orders.ann.k";
+    const renaming = `exports: [{ service: "${get}" }], imports: [{ service: { account: APP, subject: "${get}" }, to: fetch }]`;
+    const lists = listsOfAnn(true, ["notes.ann", "fetch"]);
+    const { world, admin } = await TenantWorld.start(
+      1,
+      lists,
+      1,
+      way === "renamed get" ? renaming : "",
+    );
     await world.json(admin, "$JS.API.STREAM.CREATE.NOTES", {
       name: "NOTES",
       subjects: ["notes.*"],
@@ -190,7 +198,9 @@ test.each(["get", "pull", "acknowledgement", "push"] as const)(
       },
     });
     if (way === "get") {
-      ann.publish("$JS.API.DIRECT.GET.ORDERS.orders.ann.k", "", "notes.ann");
+      ann.publish(get, "", "notes.ann");
+    } else if (way === "renamed get") {
+      ann.publish("fetch", "", "notes.ann");
     } else if (way === "pull") {
       ann.publish("$JS.API.CONSUMER.MSG.NEXT.ORDERS.own", "1", "notes.ann");
     } else if (way === "acknowledgement") {

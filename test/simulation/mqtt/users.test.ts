@@ -9,7 +9,7 @@ import {
 import { ack, MqttWorld } from "./mqtt-world.ts";
 
 const user = (name: string, root: string, isConfined: boolean): string =>
-  `{ user: ${name}, password: ${name}, permissions: { publish: "${root}.>", subscribe: "${root}.>", confined: ${isConfined} } }`;
+  `{ user: ${name}, password: ${name}, permissions: { publish: "${root}.>", subscribe: ["${root}.>", "_INBOX.${root}.>"], confined: ${isConfined} } }`;
 const users = `authorization { users: [{ user: admin, password: admin }
   ${[user("ann", "ann", false), user("bob", "bob", false), user("renamed", "ann", false), user("eve", "ann", true)].join("\n")}
 ] }`;
@@ -56,7 +56,8 @@ test("the response topic and properties of a confined user's messages and wills 
   for (const [properties, result] of [
     [`\x08${field("bob/k")}`, "\x87"],
     [`\x26${field("Nats-Rollup")}${field("all")}`, "\x87"],
-    [`\x08${field("ann/reply")}`, ""],
+    [`\x08${field("ann/reply")}`, "\x87"],
+    [`\x08${field("_INBOX/ann/reply")}`, ""],
   ] as const) {
     const will = { topic: "ann/will", properties };
     const eve = await world.connect("eve", { user: "eve", level: 5, will });
