@@ -7,6 +7,7 @@ import { message } from "./message";
 // Little-endian words.
 const STREAMS: u32 = 0x2e534a24; // $JS.
 const NATS: u32 = 0x7374614e; // Nats
+const FAST_BATCH: u32 = 0x4946242e; // .$FI
 const HYPHEN: u8 = 45;
 
 /** Is inlined before the other functions, so that a user who is not confined pays for a lookup only on subjects under `$JS.`. */
@@ -25,8 +26,13 @@ export function hasInspectedSubjects(
   const inboxes = set.inboxes;
   return (
     (inspected != null && contains(inspected, subject, subjectLength)) ||
-    (inboxes != null && replyLength > 0 && !contains(inboxes, reply, replyLength))
+    (inboxes != null && replyLength > 0 && !isPlainInbox(inboxes, reply, replyLength))
   );
+}
+
+function isPlainInbox(inboxes: PatternSet, reply: usize, length: usize): bool {
+  const isFastBatch = length >= 4 && load<u32>(reply + length - 4) == FAST_BATCH;
+  return !isFastBatch && contains(inboxes, reply, length);
 }
 
 function hasNatsHeader(): bool {

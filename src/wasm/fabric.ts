@@ -217,7 +217,7 @@ export interface PermissionsSpec {
   readonly inspected?: readonly string[];
   /**
    * Is set for a confined user, whose publish also becomes opKind.traced if it has a reply subject that these patterns do not match,
-   * if its header block contains `Nats-`, or if its subject is mapped.
+   * if it is part of a fast batch, if its header block contains `Nats-`, or if its subject is mapped.
    */
   readonly inboxes?: readonly string[] | null;
 }

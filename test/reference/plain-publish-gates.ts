@@ -44,7 +44,8 @@ export function needsInspection(
   if (inboxes === null) {
     return isListed && subject.startsWith("$JS.");
   }
-  const hasOtherReply = reply !== "" && !inboxes.some((pattern) => matches(pattern, reply));
+  const hasOtherReply =
+    reply !== "" && (reply.endsWith(".$FI") || !inboxes.some((pattern) => matches(pattern, reply)));
   return isListed || hasOtherReply || headers.includes("Nats-") || isMapped(state, slot, subject);
 }
 

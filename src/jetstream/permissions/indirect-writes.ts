@@ -21,6 +21,7 @@ import { infoKind } from "../api/streams.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
 import { deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
+import { isFastBatchReply } from "../stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
 import { narrowRequest } from "./granted-requests.ts";
@@ -30,6 +31,9 @@ type HeaderRule = (permissions: Permissions, value: string) => boolean;
 /** The headers that reach beyond the message's own subject, each with the condition under which a confined user may send it. */
 const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>([
   ["Nats-Rollup", (user, value) => value.toLowerCase() === "sub" || user.mayPublishAll(">")],
+  ["Nats-Batch-Id", mayBatch],
+  // A stream also takes the reply subject of a fast batch from this header.
+  ["Nats-Request-Info", (user, info) => !info.includes(".$FI") || mayBatch(user)],
   ["Nats-Schedule-Target", (user, subject) => user.mayPublishAll(subject)],
   ["Nats-Scheduler", (user, subject) => user.mayPublishAll(subject)],
   ["Nats-Schedule-Source", (user, subject) => user.mayReadAll(subject)],
@@ -76,6 +80,9 @@ export function inspectForJetStream(
   const subject = readableText(publish.subject);
   const grants = permissions.grantsBehind(subject);
   let error = permissions.isConfined ? headersError(permissions, publish.headers) : null;
+  if (permissions.isConfined && isFastBatchReply(publish.reply) && !mayBatch(permissions)) {
+    error ??= "a fast batch is not permitted";
+  }
   // A grant opens no other request that writes, and `narrowRequest` limits what it reveals.
   const isFullyChecked = permissions.isConfined && grants === null;
   error ??= isFullyChecked ? wildcardError(permissions, subject) : null;
@@ -88,6 +95,11 @@ export function inspectForJetStream(
     return denied(error);
   }
   return grants === null ? allowed : narrowRequest(grants, publish, newName);
+}
+
+/** All publishers of a stream share its batch ids and its limit on open batches. */
+function mayBatch(permissions: Permissions): boolean {
+  return permissions.mayPublishAll(">");
 }
 
 /** Permissions match `*` and `>` in a published subject literally, but JetStream uses a part of some subjects as a filter. */

@@ -212,6 +212,26 @@ test.each(["get", "renamed get", "pull", "acknowledgement", "push"] as const)(
   },
 );
 
+test.each([false, true])("batches require permission for every subject: %p", async (hasAll) => {
+  const { world, admin } = await TenantWorld.start(1, listsOfAnn(true, [hasAll ? ">" : "B"]));
+  await world.json(admin, "$JS.API.STREAM.CREATE.B", {
+    name: "B",
+    allow_atomic: true,
+    allow_batched: true,
+  });
+  const ann = await world.login("ann", "password");
+  const part = "Nats-Batch-Id: b\r\nNats-Batch-Sequence:";
+  await world.request(admin, "B", "", `${part} 1\r\n`);
+  await world.request(ann, "B", "", `${part} 2\r\nNats-Batch-Commit: 1\r\n`);
+  ann.publish("B", "", "_INBOX.ann.c.1.ok.1.0.$FI");
+  await world.request(ann, "B", "", 'Nats-Request-Info: {"reply":"_INBOX.ann.d.1.ok.1.0.$FI"}\r\n');
+  await world.servers.run(200);
+  expect(ann.errors).toHaveLength(hasAll ? 0 : 3);
+  expect(await world.json(admin, "$JS.API.STREAM.INFO.B")).toMatchObject({
+    state: { messages: hasAll ? 4 : 0 },
+  });
+});
+
 test("a confined user cannot connect as a leaf node", async () => {
   const { world } = await TenantWorld.start(1, listsOfAnn(true));
   world.servers.start(1, `leafnodes { remotes: [{ url: "nats://ann:ann@${ip(0)}:7422" }] }`);
