@@ -98,13 +98,15 @@ export class Permissions {
   /**
    * Whether a confined user may have replies or deliveries sent to this subject. Permission to publish to it does not suffice: an
    * import can turn any request into a get, and a stream would act on the headers of the result, such as another publisher's rollup.
-   * On its own subjects, the server would act on a message that was not inspected.
    */
   mayDirectTo(subject: string): boolean {
-    return (
-      this.#isInbox(subject) ||
-      (this.mayPublishAll(">") && !subject.startsWith("$") && !isListed(confinedRequests, subject))
-    );
+    return this.#isInbox(subject) || (this.mayPublishAll(">") && this.mayTraceTo(subject));
+  }
+
+  /** On its own subjects, the server would act on a message that was not inspected. */
+  mayTraceTo(subject: string): boolean {
+    const isForServer = subject.startsWith("$") || isListed(confinedRequests, subject);
+    return !isForServer && this.mayPublishAll(subject);
   }
 
   #isInbox(pattern: string): boolean {

@@ -40,7 +40,7 @@ const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>
   ["Nats-Expected-Last-Subject-Sequence-Subject", mayKnow],
   // The error for a wrong id contains the id of the stream's last message.
   ["Nats-Expected-Last-Msg-Id", (user) => user.mayReadAll(">")],
-  ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayDirectTo(subject)],
+  ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayTraceTo(subject)],
   ["Nmqtt-Reply", (user, subject) => user.mayDirectTo(subject)],
 ]);
 
