@@ -66,6 +66,13 @@ export function rateLimitsOnly(rates: RateLimits, rateKey?: string): UserLimits 
   return { maxPayload: -1, maxSubscriptions: -1, rates, ...(rateKey ? { rateKey } : {}) };
 }
 
+/** Identifies a user within an account, on every server and across logins. The name beside a bearer JWT is not verified. */
+export function userKeyOf(identity: Identity | null): string {
+  return identity?.oidc === undefined
+    ? (identity?.nkey ?? identity?.claim.name ?? "")
+    : JSON.stringify([identity.oidc.issuer, identity.oidc.subject]);
+}
+
 export function hasSecret({ proof }: Identity): boolean {
   return proof === "secret" || proof === "certificate";
 }

@@ -25,6 +25,7 @@ import { LogThrottle } from "../log-throttle.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
 import { ClientSession } from "./client-session.ts";
 import { InfoLines } from "./info-lines.ts";
+import { MessageIdScopes } from "./message-id-scopes.ts";
 import { PermissionSets } from "./permission-sets.ts";
 import { inspectPublish, type PublishInspector } from "./publish-inspection.ts";
 import type { SessionFactory } from "./session.ts";
@@ -43,7 +44,7 @@ interface SessionBroker
   readonly authenticator: Authenticator;
 }
 
-export interface ClientSessionsDeps extends Pick<Host, "clock" | "random"> {
+export interface ClientSessionsDeps extends Pick<Host, "clock" | "random" | "crypto"> {
   readonly log: Log;
   readonly accounts: AccountRegistry;
   /** The INFO fields common to all clients. The broker derives auth_required, headers and max_payload. */
@@ -178,6 +179,7 @@ export class ClientSessions {
       keepalive: broker.keepalive,
       infoLines: ofWebsockets ? this.#websocketInfoLines : this.#infoLines,
       permissionSets: this.#permissionSets,
+      messageIds: new MessageIdScopes(this.#deps.crypto),
       admissions: broker.admissions,
       get limits(): BrokerLimits {
         return broker.limits;

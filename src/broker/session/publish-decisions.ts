@@ -2,13 +2,14 @@
 // Clients of every protocol share this code.
 
 import { unreachable } from "../../base/assert.ts";
-import { byteTextAt, readableText } from "../../base/byte-text.ts";
+import { byteTextAt, byteTextBytes, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import type { Admission } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
@@ -16,7 +17,7 @@ import { announcedSize } from "./protocol-errors.ts";
 import { allowed, type Inspection } from "./publish-inspection.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
-type Publisher = Client & { readonly connection: Connection };
+type Publisher = Client & { readonly connection: Connection; readonly admission: Admission };
 
 export function textOf(op: PendingOp, start: number, length: number): string {
   return utf8Text(op.bytes.subarray(start, start + length));
@@ -44,7 +45,7 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
   const result = inspect(deps, session, op, subject);
   switch (result.kind) {
     case "allowed":
-      return deps.traces.publish(session, op, subject, refusalsOf(deps, session));
+      return publishAllowed(deps, session, op, subject);
     case "replyDenied":
       refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
       return null;
@@ -65,6 +66,44 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
     default:
       return unreachable(result);
   }
+}
+
+function publishAllowed(
+  deps: SessionDeps,
+  session: Publisher,
+  op: PendingOp,
+  subject: string,
+): string | null {
+  const headers = scopedHeaders(deps, session, op);
+  // A linked server would close the link on an oversized message.
+  if (
+    headers !== undefined &&
+    op.bodyLength - op.headerLength + headers.length >
+      session.admission.slotLimitsIn(session.account).maxPayload
+  ) {
+    refusePublish(
+      deps,
+      session,
+      readableText(subject),
+      " - the prefix of its message id exceeds the maximum payload",
+    );
+    return null;
+  }
+  return deps.traces.publish(session, op, { subject, headers }, refusalsOf(deps, session));
+}
+
+/** Returns undefined if the headers stay as they are. MQTT scopes ids earlier, because it also stores and repeats messages. */
+function scopedHeaders(
+  deps: SessionDeps,
+  session: Publisher,
+  op: PendingOp,
+): Uint8Array | undefined {
+  if (session.kind === "mqtt" || !session.permissionSet?.permissions.isConfined) {
+    return undefined;
+  }
+  const sent = byteTextAt(op.bytes, op.headerStart, op.headerLength);
+  const scoped = deps.messageIds.apply(session, sent);
+  return scoped === sent ? undefined : byteTextBytes(scoped);
 }
 
 function inspect(

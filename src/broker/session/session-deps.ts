@@ -14,6 +14,7 @@ import type { ImportRouting } from "../imports/import-routing.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { InfoLines } from "./info-lines.ts";
+import type { MessageIdScopes } from "./message-id-scopes.ts";
 import type { PermissionSets } from "./permission-sets.ts";
 import type { PublishInspector } from "./publish-inspection.ts";
 
@@ -96,6 +97,7 @@ export interface SessionDeps {
   readonly admissions: Admissions;
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
+  readonly messageIds: MessageIdScopes;
   readonly inspect: PublishInspector;
   /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;

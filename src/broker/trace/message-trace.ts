@@ -95,6 +95,12 @@ const payloadTooLarge = "maximum payload exceeded";
 /** The prefix of a reply subject that crosses gateways. */
 const gatewayReplyPrefix = /^_GR_\..{6}\..{6}\.(?=.)/s;
 
+/** A publish's subject after mappings, and its headers if they were changed. */
+interface Rewritten {
+  readonly subject: string;
+  readonly headers: Uint8Array | undefined;
+}
+
 export class MessageTraces {
   accountClient: TracePublisher | null = null;
   readonly #delivery: InternalDelivery;
@@ -107,15 +113,16 @@ export class MessageTraces {
 
   /**
    * Performs a client's opKind.traced publish, whether or not it ends up being traced. Returns the subject under which it was
-   * delivered, "" if it was not to be delivered, or null if it was denied. `subject` is the one after mappings.
+   * delivered, "" if it was not to be delivered, or null if it was denied.
    */
   publish(
     session: PublishingClient,
     op: PendingOp,
-    subject: string,
+    rewritten: Rewritten,
     refusals: PublishRefusals,
   ): string | null {
-    const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
+    const { subject, headers } = rewritten;
+    const block = headers ?? op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
     const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
@@ -124,7 +131,12 @@ export class MessageTraces {
         return null;
       case "untraced": {
         const { slot } = session.connection;
-        const result = this.#delivery.fabric.publishTraced(slot, subject, true, validated.headers);
+        const result = this.#delivery.fabric.publishTraced(
+          slot,
+          subject,
+          true,
+          validated.headers ?? headers,
+        );
         this.#traceRefusal(result, subject, reply, refusals);
         return result < 0 ? null : subject;
       }
@@ -135,7 +147,7 @@ export class MessageTraces {
           op.bodyLength,
           published,
         );
-        const delivered = this.#follow(session, record, validated, op, subject, refusals);
+        const delivered = this.#follow(session, record, validated, op, rewritten, refusals);
         this.#send(session.account, validated, record, refusals);
         return delivered;
       }
@@ -304,14 +316,14 @@ export class MessageTraces {
     record: TraceRecord,
     { wanted: { isOnly }, destination }: Traced,
     op: PendingOp,
-    subject: string,
+    { subject, headers: changed }: Rewritten,
     refusals: PublishRefusals,
   ): string | null {
     const { account } = session;
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
     const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
     const bodyStart = op.headerStart + op.headerLength;
-    const headers = op.bytes.slice(op.headerStart, bodyStart);
+    const headers = changed ?? op.bytes.slice(op.headerStart, bodyStart);
     const body = isOnly ? op.bytes.slice(bodyStart, op.headerStart + op.bodyLength) : noHeaders;
     const { slot } = session.connection;
     const { fabric } = this.#delivery;
@@ -321,7 +333,7 @@ export class MessageTraces {
     const traced = { destination, headers, reply, body };
     const trace = new DeliveryTrace(this.#routing.deps, record, slot, traced);
     const target = { account, subject, groups: null };
-    const send = (): number => fabric.publishTraced(slot, subject, !isOnly);
+    const send = (): number => fabric.publishTraced(slot, subject, !isOnly, changed);
     const result = isOnly ? send() : trace.watchPublish(target, send);
     if (result < 0) {
       const outcome =

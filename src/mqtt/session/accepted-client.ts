@@ -1,6 +1,7 @@
 // Runs an MQTT connection from its authentication on: it finds or creates the client's session, dispatches its packets, and on
 // close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
 
+import { userKeyOf } from "../../auth/identity.ts";
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
@@ -27,7 +28,7 @@ import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
-import { isRestricted, mayTakeOver, userKeyOf } from "./session-ownership.ts";
+import { isRestricted, mayTakeOver } from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
@@ -429,6 +430,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     }
     const message = {
       ...this.#will.message,
+      lines: deps.sessions.messageIds.apply(this.session, this.#will.message.lines),
       subject: deps.broker.imports.mappedSubject(account, this.#will.message.subject),
     };
     const subject = readableText(message.subject);

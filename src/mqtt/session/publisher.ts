@@ -100,7 +100,9 @@ export class Publisher {
     const { home } = this.#device;
     const { deps } = this.#device.session;
     const now = deps.clock.wallMillis();
-    const message = withDeathTime(messageOf(packet, this.#topicOf(packet), now), now);
+    const sent = withDeathTime(messageOf(packet, this.#topicOf(packet), now), now);
+    const lines = deps.sessions.messageIds.apply(this.#device.session, sent.lines);
+    const message = lines === sent.lines ? sent : { ...sent, lines };
     if (message.qos === 2 && deps.options().rejectsQos2Publish) {
       throw new PacketError(reasonCode.qosNotSupported, "QoS=2 is disabled for PUBLISH messages");
     }

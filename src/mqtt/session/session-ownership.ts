@@ -1,19 +1,12 @@
 // Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
 
-import type { Identity } from "../../auth/identity.ts";
+import { type Identity, userKeyOf } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type { Client } from "../../broker/session/client.ts";
 import { matches } from "../../subjects/overlap.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 
 type User = Pick<Client, "identity" | "permissionSet">;
-
-/** Identifies a user within an account, on every server and across logins. The name beside a bearer JWT is not verified. */
-export function userKeyOf(identity: Identity | null): string {
-  return identity?.oidc === undefined
-    ? (identity?.nkey ?? identity?.claim.name ?? "")
-    : JSON.stringify([identity.oidc.issuer, identity.oidc.subject]);
-}
 
 /** Whether the user's rule allows a client id that the client has chosen. */
 export function isClientIdAllowed({ mqttClientIds }: Identity, clientId: string): boolean {

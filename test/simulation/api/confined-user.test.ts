@@ -232,6 +232,34 @@ test.each([false, true])("batches require permission for every subject: %p", asy
   });
 });
 
+test.each(["", "Nats-Trace-Dest: jobs.ann.t\r\n"])(
+  "message ids are separate for each user, on every server: %j",
+  async (more) => {
+    const { world, admin } = await TenantWorld.start(3, listsOfAnn(true));
+    const write = async (user: string, headers: string) =>
+      (await world.json(await world.login(user, "token"), `orders.${user}.k`, "m", headers))["seq"];
+    const id = "Nats-Msg-Id: 1\r\n";
+    expect([
+      await write("ann", id + more),
+      await write("ann", "Nats-Msg-Id:1\r\n"),
+      await write("bob", id),
+      (await world.json(admin, "orders.k", "m", id))["seq"],
+    ]).toEqual([1, 1, 2, 3]);
+  },
+);
+
+test("the prefix of a message id applies to the expected id, and counts as payload", async () => {
+  const lists = '{ publish: "orders.>", confined: true }';
+  const { world } = await TenantWorld.start(1, lists, 1, "limits: { max_payload: 4000 }");
+  const ann = await world.login("ann", "password");
+  await world.json(ann, "orders.k", "m", "Nats-Msg-Id: 1\r\n");
+  expect(await world.request(ann, "orders.k", "m".repeat(3970), "Nats-Msg-Id: 2\r\n")).toBeNull();
+  expect(ann.errors.join()).toContain("Permissions Violation");
+  expect(await world.json(ann, "orders.k", "m", "Nats-Expected-Last-Msg-Id: 1\r\n")).toMatchObject({
+    seq: 2,
+  });
+});
+
 test("a confined user cannot connect as a leaf node", async () => {
   const { world } = await TenantWorld.start(1, listsOfAnn(true));
   world.servers.start(1, `leafnodes { remotes: [{ url: "nats://ann:ann@${ip(0)}:7422" }] }`);

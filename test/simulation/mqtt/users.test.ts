@@ -72,3 +72,23 @@ test("the response topic and properties of a confined user's messages and wills 
     state: { subjects: { "bob.k": 1, "ann.k": 2, "ann.will": 1 } },
   });
 });
+
+test("the ids of a confined user's messages and wills do not suppress another's message", async () => {
+  const world = await MqttWorld.start("one server", "", users);
+  const admin = await world.nats("admin");
+  await world.request(admin, "$JS.API.STREAM.CREATE.S", { name: "S", subjects: ["ann.>"] });
+  const properties = `\x26${field("Nats-Msg-Id")}${field("1")}`;
+  for (const name of ["eve", "admin"]) {
+    const topic = `ann/${name}`;
+    const device = await world.connect(name, { user: name, level: 5, will: { topic, properties } });
+    await world.say(
+      device,
+      ...[0, 1, 2].map((qos) => publish(topic, "m", { level: 5, qos, properties })),
+    );
+    device.drop();
+    await world.run();
+  }
+  expect(
+    await world.request(admin, "$JS.API.STREAM.INFO.S", { subjects_filter: ">" }),
+  ).toMatchObject({ state: { subjects: { "ann.eve": 1, "ann.admin": 1 } } });
+});

@@ -309,6 +309,7 @@ export function openRig(makeFabric: () => Fabric, changes: Partial<Options> = {}
     clock: time,
     timers: time,
     random,
+    crypto,
     log,
     limits: brokerLimitsOf(options),
     memoryBudget: new MemoryBudget(options.memoryBudget ?? undefined),
