@@ -2,6 +2,8 @@
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../src/base/bytes.ts";
+import { checksumModule } from "../../../src/host/wasm-modules.ts";
+import { Checksum } from "../../../src/wasm/checksum.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedSocket } from "../host/simulated-socket.ts";
@@ -80,6 +82,8 @@ function watchCopies(): Map<string, number> {
 }
 
 test("a replicated large publish is copied once per hop", async () => {
+  // The servers that earlier tests killed may still hold all of the shared instance's memory.
+  spyOn(Checksum, "shared").mockReturnValue(new Checksum(checksumModule()));
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {
     const leader = await createBucket(cluster, { num_replicas: 3 });
