@@ -51,7 +51,7 @@ class Remembered {
   // 24: a list ordered by age, oldest first
   previousOld: u32;
   nextOld: u32;
-  /** The slot that the request arrived on. It may have been closed since. */
+  /** The slot that the request arrived on. See `forgetOrigin` for one that is closed. */
   origin: Slot | null;
   /** The response returns over the route as it is, and the wrap is unused: see `rememberForHub`. */
   isForHub: u32;
@@ -162,6 +162,22 @@ export function forgetRepliesOf(account: Account): void {
     if (record.account == account) {
       forget(record);
     }
+  }
+}
+
+/** Keeps the responses that were meant for a closing link from the next connection in its slot. */
+export function forgetOrigin(slot: Slot): void {
+  // A server with gateways uses only the origins that are routes.
+  if (slot.kind == 0 || (slot.kind != KIND_ROUTE && hasGateways())) {
+    return;
+  }
+  let address: usize = oldest;
+  while (address != 0) {
+    const record = changetype<Remembered>(address);
+    if (record.origin == slot) {
+      record.origin = null;
+    }
+    address = record.nextOld;
   }
 }
 

@@ -35,6 +35,7 @@ import { countIn } from "./fast-publish";
 import { isForged } from "./forged-replies";
 import {
   checkReplyInterest,
+  forgetOrigin,
   forgetPeer,
   PASSED_ON,
   rememberForHub,
@@ -118,6 +119,7 @@ export function divertAccount(index: u32, account: Account, to: u32): void {
 export function leaveLinks(slot: Slot): void {
   endAdvertising(slot);
   forgetPeer(slot);
+  forgetOrigin(slot);
   nameImportGroup(slot.index, 0, 0);
   const cluster = slot.cluster;
   if (cluster != null) {

@@ -3,6 +3,41 @@
 import type { Step } from "./delivery-step.ts";
 
 export const foundByFuzz: readonly (readonly Step[])[] = [
+  // A response is not sent to the route that has taken the slot of the request's route.
+  [
+    { kind: "open", client: 0, options: {} },
+    {
+      kind: "link",
+      link: 2,
+      account: 0,
+      of: 1,
+      cluster: "",
+      headers: false,
+      takesOrigin: true,
+      act: { does: "say", bytes: "LMSG $HUB ACC0 a c 0 1\r\nx\r\n", cuts: [] },
+    },
+    {
+      kind: "link",
+      link: 2,
+      account: 0,
+      of: 1,
+      cluster: "",
+      headers: false,
+      takesOrigin: true,
+      act: { does: "go" },
+    },
+    {
+      kind: "link",
+      link: 1,
+      account: 0,
+      of: 1,
+      cluster: "",
+      headers: false,
+      takesOrigin: true,
+      act: { does: "want", subject: "a", queue: "", weight: 1 },
+    },
+    { kind: "bytes", client: 0, bytes: "PUB c 1\r\nx\r\n", cuts: [] },
+  ],
   // A lone carriage return separates the arguments of SUB.
   [
     { kind: "open", client: 4, options: {} },

@@ -12,7 +12,7 @@ interface Remembered {
   readonly reply: string;
   readonly wrap: string;
   readonly until: number;
-  readonly origin: SlotIndex;
+  readonly origin: PlainSlot;
 }
 
 export class PlainGatewayReplies {
@@ -62,7 +62,7 @@ export class PlainGatewayReplies {
       account,
       reply,
       wrap,
-      origin,
+      origin: this.#state.slot(origin),
       until: this.#state.now + latelyMillis,
     });
   }
@@ -108,10 +108,14 @@ export class PlainGatewayReplies {
     return null;
   }
 
+  #isOpen(slot: PlainSlot): boolean {
+    return this.#state.slots.get(slot.index) === slot;
+  }
+
   /** The route on which the hub's copy of a response returns to the server that mapped the request. */
   routeToHub(account: AccountIndex, subject: string): PlainSlot | null {
     const known = this.#find(account, subject);
-    const back = known?.wrap === "" ? this.#state.slots.get(known.origin) : undefined;
+    const back = known?.wrap === "" && this.#isOpen(known.origin) ? known.origin : undefined;
     const isUsable =
       back?.link?.kind === linkKind.route &&
       (back.link.namesAccount || back.options.account === account);
@@ -135,13 +139,13 @@ export class PlainGatewayReplies {
   }
 
   /** A leaf node's link that advertises `_GR_.>`: the one that the request came from, or else a hub. */
-  #linkToGateways(account: AccountIndex, origin: SlotIndex, subject: string): PlainSlot | null {
+  #linkToGateways(account: AccountIndex, origin: PlainSlot, subject: string): PlainSlot | null {
     const links = this.#state.interest
       .ofAccount(account)
       .filter((one) => one.subject === "_GR_.>" && one.primary === null)
       .filter(({ source }) => source === linkKind.hub || source === linkKind.leaf);
     const found =
-      links.find((one) => one.slot === origin) ??
+      links.find((one) => one.slot === origin.index && this.#isOpen(origin)) ??
       links.find(({ source }) => source === linkKind.hub);
     const slot = found === undefined ? null : this.#state.slot(found.slot);
     return slot === null || this.#state.permissionsOf(slot)?.deniesDelivery(subject) ? null : slot;
