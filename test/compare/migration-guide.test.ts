@@ -34,9 +34,9 @@ class Site implements AsyncDisposable {
     using held = new HeldPorts();
     this.#members = members.map((one) => ({
       ...one,
-      route: held.takeUnassigned(),
-      gateway: held.takeUnassigned(),
-      leaf: held.takeUnassigned(),
+      route: held.take(),
+      gateway: held.take(),
+      leaf: held.take(),
     }));
     this.present = [...members.keys()];
   }

@@ -38,7 +38,7 @@ function start(more = ""): Promise<ServerProcess> {
 
 async function startCluster(resources: AsyncDisposableStack): Promise<ServerProcess[]> {
   const held = new HeldPorts();
-  const ports = [held.takeUnassigned(), held.takeUnassigned(), held.takeUnassigned()];
+  const ports = [held.take(), held.take(), held.take()];
   held[Symbol.dispose]();
   const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
   const servers: ServerProcess[] = [];

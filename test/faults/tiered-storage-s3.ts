@@ -112,7 +112,7 @@ function storeCommand(program: string, port: number, ports: HeldPorts): readonly
       `-s3.port=${port}`,
       "-s3.port.iceberg=0",
     ],
-    ...[...others, "s3.port.grpc"].map((flag) => `-${flag}=${ports.takeUnassigned()}`),
+    ...[...others, "s3.port.grpc"].map((flag) => `-${flag}=${ports.take()}`),
   ];
 }
 
@@ -134,10 +134,7 @@ class Scenario implements AsyncDisposable {
 
   constructor(replicas: number, store: Daemon, endpoint: string) {
     const held = new HeldPorts();
-    const ports = Array.from({ length: replicas }, () => [
-      held.takeUnassigned(),
-      held.takeUnassigned(),
-    ]);
+    const ports = Array.from({ length: replicas }, () => [held.take(), held.take()]);
     held[Symbol.dispose]();
     const name = `R${replicas}`;
     const routes = ports.map(([, route]) => `"nats://127.0.0.1:${route}"`);
@@ -302,7 +299,7 @@ class Scenario implements AsyncDisposable {
 
 async function testWith(program: string): Promise<void> {
   const held = new HeldPorts();
-  const port = held.takeUnassigned();
+  const port = held.take();
   const command = storeCommand(program, port, held);
   held[Symbol.dispose]();
   await using store = new Daemon(command, join(directory, "s3.log"));

@@ -12,31 +12,12 @@ export interface Settings {
   readonly previousKey?: string;
 }
 
-/** Route ports are below the ephemeral range, so that no other history's socket takes one while its server is down. */
-const [firstPort, portCount] = [20_000, 10_000];
-let takenPorts = process.pid * 500;
-
-function freePort(): number {
-  for (let left = portCount; left > 0; left--) {
-    const port = firstPort + (takenPorts++ % portCount);
-    try {
-      Bun.listen({ hostname: "127.0.0.1", port, socket: { data: () => undefined } }).stop(true);
-      return port;
-    } catch {
-      // Another program uses the port.
-    }
-  }
-  throw new Error("no port is free");
-}
-
 export class HistoryDeployment extends Deployment {
-  override readonly routePorts: readonly number[];
   settings: Settings;
 
   constructor(root: string, settings: Settings) {
     super(root, { servers: settings.names.length === 1 ? 1 : 3 });
     this.settings = settings;
-    this.routePorts = settings.names.map(freePort);
   }
 
   /** User a has the streams of the history, user b the restored backups, and user s the system account. */

@@ -1,27 +1,24 @@
-// Reserves free ports for servers that must know each other's ports before they start. The ports are held until all are chosen,
-// because the kernel reuses a released port for the next request about once in a few thousand times.
+// Chooses free ports for servers whose ports must be known before they start. The ports are held until all are chosen.
 
 /** Linux and macOS assign only higher ports to outgoing connections and to listeners on port 0. */
 const unassigned = { first: 20_000, count: 12_000 } as const;
-const maxAttempts = 100;
+const maxAttempts = 1000;
+/** Ports are taken in sequence, so that a process does not reuse the port of a server that is down. Each process starts elsewhere. */
+let nextOffset = process.pid * 997;
 
 export class HeldPorts implements Disposable {
   readonly #listeners: Bun.TCPSocketListener[] = [];
-
-  take(): number {
-    return this.#listen(0);
-  }
 
   /** For a peer that must be unreachable: while the port is held, every connection to it is closed at once. */
   takeClosing(): number {
     return this.#listen(0, (socket) => socket.terminate());
   }
 
-  /** For a server that restarts: no other socket is given this port while the server is down. */
-  takeUnassigned(): number {
+  /** The kernel gives this port to no other socket before the server starts, or while it is down. */
+  take(): number {
     for (let attempt = 1; ; attempt++) {
       try {
-        return this.#listen(unassigned.first + Math.floor(Math.random() * unassigned.count));
+        return this.#listen(unassigned.first + (nextOffset++ % unassigned.count));
       } catch (failure) {
         if (attempt === maxAttempts) {
           throw failure;
