@@ -1,5 +1,5 @@
-// Implements the `tier` command, which lists the streams in the bucket of tiered storage, restores them, or releases a copy. A running
-// server does the work, for the account that the command logs in to.
+// Implements the `tier` command, which lists, uploads and restores the streams in the bucket of tiered storage, or releases a copy. A
+// running server does the work, for the account that the command logs in to.
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
@@ -32,19 +32,22 @@ const copyFlag = {
 
 export const tierCommand: Command = {
   name: "tier",
-  summary: "list or restore the streams in the bucket of tiered storage",
+  summary: "list, upload or restore the streams in the bucket of tiered storage",
   forms: [
     "list [--json]",
+    "upload STREAM",
     "restore STREAM [--copy ID | --latest] [--as NAME] [--subjects LIST] [flags]",
     "restore --all [--latest] [flags]",
     "release STREAM --copy ID [--force]",
   ],
   description: `list shows the account's streams in the bucket of the server's tiered_storage block. restore creates a stream and its
 durable consumers from the bucket, up to its last upload, without downloading its messages. release permanently deletes a
-copy whose servers no longer exist, and the objects that no other copy uses.`,
+copy whose servers no longer exist, and the objects that no other copy uses. upload brings the bucket up to date with a
+running stream at once.`,
   flags: loginFlags,
   actions: {
     list: [jsonFlag],
+    upload: [],
     restore: [
       { names: ["all"], help: "restore every stream in the bucket that the account does not have" },
       copyFlag,
@@ -101,7 +104,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const task = taskOf(line);
   using login = await logIn(deps.host, task.flags);
   try {
-    const perform = task.action === "list" ? list : task.action === "restore" ? restore : release;
+    const perform = { upload, restore, release }[task.action] ?? list;
     await perform(task, askerOf(login, deps.host), deps);
     return 0;
   } catch (failure) {
@@ -145,7 +148,7 @@ function askerOf({ client, prefix }: Login, { timers }: Host): Ask {
     const probe = async (): Promise<void> => {
       const malformed = { ...request, payload: utf8Bytes("{"), timeoutMillis: probeMillis };
       if (!(await client.request(malformed)).ok) {
-        unknown.reject(new Error("no reply: the server may run a release without tiered storage"));
+        unknown.reject(new Error("no reply: the server may run a release without this command"));
       }
     };
     using _timer = timers.after(probeMillis, () => void probe());
@@ -216,6 +219,11 @@ function table(rows: readonly (readonly string[])[]): string {
   const line = (row: readonly string[]): string =>
     row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("  ");
   return rows.map((row) => `${line(row).trimEnd()}\n`).join("");
+}
+
+async function upload({ stream }: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
+  const reply = await ask(`STREAM.TIER.UPLOAD.${stream}`, {});
+  print(`uploaded ${printable(stream)} up to sequence ${reply.number("last_seq", 0)}\n`);
 }
 
 async function restore(command: Task, ask: Ask, { print }: CommandOutput): Promise<void> {
@@ -313,10 +321,13 @@ async function restoreOne(
     const isOverlap = failure instanceof Refusal && failure.errCode === apiErrorCode.subjectOverlap;
     throw isOverlap ? new Refusal(`${failure.message}; choose others with --subjects`) : failure;
   });
+  let reported = 0;
   while (!status.boolean("done", false)) {
-    print(
-      `read ${status.number("restored_objects", 0)} of ${status.number("objects", 0)} indexes\n`,
-    );
+    const restored = status.number("restored_objects", 0);
+    if (restored > reported) {
+      print(`read ${restored} of ${status.number("objects", 0)} indexes\n`);
+      reported = restored;
+    }
     status = await ask(subject, { restore: status.string("restore", "") });
   }
   for (const key of status.strings("skipped")) {
@@ -351,7 +362,7 @@ async function warnOfNewerMessages(
   const lastSequence = new Fields(info?.object("state") ?? {}).number("last_seq", 0);
   if (lastSequence > restoredSequence) {
     print(
-      `warning: ${printable(original)} is at sequence ${lastSequence}; deleting it loses the messages that the restored stream lacks\n`,
+      `warning: ${printable(original)} is at sequence ${lastSequence}; deleting it loses the messages that the restored stream lacks (run tier upload before the restore)\n`,
     );
   }
 }

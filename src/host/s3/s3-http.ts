@@ -107,7 +107,7 @@ export class HttpRequests implements Disposable {
         return timedOut;
       }
       const isBadFile = session === null && cause instanceof ServerError;
-      return isBadFile ? rejected(cause.message) : unreachable(fetchFailure(cause));
+      return isBadFile ? rejected(cause.message) : unreachable(withTrustHint(fetchFailure(cause)));
     } finally {
       clearTimeout(timer);
       this.#running.delete(controller);
@@ -130,6 +130,12 @@ export class HttpRequests implements Disposable {
     }
     return this.#pool.session;
   }
+}
+
+function withTrustHint(reason: string): string {
+  return /SELF_SIGNED|UNABLE_TO_|unknown authority/.test(reason)
+    ? `${reason} (set ca_file or AWS_CA_BUNDLE to the endpoint's CA certificate)`
+    : reason;
 }
 
 /**

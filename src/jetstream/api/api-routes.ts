@@ -40,7 +40,12 @@ import {
   restoreStream,
   snapshotStream,
 } from "./stream-snapshots.ts";
-import { listTieredStreams, releaseTieredStream, restoreTieredStream } from "./stream-tier.ts";
+import {
+  listTieredStreams,
+  releaseTieredStream,
+  restoreTieredStream,
+  uploadTieredStream,
+} from "./stream-tier.ts";
 import { createStream, deleteStream, purgeStream, streamInfo, updateStream } from "./streams.ts";
 
 export interface Route extends ReplyForm {
@@ -136,6 +141,11 @@ export const routes: readonly Route[] = [
     isAnnounced: true,
   }),
   route("STREAM.TIER.LIST", "stream_tier_list", listTieredStreams, { ...metaInfo, ...ofBucket }),
+  route("STREAM.TIER.UPLOAD.*", "stream_tier_upload", uploadTieredStream, {
+    ...ofBucket,
+    checks: [served, hasNoBody],
+    isIdempotent: () => true,
+  }),
   route("STREAM.TIER.RESTORE.*", "stream_tier_restore", restoreTieredStream, {
     ...ofBucket,
     scope: "meta",

@@ -1,5 +1,5 @@
-// Handles the requests about an account's streams in the bucket of tiered storage: listing them, restoring one, and releasing a copy
-// whose servers no longer exist. A request reaches only the keys below its own account's prefix.
+// Handles the requests about an account's streams in the bucket of tiered storage: listing them, uploading a backlog, restoring a
+// stream, and releasing a copy whose servers no longer exist. A request reaches only the keys below its own account's prefix.
 
 import { readableText } from "../../base/byte-text.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
@@ -50,6 +50,23 @@ export function listTieredStreams(call: ApiCall): void {
       next: next ?? undefined,
     });
   });
+}
+
+/** `STREAM.TIER.UPLOAD.<stream>`. The stream's leader executes the request. */
+export function uploadTieredStream(call: ApiCall): void {
+  const access = call.stream(call.token(3))?.access;
+  if (access?.tiering) {
+    const { lastSequence } = access.store.state;
+    void access.tiering
+      .flush()
+      .then((problem) =>
+        problem === null
+          ? call.answer({ last_seq: lastSequence })
+          : call.refuse(apiErrors.streamGeneral(problem)),
+      );
+  } else if (access !== undefined) {
+    call.refuse(apiErrors.streamGeneral("the stream is not tiered"));
+  }
 }
 
 /** `STREAM.TIER.RESTORE.<stream>` */
@@ -204,6 +221,12 @@ function beginRestore(
     replicas: wanted.num_replicas || (isClustered ? stored.replicas : 1),
     placement: isClustered && !wanted.no_placement ? stored.placement : null,
   };
+  if (config.name !== stored.name && [config.name, stored.name].every(isStoreName)) {
+    const reason =
+      "a key-value or object store cannot be renamed, because its messages' subjects contain its name; restore it on other servers, or under a name without KV_ or OBJ_";
+    call.refuse(apiErrors.streamRestore(reason));
+    return;
+  }
   if (!isStreamSupported(call, config)) {
     return;
   }
@@ -227,6 +250,10 @@ function beginRestore(
     report(call, owner, job);
   });
   context.catalog.restore(changeOf(call, config, false), onReady);
+}
+
+function isStoreName(stream: string): boolean {
+  return stream.startsWith("KV_") || stream.startsWith("OBJ_");
 }
 
 function report(call: ApiCall, id: string, { progress, ended }: RestoreJob): void {

@@ -37,7 +37,7 @@ export interface StreamAccess {
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
   /** Absent or null unless the stream is tiered. */
-  readonly tiering?: { readonly status: TierStatus } | null;
+  readonly tiering?: { readonly status: TierStatus; flush(): Promise<string | null> } | null;
   /** Messages up to this sequence are durable and may be delivered. */
   readonly visibleSequence: number;
   /**

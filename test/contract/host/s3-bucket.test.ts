@@ -295,7 +295,10 @@ describe("HTTPS", () => {
     using client = trusting(s3, authority);
     using other = trusting(s3, stranger.certificate);
     expect(await client.bucket.delete("a")).toBeNull();
-    expect(await other.bucket.delete("a")).toMatchObject({ failure: "unreachable" });
+    expect(await other.bucket.delete("a")).toMatchObject({
+      failure: "unreachable",
+      reason: expect.stringContaining("AWS_CA_BUNDLE"),
+    });
     client.files.set("/ca.pem", stranger.certificate);
     client.settings = { ...client.settings };
     expect(await client.bucket.delete("a")).toMatchObject({ failure: "unreachable" });

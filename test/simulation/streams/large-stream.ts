@@ -275,6 +275,7 @@ export const routeRequests: Readonly<Record<string, Story>> = {
   "META.RESCUE": (stream) => stream.rejected("META.RESCUE", { quorum_needed: 9 }, true),
   "ACCOUNT.>": (stream) => stream.cluster.administrator(0).request("$JS.API.ACCOUNT.OTHER"),
   "STREAM.TIER.LIST": (stream) => stream.rejected("STREAM.TIER.LIST"),
+  "STREAM.TIER.UPLOAD.*": (stream) => stream.rejected("STREAM.TIER.UPLOAD.S"),
   "STREAM.TIER.RESTORE.*": (stream) => stream.rejected("STREAM.TIER.RESTORE.OTHER"),
   "STREAM.TIER.RELEASE.*": (stream) => stream.rejected("STREAM.TIER.RELEASE.S", { copy: "x" }),
   "STREAM.SNAPSHOT.*": async (stream) => {

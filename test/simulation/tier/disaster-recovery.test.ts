@@ -127,6 +127,47 @@ describe.each([1, 3])("with %i servers", (servers) => {
       );
     }));
 
+  test("an upload on request includes the latest messages and acknowledgements", () =>
+    play(servers, async (world) => {
+      await addConsumer(world, "C");
+      await world.publish(3);
+      await drain(world, "S.C", (sequence) => sequence !== 22);
+      await world.publish(1);
+      expect(await tier(world, "upload S")).toBe("0 uploaded S up to sequence 24\n");
+      expect(await copies(world)).toMatchObject([{ last_seq: 24 }]);
+      await loseAll(world);
+      expect(await tier(world, "restore S")).toContain("1 consumer, 24 messages");
+      expect(await drain(world, "S.C")).toEqual([22, 24]);
+    }));
+
+  test("an upload on request fails with a reason, and the stream continues", () =>
+    play(servers, async (world) => {
+      await world.api("STREAM.CREATE.L", { name: "L" });
+      expect(await tier(world, "upload L")).toMatch(/^1 .*not tiered/);
+      expect(await tier(world, "upload M")).toMatch(/^1 .*not found/);
+      world.bucket.isDown = true;
+      await world.publish(1);
+      expect(await tier(world, "upload S")).toStartWith("1 ");
+      world.bucket.isDown = false;
+      await world.publish(1);
+      expect(await tier(world, "upload S")).toContain("up to sequence 22");
+    }));
+
+  test("a key-value store is not restored as another store, in which clients would find no keys", () =>
+    play(servers, async (world) => {
+      await world.api("STREAM.CREATE.KV_a", {
+        name: "KV_a",
+        subjects: ["$KV.a.>"],
+        metadata: keepNothing,
+      });
+      await world.cluster.pause(1000);
+      expect(await tier(world, "upload KV_a")).toContain("up to sequence 0");
+      expect(await tier(world, "restore KV_a --as KV_b --subjects b")).toMatch(
+        /^1 .*cannot be renamed/,
+      );
+      expect(await tier(world, "restore KV_a --as B --subjects b")).toStartWith("0 ");
+    }));
+
   test("a restore needs only read access, and the stream uploads once it may write", () =>
     play(servers, async (world) => {
       const { bucket } = world;

@@ -378,6 +378,6 @@ test("the command waits for a slow bucket, but not for a server that ignores its
     await cluster.pause(3000);
     using _ = cluster.client(0).subscribe("$JS.API.>", () => undefined);
     await cluster.pause(100);
-    expect(await tier(world, "list")).toContain("a release without tiered storage");
+    expect(await tier(world, "list")).toContain("a release without this command");
   });
 });

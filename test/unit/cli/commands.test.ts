@@ -26,7 +26,7 @@ test.each(commands.map(({ name }) => name))(
 );
 
 test.each([
-  ["tier lst", "tier needs one of: list, restore, release (did you mean list?)"],
+  ["tier lst", "tier needs one of: list, upload, restore, release (did you mean list?)"],
   ["tier list --force", "--force does not apply to tier list"],
   ["tier restore --all --as B", "--all and --as cannot be combined"],
   ["tier restore --all=false", "missing argument STREAM"],

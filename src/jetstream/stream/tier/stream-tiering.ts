@@ -161,6 +161,18 @@ export class StreamTiering implements Disposable {
     this.#uploader?.uploadNow();
   }
 
+  /** Brings the bucket up to date with the leader's present messages and consumers. Resolves to null, or to the reason for a failure. */
+  async flush(): Promise<string | null> {
+    const { store } = this.#deps.stream;
+    const { lastSequence } = store.state;
+    const uploader = this.#uploader;
+    await uploader?.finish();
+    await this.#consumers?.flush();
+    const root = uploader === this.#uploader ? uploader?.keeper?.published : null;
+    const isComplete = root && store.nextPresent(root.summary.lastSequence + 1) > lastSequence;
+    return this.status.problem ?? (isComplete ? null : "the upload was interrupted; try again");
+  }
+
   /** Called before the server stops. Resolves when the backlog is uploaded or cannot be. Returns null if there is nothing to wait for. */
   finishUploads(): Promise<void> | null {
     const { stream, tier, storage } = this.#deps;

@@ -113,7 +113,7 @@ export class Uploader implements Disposable {
   /** The replicas have been asked for the damaged objects from this sequence on, and are asked for the next one at this time. */
   #repairBelow = never;
   #repairMillis = 0;
-  /** Set while the server is stopping. `failures` is the count at the start. */
+  /** Set while a caller of `finish` waits. `failures` is the count at the start. */
   #finishing: (PromiseWithResolvers<void> & { readonly failures: number }) | null = null;
   #hasFinished = false;
 
@@ -160,6 +160,10 @@ export class Uploader implements Disposable {
     const isStuck = this.#startProblem !== null || (this.#wake === null && this.problem !== null);
     if (isStuck || this.#term.isOver) {
       return null;
+    }
+    if (this.#finishing !== null && this.#hasFinished) {
+      // The manifest that is being written does not cover the latest messages.
+      return this.#finishing.promise.then(() => this.finish() ?? undefined);
     }
     this.#finishing ??= { ...Promise.withResolvers<void>(), failures: this.#deps.counts.failures };
     for (const lane of this.#lanes) {
