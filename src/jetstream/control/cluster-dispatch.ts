@@ -35,6 +35,8 @@ const pauseMillisPerRequest = 0.01;
 const graceMillis = 500;
 /** How long a stopping server waits for the requests that it owns or executes. */
 const maxRetireMillis = 1000;
+/** A server that has announced its stop gets no offers for this long, unless its subscription interest ends earlier. */
+const stoppedMillis = 1000;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
 
@@ -75,6 +77,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   /** Offered to another server, by attempt id. */
   readonly #offered: Map<string, { owned: Owned; peer: PeerId; isRedirected: boolean }> = new Map();
   readonly #running: Set<Running> = new Set();
+  /** The servers that have announced their stop while their subscription interest remains, with the time of that. */
+  readonly #stopped: Map<PeerId, number> = new Map();
   #retryTimer: Disposable | null = null;
   #watchTimer: Disposable | null = null;
   #requests = 0;
@@ -97,23 +101,22 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#advertisement = systemClient.subscribe(subject, { deliver: () => undefined });
   }
 
-  /** Leaves further requests to other servers. Resolves when the requests that it has are finished, or after `maxRetireMillis`. */
-  async retire(): Promise<void> {
+  /** Leaves further requests to other servers. The result says whether to keep waiting for the requests that this server has. */
+  retire(): () => boolean {
     this.#isRetiring = this.#advertisement !== null;
     this.#advertisement?.[Symbol.dispose]();
     this.#advertisement = null;
-    for (
-      let waited = 0;
-      this.#requests + this.#running.size > 0 && waited < maxRetireMillis;
-      waited += minRetryMillis
-    ) {
-      await new Promise<void>((resolve) => this.#deps.timers.after(minRetryMillis, resolve));
-    }
+    const { clock } = this.#deps;
+    const endMillis = clock.monotonicMillis() + maxRetireMillis;
+    return () => this.#requests + this.#running.size > 0 && clock.monotonicMillis() < endMillis;
   }
 
-  /** Fails the requests that this server still owns. */
+  /** Fails the requests that this server still owns, and declines the offers that are on their way to it. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
+    for (const peer of this.#running.size === 0 ? this.#deps.linked() : []) {
+      this.#post(peer, { stopped: this.#deps.self });
+    }
     const resources = [this.#subscription, this.#advertisement, this.#retryTimer, this.#watchTimer];
     for (const resource of resources) {
       resource?.[Symbol.dispose]();
@@ -233,12 +236,27 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 
   #takesOffers(peer: PeerId): boolean {
+    return this.#isSubscribed(peer) && !this.#stopped.has(peer);
+  }
+
+  #isSubscribed(peer: PeerId): boolean {
     return this.#deps.systemClient.hasListener(peerPrefix + peer);
+  }
+
+  /** The notice follows the server's last response, so it has executed none of the remaining offers. */
+  #onStopped(stopped: PeerId): void {
+    this.#stopped.set(stopped, this.#deps.clock.monotonicMillis());
+    this.#watch();
+    for (const [id, { peer }] of this.#offered) {
+      if (peer === stopped) {
+        this.#responded(id, { kind: "retry" });
+      }
+    }
   }
 
   /** A server whose route has closed in this turn takes no offers either, although it still counts as reachable. */
   #isLegacy(peer: PeerId): boolean {
-    return !this.#takesOffers(peer) && this.#deps.systemClient.hasListener(framesPrefix + peer);
+    return !this.#isSubscribed(peer) && this.#deps.systemClient.hasListener(framesPrefix + peer);
   }
 
   // --- as the executor
@@ -303,10 +321,20 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       this.#watchTimer = null;
       this.#checkOffers();
       this.#checkRunning();
-      if (this.#offered.size + this.#running.size > 0) {
+      this.#checkStopped();
+      if (this.#offered.size + this.#running.size + this.#stopped.size > 0) {
         this.#watch();
       }
     });
+  }
+
+  #checkStopped(): void {
+    const now = this.#deps.clock.monotonicMillis();
+    for (const [peer, sinceMillis] of this.#stopped) {
+      if (!this.#isSubscribed(peer) || now - sinceMillis > stoppedMillis) {
+        this.#stopped.delete(peer);
+      }
+    }
   }
 
   /** A server that failed may have executed the request, so only a read or an idempotent creation is sent again. */
@@ -353,13 +381,18 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   #receive(text: string): void {
     const parsed = parseJsonObject(text);
-    const { id, from, isLate, request, response }: JsonObject = parsed.ok ? parsed.value : {};
+    const { id, from, isLate, request, response, stopped }: JsonObject = parsed.ok
+      ? parsed.value
+      : {};
+    if (isPeerId(stopped)) {
+      this.#onStopped(stopped);
+    }
     if (typeof id !== "string") {
       return;
     }
     if (isResponse(response)) {
       this.#responded(id, response);
-    } else if (typeof from === "string" && /^[\w-]+$/.test(from) && isRequest(request)) {
+    } else if (isPeerId(from) && isRequest(request)) {
       this.#consider(request, isLate === true, (result) =>
         this.#post(from, { id, response: result }),
       );
@@ -380,6 +413,10 @@ function sizeOf({ operation }: RoutedRequest): number {
 }
 
 const isText = (value: unknown): value is string => typeof value === "string";
+
+function isPeerId(value: unknown): value is PeerId {
+  return isText(value) && /^[\w-]+$/.test(value);
+}
 
 function isRequest(value: unknown): value is RoutedRequest {
   const { scope, account, stream, operation }: JsonObject = isJsonObject(value) ? value : {};

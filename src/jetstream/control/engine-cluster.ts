@@ -308,13 +308,18 @@ export class EngineCluster {
   /** Transfers this server's leaderships where possible, and accepts none from the balancer any more. It may be called again. */
   async handOver(): Promise<void> {
     this.#timedServices.dispose();
-    await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
+    await this.#transfer.all(() => this.#replicas.replicated(), this.#service.meta.group);
   }
 
   /** Call after `handOver`, when the API accepts no more requests. Nothing more is written once the promise resolves. */
   async stop(): Promise<void> {
-    await this.dispatch.retire();
-    const replicas = [...this.#replicas.replicated()].map(({ local }) => local);
+    const all = (): readonly LocalReplica[] => [...this.#replicas.replicated()];
+    const kept = new Set(
+      all().flatMap((one) => (one.replicated.group?.isLeading ? one.local : [])),
+    );
+    const isBusy = this.dispatch.retire();
+    await this.#transfer.all(() => all().filter(({ local }) => !kept.has(local)), null, isBusy);
+    const replicas = all().map(({ local }) => local);
     await this.#transfer.holdAll([...this.#replicas.standalone(), ...replicas]);
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();

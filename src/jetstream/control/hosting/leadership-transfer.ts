@@ -19,6 +19,8 @@ const drainMillis = 60;
 const transferMillis = 1500;
 /** How long a stopping server waits for its streams to have other leaders. */
 const maxStopMillis = 3000;
+/** A stopping server hands one stream over this often in a row. Servers that stop together would pass it back and forth. */
+const maxStopTransfers = 2;
 /** A leader that was just elected gets this long to start its stream, whose messages cannot be held for a handover before. */
 const maxStartMillis = 500;
 const pollMillis = 10;
@@ -171,25 +173,40 @@ export class LeadershipTransfer {
     }
   }
 
-  /** For a server that stops. Resolves when other servers lead all groups that can have another leader, or after a timeout. */
-  async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
-    const leaving = [...replicas].filter((one) => this.begin(one));
-    const groups = leaving.map((one) => one.replicated.group);
-    if (meta?.transferLeadership()) {
-      groups.push(meta);
-    }
-    const isHolding = (): boolean => leaving.length > 0 && this.#holding.heldBytes > 0;
-    await this.#while(() => {
-      for (const one of leaving) {
-        const { group } = one.replicated;
-        // A step-down may have returned the leadership to this server.
-        if (group?.isLeading && this.#handovers.get(one.local)?.term !== group.term) {
-          this.begin(one);
-        }
+  /**
+   * For a server that stops. Resolves when other servers lead all groups that can have another leader and `isBusy` is false, or after a
+   * timeout. A step-down or the creation of a stream may elect this server meanwhile.
+   */
+  async all(
+    replicas: () => Iterable<LocalReplica>,
+    meta: ReplicaGroup | null,
+    isBusy: () => boolean = () => false,
+  ): Promise<void> {
+    const attempts: Map<AccountStream, number> = new Map();
+    const isLeaving = (replica: LocalReplica): boolean => {
+      const { local, replicated } = replica;
+      const count = attempts.get(local) ?? 0;
+      if (!replicated.group?.isLeading) {
+        return false;
       }
-      return groups.some((group) => group?.isLeading) || isHolding();
-    });
-    if (leaving.some(({ local }) => !this.#holding.hidesHandovers(local.access.account))) {
+      if (count > 0 && this.#handovers.get(local)?.term === replicated.group.term) {
+        return true;
+      }
+      const hasBegun = count < maxStopTransfers && this.begin(replica);
+      if (hasBegun) {
+        attempts.set(local, count + 1);
+      }
+      return hasBegun;
+    };
+    const leavingMeta = meta?.transferLeadership() ? meta : null;
+    await this.#while(
+      () =>
+        [...replicas()].filter(isLeaving).length > 0 ||
+        leavingMeta?.isLeading === true ||
+        (attempts.size > 0 && this.#holding.heldBytes > 0) ||
+        isBusy(),
+    );
+    if (attempts.keys().some(({ access }) => !this.#holding.hidesHandovers(access.account))) {
       await this.#pause(pullsMillis);
     }
   }
