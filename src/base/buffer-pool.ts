@@ -1,7 +1,7 @@
-// Reuses the memory of large byte arrays that live for about a second, such as Raft entries. The allocator returns freed pages to the
+// Reuses the memory of byte arrays that live for about a second, such as Raft entries. The allocator returns freed pages to the
 // kernel so soon that each new array would have to fault its pages in.
 
-/** Smaller arrays are cheaper to leave to the garbage collector, and larger ones are rare. */
+/** The range of arrays whose buffers are interchangeable. Larger ones are rare. */
 const minPooledBytes = 16 * 1024;
 const maxPooledBytes = 2 * 1024 * 1024;
 /** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
@@ -9,7 +9,51 @@ const maxKeptBytes = 12 * 1024 * 1024;
 /** The space before each pooled array, for `withPrefix`. */
 const maxPrefixBytes = 64;
 
+/** The limit on the free small arrays, each of which counts with `arrayOverheadBytes` more than its length. */
+const maxKeptSmallBytes = 2 * 1024 * 1024;
+const arrayOverheadBytes = 100;
+
+/**
+ * Keeps small arrays for copies of exactly the same length, because a buffer and a view for each would cost as much as they save. New
+ * arrays would survive a collection of new objects, which lengthens its pause and brings the next full collection closer.
+ */
+class SmallArrays {
+  keptBytes = 0;
+  readonly #free: Map<number, { readonly arrays: Uint8Array[]; isUsed: boolean }> = new Map();
+
+  take(length: number): Uint8Array | undefined {
+    const free = this.#free.get(length);
+    if (free === undefined || free.arrays.length === 0) {
+      return undefined;
+    }
+    free.isUsed = true;
+    this.keptBytes -= length + arrayOverheadBytes;
+    return free.arrays.pop();
+  }
+
+  give(bytes: Uint8Array): void {
+    const cost = bytes.length + arrayOverheadBytes;
+    if (bytes.length > 0 && this.keptBytes + cost <= maxKeptSmallBytes) {
+      const free = this.#free.get(bytes.length) ?? { arrays: [], isUsed: true };
+      free.arrays.push(bytes.fill(0));
+      this.#free.set(bytes.length, free);
+      this.keptBytes += cost;
+    }
+  }
+
+  releaseIdle(): void {
+    for (const [length, free] of this.#free) {
+      if (!free.isUsed) {
+        this.#free.delete(length);
+        this.keptBytes -= (length + arrayOverheadBytes) * free.arrays.length;
+      }
+      free.isUsed = false;
+    }
+  }
+}
+
 export class BufferPool {
+  readonly #small: SmallArrays = new SmallArrays();
   /** The free buffers by length. */
   readonly #free: Map<number, ArrayBuffer[]> = new Map();
   readonly #lent: WeakSet<ArrayBufferLike> = new WeakSet();
@@ -18,16 +62,18 @@ export class BufferPool {
   readonly #used: Set<number> = new Set();
 
   get keptBytes(): number {
-    return this.#keptBytes;
+    return this.#keptBytes + this.#small.keptBytes;
   }
 
   /** Returns a copy of bytes[start, end). Its buffer may be longer. */
   copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
     const length = end - start;
-    if (!isPooled(length)) {
+    const copy = isPooled(length)
+      ? this.take(length).subarray(0, length)
+      : this.#small.take(length);
+    if (copy === undefined) {
       return bytes.slice(start, end);
     }
-    const copy = this.take(length).subarray(0, length);
     copy.set(bytes.subarray(start, end));
     return copy;
   }
@@ -64,12 +110,15 @@ export class BufferPool {
   }
 
   /**
-   * Takes back a result of `copy` or `take`, which becomes empty, so that it can never show another's bytes. Other arrays are
-   * ignored.
+   * Takes over an array that nothing else refers to any more. A large result of `copy` or `take` becomes empty, and other large arrays are
+   * ignored. A small array is zeroed if it is kept, and must be given only once.
    */
   give(bytes: Uint8Array): void {
-    // Check the length first, because reading `buffer` of a small array allocates one.
-    if (bytes.length < minPooledBytes || !this.#lent.delete(bytes.buffer)) {
+    if (bytes.length < minPooledBytes) {
+      this.#small.give(bytes);
+      return;
+    }
+    if (!this.#lent.delete(bytes.buffer)) {
       return;
     }
     const buffer = (bytes.buffer as ArrayBuffer).transfer();
@@ -95,6 +144,7 @@ export class BufferPool {
       }
     }
     this.#used.clear();
+    this.#small.releaseIdle();
   }
 }
 

@@ -7,6 +7,13 @@ export function pushAll<Item>(list: Item[], items: Iterable<Item>): void {
   }
 }
 
+/** Empties a list and keeps its storage. For a short list, this is much faster than setting its length, which calls into the runtime. */
+export function clearList(list: unknown[]): void {
+  while (list.length > 0) {
+    list.pop();
+  }
+}
+
 /** Returns the smallest of the numbers and `initial`. */
 export function minOf(
   numbers: readonly number[],

@@ -130,9 +130,15 @@ export class VarintReader {
     return copies;
   }
 
-  text(): string {
+  /** Returns `likely`, and creates no string, if that is the text. */
+  text(likely = ""): string {
     const start = this.skip(this.size());
-    return byteTextAt(this.#bytes, start, this.#at - start);
+    const length = this.#at - start;
+    let isSame = length === likely.length;
+    for (let at = 0; isSame && at < length; at++) {
+      isSame = this.#bytes[start + at] === likely.charCodeAt(at);
+    }
+    return isSame ? likely : byteTextAt(this.#bytes, start, length);
   }
 
   #checked(value: number): number {

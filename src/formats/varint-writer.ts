@@ -58,6 +58,11 @@ export class VarintWriter {
     return pool?.copy(this.#bytes, 0, this.#length) ?? this.#bytes.slice(0, this.#length);
   }
 
+  /** Copies `bytes` to an offset of another array. */
+  copyTo(into: Uint8Array, offset: number): void {
+    this.#copy(this.#bytes, 0, this.#length, into, offset);
+  }
+
   /** Whether the output is in this array, which `moveTo` was given. A writer leaves an array that is too short. */
   isIn(buffer: Uint8Array): boolean {
     return this.#bytes === buffer;

@@ -17,7 +17,7 @@ import type { DiskError } from "../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import { type KernelSyncs, kernelSyncs } from "./kernel-syncs.ts";
+import { type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
@@ -30,6 +30,16 @@ const fileMode = 0o600;
  */
 const maxKernelSyncBytes = 128 * 1024;
 
+/** A descriptor with the state and the callbacks of its one running sync. */
+interface Syncer {
+  readonly descriptor: number;
+  sinceMillis: number;
+  onDone: OnSynced | null;
+  readonly block: () => void;
+  readonly onKernelResult: OnResult;
+  readonly onPoolResult: (cause: unknown) => void;
+}
+
 export class BunDiskFile implements DiskFile {
   readonly path: string;
   readonly #limit: OpenLimit;
@@ -39,7 +49,7 @@ export class BunDiskFile implements DiskFile {
   /**
    * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
    */
-  readonly #idle: number[];
+  readonly #idle: Syncer[];
   readonly #waiting: OnSynced[] = [];
   /** The bytes written since the last sync began. */
   #unsyncedBytes = 0;
@@ -57,7 +67,7 @@ export class BunDiskFile implements DiskFile {
     this.path = path;
     this.#limit = limit;
     this.#descriptor = attempt("open", path, () => openSync(path, flags[access], fileMode));
-    this.#idle = [this.#descriptor];
+    this.#idle = [this.#syncerOf(this.#descriptor)];
   }
 
   size(): number {
@@ -122,33 +132,21 @@ export class BunDiskFile implements DiskFile {
   }
 
   sync(onDone: OnSynced): void {
-    const descriptor = this.#idle.pop() ?? this.#another();
-    if (descriptor === null) {
+    const syncer = this.#idle.pop() ?? this.#another();
+    if (syncer === null) {
       this.#waiting.push(onDone);
       return;
     }
-    const sinceMillis = performance.now();
-    const mayBlock = this.#lone.onSyncStarted(sinceMillis);
+    syncer.onDone = onDone;
+    syncer.sinceMillis = performance.now();
+    const mayBlock = this.#lone.onSyncStarted(syncer.sinceMillis);
     const isSmall = this.#unsyncedBytes <= maxKernelSyncBytes;
     this.#unsyncedBytes = 0;
-    const onEnded: OnSynced = (failure) => {
-      const now = performance.now();
-      this.#lone.onSyncEnded(now, now - sinceMillis);
-      this.#idle.push(descriptor);
-      const next = this.#waiting.shift();
-      if (next !== undefined) {
-        this.sync(next);
-      }
-      onDone(failure);
-    };
     if (isSmall && mayBlock) {
       // The rest of the turn's work comes first, which includes writing to the sockets.
-      queueMicrotask(() => exitingOnError(() => onEnded(this.#syncBlocking(descriptor))));
-    } else if (!(isSmall && this.#syncInKernel(descriptor, onEnded))) {
-      fdatasync(descriptor, (cause) => {
-        const isDone = cause === null || cause === undefined;
-        exitingOnError(() => onEnded(isDone ? null : failureOf("sync", this.path, cause)));
-      });
+      queueMicrotask(syncer.block);
+    } else if (!(isSmall && this.#kernel.start(syncer.descriptor, syncer.onKernelResult))) {
+      fdatasync(syncer.descriptor, syncer.onPoolResult);
     }
   }
 
@@ -159,7 +157,7 @@ export class BunDiskFile implements DiskFile {
   [Symbol.dispose](): void {
     if (this.#open) {
       this.#open = false;
-      for (const descriptor of this.#idle) {
+      for (const { descriptor } of this.#idle) {
         closeSync(descriptor);
       }
       this.#limit.closed();
@@ -175,21 +173,44 @@ export class BunDiskFile implements DiskFile {
     }
   }
 
-  /** Returns false if the kernel's queue does not take the sync. */
-  #syncInKernel(descriptor: number, onEnded: OnSynced): boolean {
-    return this.#kernel.start(descriptor, (errno) =>
-      onEnded(errno === 0 ? null : diskFailure("sync", this.path, errnoName(errno))),
-    );
+  #syncerOf(descriptor: number): Syncer {
+    const end: OnSynced = (failure) => this.#onEnded(syncer, failure);
+    const syncer: Syncer = {
+      descriptor,
+      sinceMillis: 0,
+      onDone: null,
+      block: () => exitingOnError(() => end(this.#syncBlocking(descriptor))),
+      onKernelResult: (errno) =>
+        end(errno === 0 ? null : diskFailure("sync", this.path, errnoName(errno))),
+      onPoolResult: (cause) => {
+        const isDone = cause === null || cause === undefined;
+        exitingOnError(() => end(isDone ? null : failureOf("sync", this.path, cause)));
+      },
+    };
+    return syncer;
+  }
+
+  #onEnded(syncer: Syncer, failure: DiskError | null): void {
+    const { onDone, sinceMillis } = syncer;
+    const now = performance.now();
+    syncer.onDone = null;
+    this.#lone.onSyncEnded(now, now - sinceMillis);
+    this.#idle.push(syncer);
+    const next = this.#waiting.shift();
+    if (next !== undefined) {
+      this.sync(next);
+    }
+    onDone?.(failure);
   }
 
   /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
-  #another(): number | null {
+  #another(): Syncer | null {
     try {
       const descriptor = openSync(this.path, flags.update);
       const own = fstatSync(this.#descriptor, { bigint: true });
       const found = fstatSync(descriptor, { bigint: true });
       if (own.ino === found.ino && own.dev === found.dev) {
-        return descriptor;
+        return this.#syncerOf(descriptor);
       }
       closeSync(descriptor);
       this.#limit.closed();

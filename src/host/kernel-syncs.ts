@@ -8,7 +8,7 @@ import { exitingOnError, rethrowFatal } from "./fatal-errors.ts";
 
 /** The number of syncs that the kernel runs at once. Further ones use the thread pool. */
 const maxKernelSyncs = 32;
-/** The process stays alive while the eventfd is watched, so watching ends at most this long after the last sync. */
+/** The process stays alive while the eventfd is watched, so watching ends at most twice this long after the last sync. */
 const watchMillis = 50;
 
 /** Receives 0 on success, or the errno value. */
@@ -37,6 +37,8 @@ export class KernelSyncs {
   /** The callbacks of the running syncs, by id. */
   readonly #running: (OnResult | null)[] = new Array(maxKernelSyncs).fill(null);
   #count = 0;
+  /** Whether a sync has started since the timer last ran. A new reader costs a descriptor and a buffer. */
+  #isInUse = false;
 
   constructor(open: () => SyncQueue | null = openSyncQueue) {
     this.#open = open;
@@ -53,6 +55,7 @@ export class KernelSyncs {
     }
     this.#running[id] = onResult;
     this.#count++;
+    this.#isInUse = true;
     this.#watch();
     return true;
   }
@@ -119,7 +122,9 @@ export class KernelSyncs {
   };
 
   readonly #release = (): void => {
-    if (!this.#isReading) {
+    if (this.#isInUse) {
+      this.#isInUse = false;
+    } else if (!this.#isReading) {
       clearInterval(this.#releaseTimer);
       this.#releaseTimer = undefined;
       this.#reader?.releaseLock();

@@ -34,11 +34,15 @@ export const noBytes: Uint8Array = new Uint8Array(0);
 export const maxMembers = 256;
 
 export function writeMembers(writer: VarintWriter, members: Members): void {
-  for (const ids of [members.voters, members.leaving, members.learners]) {
-    writer.number(ids.length);
-    for (const id of ids) {
-      writer.text(id);
-    }
+  writeIds(writer, members.voters);
+  writeIds(writer, members.leaving);
+  writeIds(writer, members.learners);
+}
+
+function writeIds(writer: VarintWriter, ids: readonly MemberId[]): void {
+  writer.number(ids.length);
+  for (const id of ids) {
+    writer.text(id);
   }
 }
 

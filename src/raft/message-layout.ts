@@ -86,11 +86,16 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
 
 /** The caller may reuse `bytes` afterwards, because the entries are copied. */
 export function readMessage(bytes: Uint8Array): Message | null {
-  const reader = new VarintReader(bytes);
+  return readMessageFrom(new VarintReader(bytes), bytes.length);
+}
+
+/** Like `readMessage`, for the reader's next `length` bytes. */
+export function readMessageFrom(reader: VarintReader, length: number): Message | null {
+  const end = reader.offset + length;
   const kind = reader.byte();
   const term = reader.number();
   const message = readKind(reader, kind, term);
-  return reader.isBroken || !reader.isAtEnd || message === null || !isSound(message)
+  return reader.isBroken || reader.offset !== end || message === null || !isSound(message)
     ? null
     : message;
 }

@@ -1,6 +1,7 @@
 // Defines the actions of a Raft node, and queues its outgoing messages, each with the change that must be durable before it is
 // sent.
 
+import { clearList } from "../base/lists.ts";
 import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes, MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
@@ -30,13 +31,6 @@ export type Action =
   /** An invariant was violated or storage failed. The node no longer takes part in the group. */
   | { readonly kind: "halt"; readonly reason: string };
 
-interface Answer {
-  readonly isAccepted: boolean;
-  readonly index: number;
-  readonly hint?: EntryPosition;
-  readonly round?: number;
-}
-
 export class Outbox {
   readonly #store: MemberStore;
   readonly #actions: Action[] = [];
@@ -56,8 +50,7 @@ export class Outbox {
   }
 
   /** Queues a response to a leader's append or snapshot request. */
-  answer(to: MemberId, answer: Answer): void {
-    const { isAccepted, index, round = 0, hint } = answer;
+  answer(to: MemberId, isAccepted: boolean, index: number, round = 0, hint?: EntryPosition): void {
     const message: Appended = {
       kind: "appended",
       term: this.#store.state.term,
@@ -84,8 +77,6 @@ export class Outbox {
   }
 
   clear(): void {
-    if (this.#actions.length > 0) {
-      this.#actions.length = 0;
-    }
+    clearList(this.#actions);
   }
 }

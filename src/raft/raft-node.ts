@@ -32,8 +32,6 @@ const maxBackoff = 8;
 /** The delay between the campaigns of successive voters, in addition to two round trips. */
 const minTurnTicks = 2;
 
-const noHint: EntryPosition = { index: 0, term: 0 };
-
 export class RaftNode {
   readonly id: MemberId;
   readonly #store: MemberStore;
@@ -264,7 +262,7 @@ export class RaftNode {
       // applied.
       this.#follow(noMember);
     } else if (this.#leader !== noMember) {
-      this.#outbox.answer(this.#leader, { isAccepted: true, index: marker.index });
+      this.#outbox.answer(this.#leader, true, marker.index);
     }
   }
 
@@ -365,19 +363,19 @@ export class RaftNode {
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
    * `holdsCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
    * need get entries in larger batches, and the others get the commit index in steps. With `storesFirst`, a follower that has changes to
-   * store leaves its committed entries for the next call.
+   * store leaves its committed entries for the next call. The result is `actions`, which must be empty.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
     holdsCommit = false,
     mayDefer = false,
     storesFirst = false,
+    actions: Action[] = [],
   ): readonly Action[] {
     this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
     if (this.#error === null) {
       this.#assertInvariants();
     }
-    const actions: Action[] = [];
     const changes = this.#store.take();
     if (changes !== null && this.#error === null) {
       actions.push({ kind: "store", changes });
@@ -465,7 +463,7 @@ export class RaftNode {
     }
     // Tell a sender with a stale term about the current one.
     if (message.term < term && (message.kind === "append" || message.kind === "installSnapshot")) {
-      this.#outbox.answer(from, { isAccepted: false, index: 0 });
+      this.#outbox.answer(from, false, 0);
     } else if (message.term < term && message.kind === "askVote") {
       this.#outbox.sendStored(from, { kind: "vote", term, isGranted: false });
     }
@@ -603,24 +601,36 @@ export class RaftNode {
       this.#requestSnapshot(from, message.marker);
       return;
     }
-    const acceptance = acceptEntries(this.#store, message);
-    if (acceptance === null) {
+    const { previousIndex, previousTerm, entries, round } = message;
+    const { log } = this;
+    const isAccepted =
+      previousIndex <= log.marker.index || log.termAt(previousIndex) === previousTerm;
+    this.#store.leaderCommitted = message.committed;
+    if (isAccepted && !acceptEntries(this.#store, message)) {
       this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
       return;
     }
-    if (this.#catchUpIndex === null || !acceptance.isAccepted || this.#isAfterSnapshot) {
+    if (this.#catchUpIndex === null || !isAccepted || this.#isAfterSnapshot) {
       this.#isAfterSnapshot = false;
       this.#catchUpTo(message.committed);
     }
-    const { isAccepted, index, hint } = acceptance;
-    this.#outbox.answer(from, { isAccepted, index, hint, round: message.round });
+    if (isAccepted) {
+      this.#outbox.answer(
+        from,
+        true,
+        Math.max(previousIndex + entries.length, this.committed),
+        round,
+      );
+    } else {
+      this.#outbox.answer(from, false, previousIndex, round, hintFor(this.#store, message));
+    }
   }
 
   #requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
     if (marker.index > this.#applied) {
       this.#outbox.requestSnapshot(from, marker);
     } else {
-      this.#outbox.answer(from, { isAccepted: true, index: this.committed });
+      this.#outbox.answer(from, true, this.committed);
     }
   }
 
@@ -676,24 +686,13 @@ export class RaftNode {
   }
 }
 
-interface Acceptance {
-  readonly isAccepted: boolean;
-  /** Has the same meaning as `Appended.index`. */
-  readonly index: number;
-  readonly hint: EntryPosition;
-}
-
 /**
  * Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
- * ones. Returns null if the entries contradict committed ones.
+ * ones. The log must match at `previousIndex`. Returns false if the entries contradict committed ones.
  */
-function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
+function acceptEntries(store: MemberStore, message: Append): boolean {
   const { log } = store;
-  const { previousIndex, previousTerm, entries } = message;
-  store.leaderCommitted = message.committed;
-  if (previousIndex > log.marker.index && log.termAt(previousIndex) !== previousTerm) {
-    return { isAccepted: false, index: previousIndex, hint: hintFor(store, message) };
-  }
+  const { previousIndex, entries } = message;
   for (const entry of entries) {
     const known = log.at(entry.index);
     if (known?.term === entry.term) {
@@ -703,7 +702,7 @@ function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
     } else if (entry.index > log.marker.index) {
       // The term of a compacted previous entry was not compared above.
       if (entry.index <= store.committed || entry.term < log.termAt(entry.index - 1)) {
-        return null;
+        return false;
       }
       if (known !== undefined) {
         store.cut(entry.index);
@@ -713,7 +712,7 @@ function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
   }
   const same = previousIndex + entries.length;
   store.commit(Math.min(message.committed, same));
-  return { isAccepted: true, index: Math.max(same, store.committed), hint: noHint };
+  return true;
 }
 
 /** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */

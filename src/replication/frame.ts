@@ -5,10 +5,10 @@ import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
-import type { SnapshotPoint } from "../raft/entry.ts";
+import { noBytes, type SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import { readMarker, readMessage, writeMarker, writeMessage } from "../raft/message-layout.ts";
+import { readMarker, readMessageFrom, writeMarker, writeMessage } from "../raft/message-layout.ts";
 
 const frameVersion = 1;
 /** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
@@ -264,9 +264,12 @@ export class FrameWriter {
   }
 }
 
+const frameReader: VarintReader = new VarintReader(noBytes);
+
 /** Adds the items of a frame to `items`, up to the first one that cannot be decoded, and returns that list. */
 export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly FrameItem[] {
-  const reader = new VarintReader(bytes);
+  const reader = frameReader;
+  reader.open(bytes);
   const isKnown = reader.byte() === frameVersion;
   while (isKnown && !reader.isAtEnd) {
     const item = readItem(reader, bytes);
@@ -275,6 +278,7 @@ export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly 
     }
     items.push(item);
   }
+  reader.open(noBytes);
   return items;
 }
 
@@ -314,7 +318,7 @@ function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): G
   const from = readName(reader, bytes) as MemberId;
   const to = readName(reader, bytes) as MemberId;
   if (kind === itemKind.message) {
-    const message = readMessage(reader.range());
+    const message = readMessageFrom(reader, reader.size());
     return message === null ? null : { kind: "message", group, from, to, message };
   }
   const address = { group, from, to };

@@ -2,6 +2,7 @@
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import { clearList } from "../base/lists.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
@@ -49,6 +50,14 @@ function othersOf(members: Members, self: MemberId): readonly MemberId[] {
   return allOf(members).filter((id) => id !== self);
 }
 
+function isData({ kind }: Entry): boolean {
+  return kind === entryKind.data;
+}
+
+function dataAfter(entries: readonly Entry[], index: number): readonly Entry[] {
+  return entries.filter((entry) => entry.index > index && isData(entry));
+}
+
 export class ReplicaGroup {
   readonly name: string;
   readonly id: MemberId;
@@ -67,6 +76,8 @@ export class ReplicaGroup {
   readonly #levels: MemberLevels;
   #node: RaftNode;
   #held: Held[] = [];
+  /** Reused by `work`. It is empty unless a call is in progress. */
+  readonly #actions: Action[] = [];
   /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
   readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
   #compactedBytes = 0;
@@ -502,9 +513,7 @@ export class ReplicaGroup {
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = holdsCommit && linger.isRapid;
-    for (const action of this.#takeActions(holdsCommit, mayDefer, storesFirst)) {
-      this.#do(action);
-    }
+    this.#perform(holdsCommit, mayDefer, storesFirst);
     if (this.#node.followers?.isDeferring === true) {
       linger.wait(this.#owner.monotonicMillis);
     }
@@ -515,14 +524,27 @@ export class ReplicaGroup {
     }
   }
 
-  /** After an exception, the halted node discards its changes and messages. */
-  #takeActions(holdsCommit: boolean, mayDefer: boolean, storesFirst: boolean): readonly Action[] {
+  #perform(holdsCommit: boolean, mayDefer: boolean, storesFirst: boolean): void {
+    // An action may halt the replica, which performs further actions.
+    const actions = this.#actions.length === 0 ? this.#actions : [];
+    let taken: readonly Action[];
     try {
-      return this.#node.takeActions(this.#maxSendableIndex, holdsCommit, mayDefer, storesFirst);
+      taken = this.#node.takeActions(
+        this.#maxSendableIndex,
+        holdsCommit,
+        mayDefer,
+        storesFirst,
+        actions,
+      );
     } catch (error) {
+      // The halted node discards its changes and messages.
       this.#contain(error);
-      return this.#node.takeActions();
+      taken = this.#node.takeActions();
     }
+    for (const action of taken) {
+      this.#do(action);
+    }
+    clearList(actions);
   }
 
   #flushState(mayWait: boolean): boolean {
@@ -629,7 +651,7 @@ export class ReplicaGroup {
   #compact(index: number): void {
     this.withNode((node) => {
       assert(index <= this.state.durableIndex, "entries are compacted before the state is durable");
-      const entries = node.compact(index).filter(({ kind }) => kind === entryKind.data);
+      const entries = node.compact(index).filter(isData);
       this.#compactedBytes += sizeOf(entries);
       this.#compacted.add(node.saved.wantedChange, entries);
     });
@@ -712,16 +734,14 @@ export class ReplicaGroup {
       this.linger.committed(this.#owner.monotonicMillis);
     }
     if (index > this.#stateIndex) {
-      const isFresh = (entry: Entry): boolean =>
-        entry.index > this.#stateIndex && entry.kind === entryKind.data;
-      const fresh = entries.filter(isFresh);
+      const isFresh = index - entries.length >= this.#stateIndex && entries.every(isData);
+      const fresh = isFresh ? entries : dataAfter(entries, this.#stateIndex);
       try {
         assert(index - entries.length <= this.#stateIndex, "the state has skipped an entry");
         this.#stateIndex = index;
         if (!this.state.apply(fresh, index)) {
-          this.withNode((node) =>
-            node.halt(this.state.failure ?? "a committed entry cannot be decoded"),
-          );
+          this.#node.halt(this.state.failure ?? "a committed entry cannot be decoded");
+          this.#owner.touch(this);
         }
       } catch (error) {
         this.#contain(error);

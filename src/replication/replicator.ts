@@ -1,8 +1,10 @@
 // Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
 // sync and one frame per peer. Idle groups cost nothing.
 
+import { required } from "../base/assert.ts";
 import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
+import { clearList } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { entryKind } from "../raft/entry.ts";
@@ -17,6 +19,7 @@ import {
   type GroupItem,
   type Heartbeat,
   type NotLeading,
+  type RaftItem,
   readFrame,
 } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
@@ -85,6 +88,8 @@ export class Replicator {
   /** Followers that apply committed entries while the disk syncs their new ones, for which the leader is waiting. */
   readonly #unapplied: ReplicaGroup[] = [];
   #isFlushDue = false;
+  /** The items of the frame that is being delivered. */
+  readonly #items: FrameItem[] = [];
   /** Callbacks that run when a journal ticket is durable. */
   readonly #unstored: TicketQueue<() => void> = new TicketQueue();
   /** New groups that are not yet durable, with their bootstrap parameters. */
@@ -477,8 +482,7 @@ export class Replicator {
   }
 
   /** The items before the first one that cannot be decoded. */
-  #decode(bytes: Uint8Array): readonly FrameItem[] {
-    const items: FrameItem[] = [];
+  #decode(bytes: Uint8Array, items: FrameItem[] = []): readonly FrameItem[] {
     try {
       readFrame(bytes, items);
     } catch (error) {
@@ -491,7 +495,8 @@ export class Replicator {
     // An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it yet.
     const channel = this.#peers.know(from);
     this.#peers.markActive(from);
-    for (const item of this.#decode(bytes)) {
+    const items = this.#items.length === 0 ? this.#items : [];
+    for (const item of this.#decode(bytes, items)) {
       if ("group" in item) {
         this.#deliver(from, item);
       } else if (item.kind === "heartbeat") {
@@ -504,6 +509,7 @@ export class Replicator {
         }
       }
     }
+    clearList(items);
     if (channel.hasPosts) {
       this.#flushLater();
     }
@@ -523,7 +529,13 @@ export class Replicator {
     }
     if (item.kind === "message") {
       this.#receive(group, item.from, item.message);
-    } else if ("snapshotId" in item) {
+    } else {
+      this.#deliverBesideLog(group, item);
+    }
+  }
+
+  #deliverBesideLog(group: ReplicaGroup, item: Exclude<GroupItem, RaftItem>): void {
+    if ("snapshotId" in item) {
       group.guard(() => this.#snapshots.receive(group, item));
     } else if ("id" in item) {
       group.hurry();
@@ -636,7 +648,8 @@ export class Replicator {
   #flush(): void {
     const { isWriting } = this.#journal;
     for (let round = 0; this.#touched.length > 0 && round < maxRounds; round++) {
-      for (const group of this.#touched.splice(0)) {
+      for (let left = this.#touched.length; left > 0; left--) {
+        const group = required(this.#touched.shift(), "the list of touched groups has shrunk");
         group.isTouched = false;
         this.#work(group, !isWriting);
         if (group.hasUnapplied) {

@@ -43,6 +43,14 @@ export class Checksum {
       : this.ofParts([bytes]);
   }
 
+  /** Writes the checksum of the first `length` bytes directly after them. For short headers: it creates no view of them. */
+  sealPrefix(view: DataView, length: number): void {
+    for (let at = 0; at < length; at++) {
+      this.#window[at] = view.getUint8(at);
+    }
+    view.setBigInt64(length, this.#exports.checksum(this.#windowStart, length), true);
+  }
+
   /** The checksum of the parts as if they were concatenated. */
   ofParts(parts: readonly Uint8Array[]): bigint {
     const window = this.#window;

@@ -655,7 +655,7 @@ class RedeliveryTimer {
     const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
     // An earlier timer is kept. It re-arms itself when it fires.
     if (due < this.#timer.due) {
-      this.#timer.at(due, () => this.#fire());
+      this.#timer.at(due, this.#fire.bind(this));
     }
   }
 

@@ -76,7 +76,11 @@ export class DeferredDeliveries {
   endTurn(): (() => void) | null {
     const group = this.#open;
     this.#open = null;
-    return group === null ? null : (): void => this.#send(this.#groups.indexOf(group) + 1);
+    return group === null ? null : this.#sendUpTo.bind(this, group);
+  }
+
+  #sendUpTo(group: Group): void {
+    this.#send(this.#groups.indexOf(group) + 1);
   }
 
   /** Sends all messages without waiting for their commit. */

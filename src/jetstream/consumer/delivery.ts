@@ -111,17 +111,20 @@ export class Delivery {
 
   /** Called at the end of a turn. Sends the turn's deferred deliveries once they are committed. */
   settle(): void {
-    const core = this.#core;
-    const send = core.sender.deferred?.endTurn();
+    const send = this.#core.sender.deferred?.endTurn();
     if (send) {
-      core.whenDurable(() => {
-        send();
-        if (!this.#mustWait() && this.#awaitsDeferred) {
-          this.#awaitsDeferred = false;
-          core.owner.wantPump();
-        }
-      });
+      this.#sendWhenDurable(send);
     }
+  }
+
+  #sendWhenDurable(send: () => void): void {
+    this.#core.whenDurable(() => {
+      send();
+      if (!this.#mustWait() && this.#awaitsDeferred) {
+        this.#awaitsDeferred = false;
+        this.#core.owner.wantPump();
+      }
+    });
   }
 
   /** Decides whether deliveries are deferred. Returns false if none may be made now. */

@@ -26,6 +26,8 @@ export function hasConsumerChanges(entry: Uint8Array): boolean {
 export class ChangesReader {
   readonly #reader: VarintReader = new VarintReader(noBytes);
   #entry: Uint8Array = noBytes;
+  /** The consumer that was changed last. */
+  #name = "";
   readonly #run: MessageDraft = new MessageDraft();
   readonly #removal: RemoveEntry = removal(false);
   readonly #acknowledged: RemoveEntry = removal(true);
@@ -90,7 +92,7 @@ export class ChangesReader {
       case changeKind.ledger:
         return {
           kind: "consumer",
-          name: reader.text(),
+          name: this.#readName(reader),
           change: consumerChange.ledger,
           bytes: reader.copy(),
         };
@@ -98,6 +100,11 @@ export class ChangesReader {
         reader.isBroken = true;
         return null;
     }
+  }
+
+  #readName(reader: VarintReader): string {
+    this.#name = reader.text(this.#name);
+    return this.#name;
   }
 
   /** Reads a change of kind `run`, and those directly after it that continue it with other subjects. */

@@ -7,8 +7,8 @@ import { Cursor } from "../consumer/cursor.ts";
 import { ConsumerLedger } from "../consumer/state/consumer-ledger.ts";
 import {
   type ConsumerActivity,
+  Replay,
   readSnapshot,
-  replay,
   type StateClock,
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
@@ -38,6 +38,7 @@ export class ConsumerReplica implements StreamListener {
   /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   resume = 0;
   #listening: Disposable | null = null;
+  #replay: Replay | null = null;
   #counting: Cursor | null = null;
   #pending: number | null = null;
 
@@ -81,6 +82,7 @@ export class ConsumerReplica implements StreamListener {
         const resume = readSnapshot(ledger, bytes, this.#clock);
         this.#noteActivity(this.ledger, ledger);
         this.ledger = ledger;
+        this.#replay = null;
         this.movedMillis = this.#clock.now;
         this.resume = resume ?? 0;
         dropMissingHeldBack(ledger, this.#stream.store);
@@ -89,7 +91,8 @@ export class ConsumerReplica implements StreamListener {
       case consumerChange.ledger: {
         const { ledger } = this;
         const from = ledger.nextInStream;
-        const isValid = replay(ledger, bytes, this.#clock, true, this.activity);
+        this.#replay ??= new Replay(ledger, this.#clock, true, this.activity);
+        const isValid = this.#replay.run(bytes);
         // The leader may have held back messages whose removal was waiting for its commit.
         dropMissingHeldBack(ledger, this.#stream.store, from);
         return isValid;

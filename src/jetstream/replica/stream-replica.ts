@@ -2,6 +2,7 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { clearList } from "../../base/lists.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { type StateClock, writeSnapshot } from "../consumer/state/consumer-state.ts";
@@ -20,6 +21,8 @@ export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
+  /** The consumers that the entry being applied has changed. */
+  readonly #changed: ConsumerReplica[] = [];
   readonly #reader: ChangesReader = new ChangesReader();
   #isLocalLeader = false;
 
@@ -112,7 +115,7 @@ export class StreamReplica {
 
   #applyChanges(index: number, bytes: Uint8Array, includesStream: boolean): boolean {
     // The entry may change a consumer several times, so the consumers' indexes advance after the last change.
-    const changed: ConsumerReplica[] = [];
+    const changed = this.#changed;
     const reader = this.#reader.open(bytes);
     for (let change = reader.next(); change !== null; change = reader.next()) {
       if (change.kind === "consumer") {
@@ -121,6 +124,7 @@ export class StreamReplica {
           continue;
         }
         if (!consumer.apply(change.change, change.bytes)) {
+          clearList(changed);
           return false;
         }
         changed.push(consumer);
@@ -131,6 +135,7 @@ export class StreamReplica {
     for (const consumer of changed) {
       consumer.index = index;
     }
+    clearList(changed);
     return !reader.isBroken;
   }
 

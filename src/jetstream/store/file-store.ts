@@ -718,7 +718,7 @@ export class FileStore implements MessageStore {
       }
     } catch (failure) {
       unavailableOrRethrow(failure);
-      this.#firstTimeRetry.again(() => this.#retryFirstTime());
+      this.#firstTimeRetry.again(this.#retryFirstTime.bind(this));
       return;
     }
     this.#owesFirstTime = false;

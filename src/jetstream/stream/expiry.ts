@@ -176,8 +176,9 @@ export class Expiry {
       this.#timer = this.#continueSoon();
       return;
     }
-    this.#timer = this.#deps.timers.after(Math.max(minWaitMillis, Math.ceil(wait)), () =>
-      this.#run(),
+    this.#timer = this.#deps.timers.after(
+      Math.max(minWaitMillis, Math.ceil(wait)),
+      this.#run.bind(this),
     );
   }
 

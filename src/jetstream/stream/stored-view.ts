@@ -152,13 +152,15 @@ export class StoredView implements RetentionView {
 
   #sweepLater(): void {
     if (this.#sweep === null && this.duplicates.size > 0) {
-      this.#sweep = this.#timers.after(idleSweepMillis, () => {
-        this.#sweep = null;
-        // The margin is for a clock that is ahead of the leader's.
-        this.#forget(this.#sinceMicros - idleSweepMillis * microsPerMilli);
-        this.#sweepLater();
-      });
+      this.#sweep = this.#timers.after(idleSweepMillis, this.#sweepIdle.bind(this));
     }
+  }
+
+  #sweepIdle(): void {
+    this.#sweep = null;
+    // The margin is for a clock that is ahead of the leader's.
+    this.#forget(this.#sinceMicros - idleSweepMillis * microsPerMilli);
+    this.#sweepLater();
   }
 
   sequenceOfId(id: IdHash): number {

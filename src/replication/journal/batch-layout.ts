@@ -10,6 +10,8 @@
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
+import type { CopyBytes } from "../../base/bytes.ts";
+import { clearList } from "../../base/lists.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -83,7 +85,8 @@ export interface GroupPart {
 export class BatchWriter {
   readonly #checksum: RecordChecksum;
   readonly #sealer: Sealer | null;
-  readonly #writer: VarintWriter = new VarintWriter();
+  readonly #writer: VarintWriter;
+  readonly #parts: Uint8Array[] = [];
   readonly #usual: Uint8Array;
   #bytes: Uint8Array;
   #view: DataView;
@@ -100,7 +103,9 @@ export class BatchWriter {
     checksum: RecordChecksum,
     sealer: Sealer | null,
     buffer: Uint8Array = new Uint8Array(firstCapacity),
+    copy?: CopyBytes,
   ) {
+    this.#writer = new VarintWriter(copy);
     this.#usual = buffer;
     this.#bytes = buffer;
     this.#view = viewOf(buffer);
@@ -108,11 +113,12 @@ export class BatchWriter {
     this.#sealer = sealer;
   }
 
-  /** Encodes a batch that will be written at file offset `offset`, as consecutive parts. They are valid until the next call. */
+  /** Encodes a batch that will be written at file offset `offset`, as consecutive parts. They are valid until the next call of this or `trim`. */
   write(
     number: number,
     parts: readonly GroupPart[],
-    { offset, salt }: { readonly offset: number; readonly salt: bigint },
+    offset: number,
+    salt: bigint,
   ): readonly Uint8Array[] {
     this.#length = 0;
     this.#borrowedBytes = 0;
@@ -152,6 +158,7 @@ export class BatchWriter {
 
   /** Releases a buffer that has grown beyond `max` bytes. */
   trim(max: number): void {
+    clearList(this.#parts);
     if (this.#bytes.length > max && this.#bytes !== this.#usual) {
       this.#bytes = this.#usual;
       this.#view = viewOf(this.#usual);
@@ -202,14 +209,15 @@ export class BatchWriter {
   }
 
   #takeParts(): readonly Uint8Array[] {
-    const parts: Uint8Array[] = [];
+    const parts = this.#parts;
+    clearList(parts);
     let start = 0;
     for (const { at, bytes } of this.#borrowed) {
       parts.push(this.#bytes.subarray(start, at), bytes);
       start = at;
     }
     parts.push(this.#bytes.subarray(start, this.#length));
-    this.#borrowed.length = 0;
+    clearList(this.#borrowed);
     return parts;
   }
 
@@ -227,7 +235,7 @@ export class BatchWriter {
   #record(kind: number, payload: Uint8Array): void {
     const { length } = this.#writer;
     const at = this.#begin(kind, length + payload.length);
-    this.#bytes.set(this.#writer.bytes, at);
+    this.#writer.copyTo(this.#bytes, at);
     this.#bytes.set(payload, at + length);
   }
 

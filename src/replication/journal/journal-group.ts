@@ -1,11 +1,11 @@
 // Tracks one group's state in the journal: its changes that are not yet written, and the oldest segment that it still needs.
 
 import { assert } from "../../base/assert.ts";
-import type { SnapshotPoint } from "../../raft/entry.ts";
+import { clearList } from "../../base/lists.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
-import type { EntryRun, GroupPart } from "./batch-layout.ts";
+import type { EntryRun, GroupPart, GroupSummary } from "./batch-layout.ts";
 
 /** The approximate size of a group's summary in a batch. */
 const summaryBytes = 256;
@@ -16,20 +16,16 @@ interface Span {
   first: number;
 }
 
-export class JournalGroup {
+export class JournalGroup implements GroupPart {
   readonly name: string;
-  member: MemberId;
   readonly position: GroupPosition;
-  /** True from a change until `take`. */
+  /** True from a change until `encoded`. */
   isTouched = false;
   readonly #log: RaftLog;
-  /** These four are the summary as of the last change. The term and the snapshot index never decrease. */
-  #state: SavedState;
-  #marker: SnapshotPoint;
-  #lastIndex: number;
-  #lastTerm: number;
-  #runs: EntryRun[] = [];
-  #isComplete = false;
+  /** As of the last change. The term and the snapshot index never decrease. */
+  readonly summary: { -readonly [Key in keyof GroupSummary]: GroupSummary[Key] };
+  /** The entries for the next batch. */
+  runs: EntryRun[] = [];
 
   constructor(
     name: string,
@@ -38,18 +34,19 @@ export class JournalGroup {
     position: GroupPosition = new GroupPosition(),
   ) {
     this.name = name;
-    this.member = member;
     this.position = position;
     this.#log = log;
-    this.#state = state;
-    this.#marker = log.marker;
-    this.#lastIndex = log.lastIndex;
-    this.#lastTerm = log.lastTerm;
+    const { marker, lastIndex, lastTerm } = log;
+    this.summary = { group: name, member, state, marker, isComplete: false, lastIndex, lastTerm };
+  }
+
+  get member(): MemberId {
+    return this.summary.member;
   }
 
   /** The oldest segment that this group needs. */
   get neededFrom(): number {
-    return this.position.neededFrom(this.#marker.index, this.#lastIndex);
+    return this.position.neededFrom(this.summary.marker.index, this.summary.lastIndex);
   }
 
   /** An estimate of the bytes that `complete` would write. */
@@ -61,16 +58,16 @@ export class JournalGroup {
   change(changes: Changes): void {
     this.#assertContinued(changes);
     const { state, writes, lastIndex, lastTerm } = changes;
-    this.#state = state ?? this.#state;
-    this.#lastIndex = lastIndex;
-    this.#lastTerm = lastTerm;
+    this.summary.state = state ?? this.summary.state;
+    this.summary.lastIndex = lastIndex;
+    this.summary.lastTerm = lastTerm;
     for (const write of writes) {
       if (write.kind === "entries") {
-        this.#runs.push(write);
+        this.runs.push(write);
       } else if (write.kind === "repair") {
-        this.#runs.push({ entries: [write.entry], previousTerm: 0 });
+        this.runs.push({ entries: [write.entry], previousTerm: 0 });
       } else if (write.kind === "compact") {
-        this.#marker = write.marker;
+        this.summary.marker = write.marker;
       }
     }
   }
@@ -78,41 +75,32 @@ export class JournalGroup {
   /** Schedules a rewrite of the whole log, after which the group needs no earlier segment. */
   complete(log: RaftLog): void {
     const { index, term } = log.marker;
-    this.#isComplete = true;
-    this.#runs = [{ entries: log.from(index + 1, Number.POSITIVE_INFINITY), previousTerm: term }];
+    this.summary.isComplete = true;
+    this.runs = [{ entries: log.from(index + 1, Number.POSITIVE_INFINITY), previousTerm: term }];
   }
 
-  /** Removes and returns the group's part of the next batch, which will be written to `segment`. */
-  take(segment: number): GroupPart {
-    const runs = this.#runs;
-    const isComplete = this.#isComplete;
-    this.#runs = [];
-    this.#isComplete = false;
-    this.isTouched = false;
+  /** Records that the summary and the runs are in a batch that will be written to `segment`. */
+  encoded(segment: number): void {
     let first = Number.POSITIVE_INFINITY;
-    for (const { entries } of runs) {
+    for (const { entries } of this.runs) {
       first = Math.min(first, entries[0]?.index ?? first);
     }
-    this.position.wrote(segment, first, isComplete);
-    const summary = {
-      group: this.name,
-      member: this.member,
-      state: this.#state,
-      marker: this.#marker,
-      isComplete,
-      lastIndex: this.#lastIndex,
-      lastTerm: this.#lastTerm,
-    };
-    return { summary, runs };
+    this.position.wrote(segment, first, this.summary.isComplete);
+    clearList(this.runs);
+    this.summary.isComplete = false;
+    this.isTouched = false;
   }
 
   /** Recovery takes a gap between two changes for lost entries. */
   #assertContinued({ state, writes, lastIndex }: Changes): void {
-    assert(state === null || state.term >= this.#state.term, "the stored term cannot decrease");
-    let end = this.#lastIndex;
+    assert(
+      state === null || state.term >= this.summary.state.term,
+      "the stored term cannot decrease",
+    );
+    let end = this.summary.lastIndex;
     // A compaction also drops the entries after its index if they do not match it.
     let otherEnd = end;
-    let { index: snapshotIndex } = this.#marker;
+    let { index: snapshotIndex } = this.summary.marker;
     for (const write of writes) {
       if (write.kind === "entries") {
         const previous = (write.entries[0]?.index ?? Number.NaN) - 1;

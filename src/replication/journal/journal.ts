@@ -4,7 +4,7 @@
 import { assert, required } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
 import { traceUnlessFatal } from "../../base/input-guard.ts";
-import { lengthOfAll, pushAll } from "../../base/lists.ts";
+import { clearList, lengthOfAll, pushAll } from "../../base/lists.ts";
 import { failureOf, ServerError } from "../../base/server-error.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
@@ -14,7 +14,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { LogSync } from "../../storage/log/log-sync.ts";
 import { newSalt } from "../../storage/log/record-checksum.ts";
 import { WriteAhead } from "../../storage/log/write-ahead.ts";
-import { BatchWriter, type GroupPart } from "./batch-layout.ts";
+import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentHeadBytes, segmentName } from "./journal-segment.ts";
@@ -108,13 +108,19 @@ export class Journal {
   #batchesSinceRest = 0;
   #failure: string | null = null;
   readonly #writeBatch = (): void => this.#write();
+  readonly #advanceWatermark = (): void => this.#writeWatermark();
 
   /** Throws ServerError if the journal cannot be read. */
   constructor(options: JournalOptions, owner: JournalOwner) {
     const { deps, directory, sealer } = options;
     this.#options = options;
     this.#owner = owner;
-    this.#writer = new BatchWriter(deps.checksum, sealer, deps.cache.buffers.scratch);
+    this.#writer = new BatchWriter(
+      deps.checksum,
+      sealer,
+      deps.cache.buffers.scratch,
+      deps.copyBytes,
+    );
     const recovered = recoverJournal(deps, directory, sealer);
     this.#segments = [...recovered.segments];
     this.#end = recovered.end;
@@ -172,7 +178,7 @@ export class Journal {
   confirmGroups(): void {
     this.#confirmedAt = this.#written;
     if (!this.#sync.isRunning && this.#touched.length === 0) {
-      this.#recordDurable(this.#written);
+      this.#recordDurable();
     }
   }
 
@@ -228,7 +234,7 @@ export class Journal {
     if (group === undefined) {
       return 0;
     }
-    group.member = noMember;
+    group.summary.member = noMember;
     return this.#touch(group);
   }
 
@@ -310,7 +316,7 @@ export class Journal {
     if (!this.#sync.isRunning && this.#touched.length === 0) {
       // No batch may follow, and everything that the groups have compacted is durable.
       this.#drop();
-      this.#recordDurable(this.#written);
+      this.#recordDurable();
     }
   }
 
@@ -426,9 +432,7 @@ export class Journal {
       isNew || this.#flushed === 0 || this.#sync.endsAt(number, start),
       "a batch does not follow the previous one",
     );
-    const parts = this.#takeParts(number);
-    const target = { offset: start, salt: this.#salt };
-    const batch = this.#writer.write(this.#nextBatch, parts, target);
+    const batch = this.#encode(number, start);
     const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
     this.#lastPath = path;
     if (head !== null) {
@@ -460,17 +464,19 @@ export class Journal {
   }
 
   /** Throws DiskError. */
-  #takeParts(segment: number): readonly GroupPart[] {
-    const parts: GroupPart[] = [];
+  #encode(segment: number, offset: number): readonly Uint8Array[] {
+    const groups = this.#touched;
     let term = 0;
-    for (const group of this.#touched) {
-      const part = group.take(segment);
-      parts.push(part);
-      term = Math.max(term, part.summary.state.term);
+    for (const group of groups) {
+      term = Math.max(term, group.summary.state.term);
     }
-    this.#touched.length = 0;
     this.#raiseTermCeiling(term);
-    return parts;
+    const batch = this.#writer.write(this.#nextBatch, groups, offset, this.#salt);
+    for (const group of groups) {
+      group.encoded(segment);
+    }
+    clearList(groups);
+    return batch;
   }
 
   /** Throws DiskError. */
@@ -520,14 +526,14 @@ export class Journal {
 
   #onSynced(ticket: number): void {
     this.#durable = ticket;
-    if (this.#recordDurable(ticket)) {
+    if (this.#recordDurable()) {
       this.#owner.onDurable(ticket);
     }
   }
 
   /** Advances the watermark. This must precede any acknowledgement of the batch. Returns false if the disk failed. */
-  #recordDurable(ticket: number): boolean {
-    this.#attempt(() => this.#writeWatermark(ticket));
+  #recordDurable(): boolean {
+    this.#attempt(this.#advanceWatermark);
     if (this.#isSyncDue || this.#retired.length > 0) {
       this.#syncWatermark();
     }
@@ -535,9 +541,9 @@ export class Journal {
   }
 
   /** Throws DiskError. */
-  #writeWatermark(ticket: number): void {
+  #writeWatermark(): void {
     assert(
-      ticket === this.#flushed && ticket === this.#durable,
+      this.#durable === this.#flushed,
       "the watermark would cover a batch that is not durable",
     );
     const { value } = this.#watermark;
@@ -548,7 +554,7 @@ export class Journal {
     value.reservedBytes = this.#reservedBytes;
     value.batch = this.#nextBatch - 1;
     value.firstSegment = this.#firstSegment;
-    value.mayLackGroups &&= ticket < this.#confirmedAt;
+    value.mayLackGroups &&= this.#durable < this.#confirmedAt;
     this.#watermark.write();
   }
 

@@ -108,9 +108,13 @@ export class OpenFiles {
     if (opened?.file === file) {
       opened.pins--;
       this.#evictExcess();
-      return;
+    } else {
+      this.#unpinClosed(file);
     }
-    // The file was closed while pinned, and its path may now refer to another file.
+  }
+
+  /** The file was closed while pinned, and its path may now refer to another file. */
+  #unpinClosed(file: DiskFile): void {
     const left = this.#leaving.find((one) => one.file === file);
     if (left !== undefined) {
       left.pins--;

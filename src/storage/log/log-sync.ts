@@ -4,13 +4,14 @@
 
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
-import type { OnSynced } from "../../ports/disk.ts";
+import { FileSync } from "../file/file-sync.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { RedoBatch, SharedFile } from "../redo/redo.ts";
 import type { LogDeps } from "./log-deps.ts";
 
 /** The maximum number of concurrent syncs per log. */
 const maxSyncs = 2;
+const noPaths: readonly string[] = [];
 
 export interface LogSyncOwner {
   /** Reports that all changes up to `ticket` are durable. */
@@ -55,7 +56,7 @@ export class LogSync {
   /** Files of running syncs that may have been deleted in the meantime. */
   readonly #forgotten: Set<string> = new Set();
   /** Directories with unsynced entries. */
-  #directories: string[] = [];
+  readonly #directories: string[] = [];
   /** The log is durable up to this segment and offset. */
   segment = 0;
   offset = 0;
@@ -83,6 +84,8 @@ export class LogSync {
   /** Callers that wait for a sync and all earlier ones to end. */
   #securing: { readonly sync: RunningSync; readonly onDone: () => void }[] = [];
   #isAbandoned = false;
+  /** Created on first use, because many logs are never written. */
+  #fileSync: FileSync<RunningSync> | null = null;
 
   constructor(deps: LogDeps, directory: string, owner: LogSyncOwner) {
     this.#deps = deps;
@@ -202,10 +205,8 @@ export class LogSync {
       return;
     }
     const sync = this.#upToWritten(ticket);
-    this.#unsynced = [];
-    this.#directories = [];
     this.#running.push(sync);
-    this.#run(sync, unsynced, directories);
+    this.#run(sync, unsynced.splice(0), directories.length === 0 ? noPaths : directories.splice(0));
   }
 
   /** Like `start`, but through the redo log if it has space. `write` must be all that is unsynced; see `canShare`. */
@@ -262,16 +263,27 @@ export class LogSync {
     sync.left = paths.length + directories.length;
     sync.path = paths.at(-1) ?? "";
     this.#sharedPath = null;
-    const { group, gate, files } = this.#deps;
-    const onDone: OnSynced = (failure) => this.#ended(sync, failure?.message ?? null);
-    group.onSyncStarted();
+    this.#deps.group.onSyncStarted();
+    this.#fileSync ??= this.#newFileSync();
     for (const path of paths) {
-      const isWanted = (): boolean => !this.#forgotten.has(path);
-      gate.run((onEnded) => files.sync(path, onEnded), onDone, isWanted);
+      this.#fileSync.start(path, sync);
     }
     for (const path of directories) {
-      this.#deps.directories.sync(path, onDone);
+      this.#syncDirectory(path, sync);
     }
+  }
+
+  #newFileSync(): FileSync<RunningSync> {
+    return new FileSync({
+      gate: this.#deps.gate,
+      files: this.#deps.files,
+      isWanted: (path) => !this.#forgotten.has(path),
+      onDone: (sync, failure) => this.#ended(sync, failure),
+    });
+  }
+
+  #syncDirectory(path: string, sync: RunningSync): void {
+    this.#deps.directories.sync(path, (failure) => this.#ended(sync, failure?.message ?? null));
   }
 
   #sharedFile(path: string, identity: Uint8Array): SharedFile {

@@ -122,9 +122,8 @@ export class RecordChecksum {
 
   /** Completes a header, whose other fields are at the start of `bytes`, with its magic number, checksum and second copy. */
   sealHeader(bytes: Uint8Array, view: DataView, { magic, length, copyAt }: HeaderFormat): void {
-    const sumAt = length - checksumBytes;
     view.setBigUint64(0, magic, true);
-    view.setBigUint64(sumAt, this.of(bytes.subarray(0, sumAt)), true);
+    this.#checksum.sealPrefix(view, length - checksumBytes);
     bytes.copyWithin(copyAt, 0, length);
   }
 

@@ -235,9 +235,12 @@ export class AckHandler {
 
   /** Called at the end of a turn, after the state store has settled. Sends the waiting replies once the state is durable. */
   settle(): void {
-    if (this.#replies.length === 0) {
-      return;
+    if (this.#replies.length > 0) {
+      this.#confirmWhenDurable();
     }
+  }
+
+  #confirmWhenDurable(): void {
     const replies = this.#replies;
     this.#replies = [];
     this.#core.whenDurable(() => {

@@ -218,9 +218,12 @@ export class PullReceiver implements Receiver {
   }
 
   ranDry(isAtEnd: boolean, now: number): void {
-    if (!isAtEnd || this.#queue.noWaits === 0) {
-      return;
+    if (isAtEnd && this.#queue.noWaits !== 0) {
+      this.#endNoWaits(now);
     }
+  }
+
+  #endNoWaits(now: number): void {
     this.#each((request) => {
       const hasExpiry = request.expiresAt !== Number.POSITIVE_INFINITY;
       if (request.noWait && now < request.expiresAt && (!hasExpiry || request.delivered > 0)) {

@@ -189,9 +189,12 @@ export class ChangeWriter implements LedgerRecorder {
   /** Writes the removals that have become durable as acknowledgements, ahead of any later change. */
   settle(): void {
     this.#writeRun();
-    if (this.#removed.length === 0) {
-      return;
+    if (this.#removed.length > 0) {
+      this.#writeDurableRemovals();
     }
+  }
+
+  #writeDurableRemovals(): void {
     const { streamDurable } = this.#clock;
     const isDue = ({ ticket }: RemovedMessage): boolean => ticket <= streamDurable;
     const due = this.#removed.filter(isDue);
@@ -417,33 +420,26 @@ export function readSnapshot(
   return reader.isBroken ? null : resume;
 }
 
+const noChanges: Uint8Array = new Uint8Array(0);
+
+/** Applies the changes from an unreplicated consumer's journal. See `Replay.run`. */
+export function replay(ledger: ConsumerLedger, changes: Uint8Array, clock: StateClock): boolean {
+  return new Replay(ledger, clock, false, { lastDelivered: 0, lastAcknowledged: 0 }).run(changes);
+}
+
 /**
- * Applies recorded changes. Returns false at the first invalid change; the changes before it stay applied.
+ * Applies recorded changes to one ledger.
  *
  * `isReplicated` means that the changes come from a stream's Raft log. The leader keeps delivering while a removal waits for its
  * commit, so a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
  */
-export function replay(
-  ledger: ConsumerLedger,
-  changes: Uint8Array,
-  clock: StateClock,
-  isReplicated = false,
-  activity: ConsumerActivity = { lastDelivered: 0, lastAcknowledged: 0 },
-): boolean {
-  const delivered = ledger.deliveredConsumer;
-  const isValid = new Replay(ledger, clock, isReplicated, activity).run(changes);
-  if (ledger.deliveredConsumer > delivered) {
-    activity.lastDelivered = clock.now;
-  }
-  return isValid;
-}
-
-class Replay {
+export class Replay {
+  readonly #reader: VarintReader = new VarintReader(noChanges);
   readonly #ledger: ConsumerLedger;
   readonly #clock: StateClock;
   readonly #isReplicated: boolean;
   readonly #activity: ConsumerActivity;
-  #time: number;
+  #time = 0;
   #lastAcknowledged = 0;
 
   constructor(
@@ -456,12 +452,24 @@ class Replay {
     this.#ledger = ledger;
     this.#clock = clock;
     this.#isReplicated = isReplicated;
-    this.#time = clock.now;
   }
 
+  /** Returns false at the first invalid change; the changes before it stay applied. */
   run(changes: Uint8Array): boolean {
-    const reader = new VarintReader(changes);
     const { now } = this.#clock;
+    const delivered = this.#ledger.deliveredConsumer;
+    this.#time = now;
+    this.#lastAcknowledged = 0;
+    this.#reader.open(changes);
+    const isValid = this.#applyAll(this.#reader, now);
+    this.#reader.open(noChanges);
+    if (this.#ledger.deliveredConsumer > delivered) {
+      this.#activity.lastDelivered = now;
+    }
+    return isValid;
+  }
+
+  #applyAll(reader: VarintReader, now: number): boolean {
     while (!reader.isAtEnd) {
       const code = reader.byte();
       if (code === operation.acknowledged || code === operation.acknowledgedAll) {

@@ -2,6 +2,7 @@
 // jetstream/control/hosting/replica-registry.ts. A stream with one replica runs without a Raft group, as on a standalone server.
 
 import { equalBytes } from "../../../base/bytes.ts";
+import { clearList } from "../../../base/lists.ts";
 import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
@@ -291,13 +292,10 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   turnEnded(): void {
-    if (this.#registry.active.size === 0) {
-      return;
-    }
     for (const id of this.#registry.active) {
       this.withGroup(id)?.replicated.turnEnded();
     }
-    this.#registry.active.clear();
+    clearList(this.#registry.active);
   }
 
   prepareToLeave(id: ReplicaId, onReady: () => void): void {

@@ -178,7 +178,7 @@ function* recoverReplicated(
         registry.changed.add(id);
         registry.deps.onLead();
       },
-      onTurnEnded: () => registry.active.add(id),
+      onTurnEnded: () => registry.active.push(id),
       onHalted: (reason) => registry.logError(location, reason),
     });
     if (saved !== null) {

@@ -78,8 +78,8 @@ export class ReplicaRegistry {
   readonly deps: LocalReplicasDeps;
   /** Replicas that have just become leader, or whose assignment changed. */
   readonly changed: Set<ReplicaId> = new Set();
-  /** Replicas whose consumers did something in this turn. */
-  readonly active: Set<ReplicaId> = new Set();
+  /** Replicas whose consumers did something in this turn, once for each consumer. */
+  readonly active: ReplicaId[] = [];
   /** For each replica that is being recovered over several turns, a function that continues for the given time. */
   readonly openings: Map<ReplicaId, (millis: number) => void> = new Map();
   readonly #byId: Map<ReplicaId, Replica> = new Map();

@@ -26,11 +26,11 @@ export function isFastBatchReply(reply: string): boolean {
 /** Like `isFastBatchReply`, for a subject in a byte range. */
 export function isFastBatchReplyAt(bytes: Uint8Array, start: number, length: number): boolean {
   const suffixStart = start + length - suffixBytes.length;
-  return (
-    length > suffixBytes.length &&
-    bytes[suffixStart + 3] === suffixBytes[3] &&
-    suffixBytes.every((byte, at) => bytes[suffixStart + at] === byte)
-  );
+  let isSame = length > suffixBytes.length;
+  for (let at = 0; isSame && at < suffixBytes.length; at++) {
+    isSame = bytes[suffixStart + at] === suffixBytes[at];
+  }
+  return isSame;
 }
 
 /** Parses a subject that ends in ".$FI". Returns null if the rest is malformed. */

@@ -307,8 +307,12 @@ export class Publishing implements Backlog {
     const republisher = this.#republisher;
     if (republisher === null) {
       this.#stream.propose(entry);
-      return;
+    } else {
+      this.#proposeAndRepublish(entry, republisher);
     }
+  }
+
+  #proposeAndRepublish(entry: MessageDraft | BatchEntry, republisher: Republisher): void {
     const drafts = entry.kind === "batch" ? entry.drafts : [entry];
     const lasts: Map<string, number> = new Map();
     const copies = drafts
