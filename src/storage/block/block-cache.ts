@@ -7,8 +7,8 @@ import { maxSingleReadBytes, SingleRecord } from "./single-record.ts";
 
 /** Transient entries have an additional budget of 1/`transientPart` of the limit. */
 const transientPart = 32;
-/** The heads of long records have another additional budget, of 1/`headsPart` of the limit. */
-const headsPart = 16;
+/** The heads of records have another additional budget, of 1/`headsPart` of the limit. */
+const headsPart = 8;
 /** Blocks that no reader has asked for are cached while the cache is below 1/`burstPart` of its limit. */
 const burstPart = 4;
 /** Unused entries are kept while the cache is below 1/`idlePart` of its limit. */
@@ -37,7 +37,7 @@ export class BlockCache {
   readonly limitBytes: number;
   readonly buffers: BlockBuffers;
   /** Holds the `RecordHeads` of segments, which blocks must not displace. */
-  readonly heads: Pick<Ring, "add" | "remove">;
+  readonly heads: Pick<Ring, "add" | "remove" | "limitBytes">;
   readonly #usual: Ring;
   readonly #transient: Ring;
   #single: SingleRecord | null = null;
@@ -97,13 +97,13 @@ export class BlockCache {
 }
 
 class Ring {
-  readonly #limitBytes: number;
+  readonly limitBytes: number;
   readonly #entries: Cached[] = [];
   #hand = 0;
   #bytes = 0;
 
   constructor(limitBytes: number) {
-    this.#limitBytes = limitBytes;
+    this.limitBytes = limitBytes;
   }
 
   get bytes(): number {
@@ -113,7 +113,7 @@ class Ring {
   add(entry: Cached): void {
     entry.cacheSlot = this.#entries.push(entry) - 1;
     this.#bytes += entry.cachedBytes;
-    if (this.#bytes > this.#limitBytes) {
+    if (this.#bytes > this.limitBytes) {
       this.#evictExcess(entry);
     }
   }
@@ -141,7 +141,7 @@ class Ring {
   /** Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but never the one just added. */
   #evictExcess(added: Cached): void {
     let steps = this.#entries.length * 2;
-    while (this.#bytes > this.#limitBytes && steps > 0) {
+    while (this.#bytes > this.limitBytes && steps > 0) {
       steps--;
       if (this.#hand >= this.#entries.length) {
         this.#hand = 0;

@@ -142,7 +142,7 @@ export class LogWriter {
     if (block !== null) {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
       writeMessage(block.bytes, block.view, offset, content, subject, leftOut, back, this.#copy);
-      if (length > blockBytes) {
+      if (length > blockBytes || this.#reader.oldest.wants(sequence, length)) {
         this.#reader.keepHead(this.#segment, block, offset);
       }
       if (block.isLarge) {

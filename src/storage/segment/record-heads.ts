@@ -1,7 +1,8 @@
-// Holds the heads of records: the long ones that this process wrote to a segment, or a log's oldest ones. A head is a record's fixed
+// Holds the heads of records: the long or soon evicted ones that this process wrote to a segment, or a log's oldest ones. A head is a record's fixed
 // fields and its subject, which is all that the removal of a message needs.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import { blockBytes } from "../block/block.ts";
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
 import { fieldOffset, readUint64 } from "../log/record.ts";
@@ -14,6 +15,8 @@ const headsOverhead = 300;
 export class RecordHeads implements Cached, Records {
   bytes: Uint8Array = new Uint8Array(maxHeadBytes);
   view: DataView = new DataView(this.bytes.buffer);
+  /** True if one of the records is longer than a block. */
+  hasLongRecords = false;
   wasUsed = true;
   cacheSlot = -1;
   isTransient = false;
@@ -47,6 +50,7 @@ export class RecordHeads implements Cached, Records {
   /** Adds the head of the record at `at`, whose sequence is above all others. The object must not be full. */
   add({ bytes, view }: Pick<Records, "bytes" | "view">, at: number, copy: CopyBytes): void {
     const length = fieldOffset.content + view.getUint16(at + fieldOffset.subjectLength, true);
+    this.hasLongRecords ||= view.getInt32(at, true) > blockBytes;
     if (length <= maxHeadBytes) {
       copy(bytes, at, at + length, this.bytes, this.#used);
       this.#offsets.push(this.#used);

@@ -157,7 +157,7 @@ export class SegmentReader {
     segment.blocks.clear();
   }
 
-  /** Remembers the head of a long record that was just added to the block. */
+  /** Remembers the head of a record that was just added to the block. */
   keepHead(segment: Segment, block: Block, at: number): void {
     const { cache, copyBytes } = this.#deps;
     const heads = segment.heads ?? this.#newHeads(segment);

@@ -34,7 +34,7 @@ export class Segment {
   /** Null if the table has not been loaded or was evicted. */
   table: SegmentTable | null = null;
   readonly blocks: Map<number, Block> = new Map();
-  /** Null if this process wrote no long record to the segment, or if the heads were evicted. */
+  /** Null if this process kept no head of the segment, or if the heads were evicted. */
   heads: RecordHeads | null = null;
   /** True once a message has been read from the segment. */
   wasRead = false;

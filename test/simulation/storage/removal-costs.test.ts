@@ -61,6 +61,29 @@ test("long messages are removed without reading them", async () => {
   expect(costs.reads).toBe(1);
 });
 
+test("a short stream at its limit evicts without reading once it has turned over", async () => {
+  const [kept, batch, length] = [200, 20, 4000];
+  const { store, time, costs } = await filled(kept, length);
+  const { bytes } = store.state;
+  const turnOver = async (): Promise<number> => {
+    costs.reads = 0;
+    for (let count = 1; count <= 2 * kept; count++) {
+      const sequence = store.state.lastSequence + 1;
+      const body = { bodyBytes: new Uint8Array(length), bodyLength: length };
+      store.append(runOfOne(newMessage({ sequence, subject: `s.${sequence % 2}`, ...body })));
+      await time.until(() => store.durable === store.written);
+      if (count % batch === 0) {
+        store.removeBelow(sequence + 1 - kept);
+      }
+    }
+    return costs.reads;
+  };
+  expect(await turnOver()).toBeGreaterThan(0);
+  expect(await turnOver()).toBe(0);
+  expect(store.state.bytes).toBe(bytes);
+  expect(store.subjectTotals("s.0")).toEqual({ messages: 100, first: 802, last: 1000 });
+});
+
 test.each([bodyLength, 50_000])(
   "a first segment of %i-byte messages that is being emptied is not rewritten",
   async (length) => {
