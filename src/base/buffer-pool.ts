@@ -10,7 +10,7 @@ const maxKeptBytes = 12 * 1024 * 1024;
 const maxPrefixBytes = 64;
 
 /** The limit on the free small arrays, each of which counts with `arrayOverheadBytes` more than its length. */
-const maxKeptSmallBytes = 2 * 1024 * 1024;
+const maxKeptSmallBytes = 4 * 1024 * 1024;
 const arrayOverheadBytes = 100;
 
 /**

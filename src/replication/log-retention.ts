@@ -19,6 +19,12 @@ const maxSharedBytes = 16 * 1024 * 1024;
  */
 const largeLogBytes = 8 * 1024 * 1024;
 /**
+ * Making the state durable takes several syncs, which delay those of the journal. A group that keeps applying entries therefore does it
+ * at this interval, as long as its log stays below `maxUnsavedBytes`.
+ */
+const saveTicks = 50;
+const maxUnsavedBytes = 4 * 1024 * 1024;
+/**
  * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not justify a sync of the state.
  */
 const idleTicks = 100;
@@ -45,6 +51,7 @@ export class LogRetention {
   readonly #levels: PeerLevels;
   readonly #compact: (index: number) => void;
   #idleTicks = 0;
+  #ticksUntilSave = 0;
   #appliedAtTrim = 0;
   #shortenedBytes = 0;
 
@@ -77,7 +84,12 @@ export class LogRetention {
     const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
     const maxBytes = Math.min(maxRetainedBytes, budgetBytes);
     const share = Math.min(Math.max(maxSharedBytes / busyGroups, minRetainedBytes), maxBytes);
-    if (state.durableIndex < applied && log.bytes > (isIdle ? maxIdleBytes : share)) {
+    this.#ticksUntilSave = applied === this.#appliedAtTrim ? 0 : this.#ticksUntilSave - ticks;
+    const mayWait =
+      this.#ticksUntilSave > 0 &&
+      log.bytes < Math.min(maxUnsavedBytes, maxSharedBytes / busyGroups, budgetBytes);
+    if (!mayWait && state.durableIndex < applied && log.bytes > (isIdle ? maxIdleBytes : share)) {
+      this.#ticksUntilSave = saveTicks;
       state.makeDurable();
     }
     const index = isIdle ? log.lastIndex : this.#indexBeforeRetained(share, maxBytes);

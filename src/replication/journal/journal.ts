@@ -30,8 +30,8 @@ const minFreedBytes = 2 * 1024 * 1024;
 const maxBusyBytes = 16 * 1024 * 1024;
 /** A rewrite must free at least this many times the bytes that it writes. */
 const minGain = 4;
-/** With this many batches between two calls of `rest`, the last segment soon fills up, and ending it early would only cause rewrites. */
-const minBusyBatches = 100;
+/** With this many batches between two calls of `rest`, the last segment is still filling, and ending it early would only cause rewrites. A follower outside the quorum writes few batches. */
+const minBusyBatches = 5;
 const ownerLength = 12;
 /** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
 const minReserveBytes = 32 * 1024;

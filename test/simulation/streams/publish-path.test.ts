@@ -2,6 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
+import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -94,3 +95,16 @@ test("a busy journal keeps its segment, and frees it once it is quiet", async ()
     expect(segments()).not.toContain(first);
   });
 }, 120_000);
+
+test("a replica under a moderate load saves its state every few seconds", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const leader = await busyLeader(cluster);
+    using saved = spyOn(ReplicatedStream.prototype, "makeDurable");
+    for (let count = 0; count < 120; count++) {
+      cluster.client(leader).publish("s", "x".repeat(30_000));
+      await cluster.pause(100);
+    }
+    expect(saved.mock.calls.length).toBe(3 * 2);
+  });
+});

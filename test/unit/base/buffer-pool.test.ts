@@ -38,7 +38,7 @@ test("small arrays are limited too, and freed when their length is no longer nee
     pool.give(pool.copy(source, 0, length));
   }
   pool.releaseIdle();
-  expect(pool.keptBytes).toBeWithin(2_000_000, 2 * 1024 * 1024 + 1);
+  expect(pool.keptBytes).toBeWithin(4_000_000, 4 * 1024 * 1024 + 1);
   pool.releaseIdle();
   expect(pool.keptBytes).toBe(0);
 });
