@@ -28,11 +28,20 @@ const growthShare = 1 / 8;
  * the server for a few milliseconds however little it finds.
  */
 const youngGrowthBytes: number = 4 * 1024 * 1024;
+/**
+ * Under a moderate load, that collection waits for `youngMillis` after the previous one, so that fewer than one message in a hundred meets
+ * a pause on any of three servers. The wait ends at `maxYoungBytes` of growth, or at this share of the memory that the process may use.
+ */
+const youngMillis = 5000;
+const maxYoungBytes: number = 16 * 1024 * 1024;
+const maxYoungShare = 1 / 64;
+/** Growth of `youngGrowthBytes` within this time is a heavy load, for which waiting would gain little. */
+const heavyLoadMillis = 600;
 /** Minimum interval between collections, since each one traverses the whole live heap. */
 const collectingMillis = 1000;
-/** After `slowMillis` without a full collection, this much growth is enough for one. */
+/** After `slowMillis` without a full collection, this much growth is enough for one, if collecting new objects has not undone it. */
 const slowGrowthBytes: number = 8 * 1024 * 1024;
-const slowMillis = 10_000;
+const slowMillis = 20_000;
 /**
  * After `quietMillis`, no growth is needed if the process is this much larger than at its start: expired consumers and closed
  * connections leave garbage without any growth.
@@ -57,6 +66,8 @@ export class MemoryManager implements Disposable {
   readonly #startBytes: number;
   /** The time of the last full collection, on the monotonic clock. */
   #collectedMillis: number;
+  /** The same for a collection of any kind. */
+  #collectedYoungMillis = Number.NEGATIVE_INFINITY;
 
   constructor(
     host: MemoryHost,
@@ -126,13 +137,21 @@ export class MemoryManager implements Disposable {
     if (this.#isCollectionDue(bytes, now - this.#collectedMillis)) {
       memory.collectInBackground();
       this.#collectedMillis = now;
+      this.#collectedYoungMillis = now;
       // The collection will soon shrink the process below this size, and growth is then measured from the new low point.
       this.#smallest = bytes;
       this.#smallestYoung = bytes;
-    } else if (bytes - this.#smallestYoung > youngGrowthBytes) {
+    } else if (this.#isYoungDue(bytes - this.#smallestYoung, now - this.#collectedYoungMillis)) {
+ this.#collectedYoungMillis = now;
       memory.collectYoung();
       this.#smallestYoung = bytes;
     }
+  }
+
+  #isYoungDue(growth: number, sinceMillis: number): boolean {
+    const maxGrowth = Math.min(maxYoungBytes, this.#host.process.memoryBytes * maxYoungShare);
+    const mayWait = sinceMillis > heavyLoadMillis && sinceMillis < youngMillis && growth < maxGrowth && !this.#budget.isTight;
+    return growth > youngGrowthBytes && !mayWait;
   }
 
   #isCollectionDue(bytes: number, sinceMillis: number): boolean {
@@ -141,7 +160,7 @@ export class MemoryManager implements Disposable {
     const hasGrownMuch = growth > Math.max(growthBytes, this.#smallest * growthShare);
     return (
       (hasGrownMuch && sinceMillis >= collectingMillis) ||
-      (growth > slowGrowthBytes && sinceMillis >= slowMillis * scale) ||
+      (this.#smallestYoung - this.#smallest > slowGrowthBytes && sinceMillis >= slowMillis * scale) ||
       (bytes - this.#startBytes > keptBytes && sinceMillis >= quietMillis * scale)
     );
   }

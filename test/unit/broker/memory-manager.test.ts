@@ -158,20 +158,23 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("collects new objects after every few MiB of growth", async () => {
+    test.each([
+      ["every five seconds under a moderate load", 0.5, 52, 3],
+      ["earlier if they take much memory", 1.5, 16, 2],
+      ["after every few MiB under a heavy load", 3, 10, 5],
+    ])("collects new objects %s", async (_name, mebibytes, steps, young) => {
       const { time, seen, stateWriter } = openScene(create);
-      for (let step = 0; step < 20; step += 1) {
-        seen.resident += mebibyte;
+      for (let step = 0; step < steps; step += 1) {
+        seen.resident += mebibytes * mebibyte;
         await time.run(250);
       }
-      await time.run(aWhile);
-      expect(seen).toMatchObject({ young: 4, collected: 0 });
+      expect(seen).toMatchObject({ young, collected: 0 });
       stateWriter[Symbol.dispose]();
     });
 
-    test("collects the garbage of a light load every ten seconds", async () => {
+    test("collects the garbage of a light load every twenty seconds", async () => {
       const { time, seen, stateWriter } = openScene(create);
-      for (let second = 0; second < 35; second += 1) {
+      for (let second = 0; second < 65; second += 1) {
         seen.resident += mebibyte;
         await time.run(1000);
       }
