@@ -80,7 +80,7 @@ export class Account {
 
   /** Assigned by the broker when it opens the account in the fabric. */
   get index(): AccountNumber {
-    assert(this.#index !== null, `account ${this.name} is not open`);
+    assert(this.#index !== null, "the account is not open");
     return this.#index;
   }
 

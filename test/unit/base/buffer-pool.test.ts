@@ -16,7 +16,7 @@ test("a returned copy becomes empty, and its memory holds the next one of a simi
 
 test("a large array from elsewhere is left alone", () => {
   const pool = new BufferPool();
-  const bytes = source.slice();
+  const bytes: Uint8Array = source.slice();
   pool.give(bytes);
   expect([bytes, pool.keptBytes]).toEqual([source, 0]);
 });
