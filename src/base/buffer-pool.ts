@@ -1,7 +1,9 @@
-// Reuses the memory of byte arrays that live for about a second, such as Raft entries. The allocator returns freed pages to the
+// Reuses the memory of byte arrays that live for a few seconds, such as Raft entries. The allocator returns freed pages to the
 // kernel so soon that each new array would have to fault its pages in.
 
-/** The range of arrays whose buffers are interchangeable. Larger ones are rare. */
+/** Smaller arrays are cheaper to leave to the garbage collector. */
+const minReusedBytes = 256;
+/** Arrays in this range have space for a prefix, and become empty when they are returned. Larger ones are rare. */
 const minPooledBytes = 16 * 1024;
 const maxPooledBytes = 2 * 1024 * 1024;
 /** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
@@ -9,51 +11,7 @@ const maxKeptBytes = 12 * 1024 * 1024;
 /** The space before each pooled array, for `withPrefix`. */
 const maxPrefixBytes = 64;
 
-/** The limit on the free small arrays, each of which counts with `arrayOverheadBytes` more than its length. */
-const maxKeptSmallBytes = 4 * 1024 * 1024;
-const arrayOverheadBytes = 100;
-
-/**
- * Keeps small arrays for copies of exactly the same length, because a buffer and a view for each would cost as much as they save. New
- * arrays would survive a collection of new objects, which lengthens its pause and brings the next full collection closer.
- */
-class SmallArrays {
-  keptBytes = 0;
-  readonly #free: Map<number, { readonly arrays: Uint8Array[]; isUsed: boolean }> = new Map();
-
-  take(length: number): Uint8Array | undefined {
-    const free = this.#free.get(length);
-    if (free === undefined || free.arrays.length === 0) {
-      return undefined;
-    }
-    free.isUsed = true;
-    this.keptBytes -= length + arrayOverheadBytes;
-    return free.arrays.pop();
-  }
-
-  give(bytes: Uint8Array): void {
-    const cost = bytes.length + arrayOverheadBytes;
-    if (bytes.length > 0 && this.keptBytes + cost <= maxKeptSmallBytes) {
-      const free = this.#free.get(bytes.length) ?? { arrays: [], isUsed: true };
-      free.arrays.push(bytes.fill(0));
-      this.#free.set(bytes.length, free);
-      this.keptBytes += cost;
-    }
-  }
-
-  releaseIdle(): void {
-    for (const [length, free] of this.#free) {
-      if (!free.isUsed) {
-        this.#free.delete(length);
-        this.keptBytes -= (length + arrayOverheadBytes) * free.arrays.length;
-      }
-      free.isUsed = false;
-    }
-  }
-}
-
 export class BufferPool {
-  readonly #small: SmallArrays = new SmallArrays();
   /** The free buffers by length. */
   readonly #free: Map<number, ArrayBuffer[]> = new Map();
   readonly #lent: WeakSet<ArrayBufferLike> = new WeakSet();
@@ -62,18 +20,18 @@ export class BufferPool {
   readonly #used: Set<number> = new Set();
 
   get keptBytes(): number {
-    return this.#keptBytes + this.#small.keptBytes;
+    return this.#keptBytes;
   }
 
   /** Returns a copy of bytes[start, end). Its buffer may be longer. */
   copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
     const length = end - start;
-    const copy = isPooled(length)
-      ? this.take(length).subarray(0, length)
-      : this.#small.take(length);
-    if (copy === undefined) {
+    if (length < minReusedBytes || length > maxPooledBytes) {
       return bytes.slice(start, end);
     }
+    const copy = isPooled(length)
+      ? this.take(length).subarray(0, length)
+      : new Uint8Array(this.#bufferFor(length), 0, length);
     copy.set(bytes.subarray(start, end));
     return copy;
   }
@@ -83,14 +41,7 @@ export class BufferPool {
     if (!isPooled(length)) {
       return new Uint8Array(length);
     }
-    // Lengths are rounded up to a quarter of a power of two, so that buffers are interchangeable.
-    const needed = maxPrefixBytes + length;
-    const step = 1 << (29 - Math.clz32(needed));
-    const rounded = Math.ceil(needed / step) * step;
-    const free = this.#free.get(rounded)?.pop();
-    this.#keptBytes -= free === undefined ? 0 : rounded;
-    this.#used.add(rounded);
-    const buffer = free ?? new ArrayBuffer(rounded);
+    const buffer = this.#bufferFor(maxPrefixBytes + length);
     this.#lent.add(buffer);
     return new Uint8Array(buffer, maxPrefixBytes);
   }
@@ -110,18 +61,33 @@ export class BufferPool {
   }
 
   /**
-   * Takes over an array that nothing else refers to any more. A large result of `copy` or `take` becomes empty, and other large arrays are
-   * ignored. A small array is zeroed if it is kept, and must be given only once.
+   * Takes back a result of `copy` or `take`. A large one becomes empty, so that it can never show another's bytes, and other large arrays
+   * are ignored. That would cost more than a small array saves, so a small one is only zeroed. It must have its buffer to itself, and be
+   * given only once.
    */
   give(bytes: Uint8Array): void {
-    if (bytes.length < minPooledBytes) {
-      this.#small.give(bytes);
+    // Check the length first, because reading `buffer` of a tiny array allocates one.
+    if (bytes.length < minReusedBytes) {
       return;
     }
-    if (!this.#lent.delete(bytes.buffer)) {
-      return;
+    const buffer = bytes.buffer as ArrayBuffer;
+    if (bytes.length < minPooledBytes && buffer.byteLength === roundedUp(bytes.length)) {
+      bytes.fill(0);
+      this.#keep(buffer);
+    } else if (bytes.length >= minPooledBytes && this.#lent.delete(buffer)) {
+      this.#keep(buffer.transfer());
     }
-    const buffer = (bytes.buffer as ArrayBuffer).transfer();
+  }
+
+  #bufferFor(length: number): ArrayBuffer {
+    const rounded = roundedUp(length);
+    const free = this.#free.get(rounded)?.pop();
+    this.#keptBytes -= free === undefined ? 0 : rounded;
+    this.#used.add(rounded);
+    return free ?? new ArrayBuffer(rounded);
+  }
+
+  #keep(buffer: ArrayBuffer): void {
     if (this.#keptBytes + buffer.byteLength > maxKeptBytes) {
       buffer.transfer(0);
       return;
@@ -144,8 +110,13 @@ export class BufferPool {
       }
     }
     this.#used.clear();
-    this.#small.releaseIdle();
   }
+}
+
+/** Rounds a length up to a quarter of a power of two, so that buffers are interchangeable. */
+function roundedUp(length: number): number {
+  const step = 1 << (29 - Math.clz32(length));
+  return Math.ceil(length / step) * step;
 }
 
 function isPooled(length: number): boolean {

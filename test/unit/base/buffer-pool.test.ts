@@ -14,33 +14,24 @@ test("a returned copy becomes empty, and its memory holds the next one of a simi
   expect(pool.keptBytes).toBe(0);
 });
 
-test("a large array from elsewhere is left alone", () => {
+test("tiny copies and arrays from elsewhere are left alone", () => {
   const pool = new BufferPool();
-  const bytes: Uint8Array = source.slice();
-  pool.give(bytes);
-  expect([bytes, pool.keptBytes]).toEqual([source, 0]);
-});
-
-test("a returned small copy is zeroed, and holds one later copy of the same length", () => {
-  const pool = new BufferPool();
-  const first = pool.copy(source, 0, 100);
-  pool.give(first);
-  expect(pool.copy(source, 0, 99)).toEqual(source.subarray(0, 99));
-  expect(first).toEqual(new Uint8Array(100));
-  expect(pool.copy(source, 5, 105)).toBe(first);
-  expect(pool.copy(source, 9, 109)).not.toBe(first);
-  expect([first, pool.keptBytes]).toEqual([source.subarray(5, 105), 0]);
-});
-
-test("small arrays are limited too, and freed when their length is no longer needed", () => {
-  const pool = new BufferPool();
-  for (let length = 1; length < 4000; length++) {
-    pool.give(pool.copy(source, 0, length));
+  const arrays = [pool.copy(source, 0, 100), source.slice(), source.subarray(0, 1024)];
+  for (const bytes of arrays) {
+    pool.give(bytes);
   }
-  pool.releaseIdle();
-  expect(pool.keptBytes).toBeWithin(4_000_000, 4 * 1024 * 1024 + 1);
-  pool.releaseIdle();
-  expect(pool.keptBytes).toBe(0);
+  expect([...arrays.map((bytes) => bytes[7]), pool.keptBytes]).toEqual([7, 7, 7, 0]);
+});
+
+test("a returned small copy is zeroed, and its memory holds one later copy of a similar length", () => {
+  const pool = new BufferPool();
+  const first = pool.copy(source, 0, 1100);
+  pool.give(first);
+  expect(first).toEqual(new Uint8Array(1100));
+  const second = pool.copy(source, 5, 1205);
+  expect(second.buffer).toBe(first.buffer);
+  expect(pool.copy(source, 9, 1209).buffer).not.toBe(first.buffer);
+  expect([second, pool.keptBytes]).toEqual([source.subarray(5, 1205), 0]);
 });
 
 test("the pool stays within its limit, and is emptied after an interval without use", () => {
