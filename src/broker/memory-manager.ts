@@ -142,7 +142,7 @@ export class MemoryManager implements Disposable {
       this.#smallest = bytes;
       this.#smallestYoung = bytes;
     } else if (this.#isYoungDue(bytes - this.#smallestYoung, now - this.#collectedYoungMillis)) {
- this.#collectedYoungMillis = now;
+      this.#collectedYoungMillis = now;
       memory.collectYoung();
       this.#smallestYoung = bytes;
     }
@@ -150,7 +150,11 @@ export class MemoryManager implements Disposable {
 
   #isYoungDue(growth: number, sinceMillis: number): boolean {
     const maxGrowth = Math.min(maxYoungBytes, this.#host.process.memoryBytes * maxYoungShare);
-    const mayWait = sinceMillis > heavyLoadMillis && sinceMillis < youngMillis && growth < maxGrowth && !this.#budget.isTight;
+    const mayWait =
+      sinceMillis > heavyLoadMillis &&
+      sinceMillis < youngMillis &&
+      growth < maxGrowth &&
+      !this.#budget.isTight;
     return growth > youngGrowthBytes && !mayWait;
   }
 
@@ -160,7 +164,8 @@ export class MemoryManager implements Disposable {
     const hasGrownMuch = growth > Math.max(growthBytes, this.#smallest * growthShare);
     return (
       (hasGrownMuch && sinceMillis >= collectingMillis) ||
-      (this.#smallestYoung - this.#smallest > slowGrowthBytes && sinceMillis >= slowMillis * scale) ||
+      (this.#smallestYoung - this.#smallest > slowGrowthBytes &&
+        sinceMillis >= slowMillis * scale) ||
       (bytes - this.#startBytes > keptBytes && sinceMillis >= quietMillis * scale)
     );
   }
