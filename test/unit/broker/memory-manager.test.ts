@@ -189,7 +189,7 @@ for (const { name, create } of wasmImplementationsFound) {
     ])("in five minutes at %d MiB without growth, collects %d times", async (size, count) => {
       const { time, seen, stateWriter } = openScene(create);
       seen.resident = size * mebibyte;
-      await time.run(longIdle);
+      await time.run(2 * longIdle);
       seen.collected = 0;
       await time.run(300_000);
       expect(seen.collected).toBe(count);
