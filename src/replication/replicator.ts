@@ -8,12 +8,13 @@ import { clearList } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { entryKind } from "../raft/entry.ts";
-import { RaftLog } from "../raft/log.ts";
-import { type Changes, noState, type SavedMember } from "../raft/member-store.ts";
+import type { RaftLog } from "../raft/log.ts";
+import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
+import { type Beginning, bootstrapState } from "./bootstrap-state.ts";
 import {
   type FrameItem,
   type GroupItem,
@@ -34,14 +35,6 @@ import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
-
-export interface Beginning {
-  readonly initialMembers: readonly MemberId[];
-  /** The index of a state that existed before the group was created. */
-  readonly index: number;
-  /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
-  readonly lostTerm: number;
-}
 
 /** How often logs are checked for compaction. */
 const trimTicks = 10;
@@ -791,13 +784,4 @@ export class Replicator {
 function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
   const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
   return entries.filter(({ kind }) => kind === entryKind.data);
-}
-
-export function bootstrapState({ initialMembers, index, lostTerm }: Beginning): SavedMember {
-  const members = { voters: initialMembers, leaving: [], learners: [] };
-  const term = index > 0 ? 1 : 0;
-  return {
-    state: { ...noState, term: Math.max(term, lostTerm), lostTerm },
-    log: new RaftLog({ index, term, members }),
-  };
 }

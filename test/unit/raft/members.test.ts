@@ -9,7 +9,7 @@ import {
   quorumIndex,
 } from "../../../src/raft/members.ts";
 import { RaftNode } from "../../../src/raft/raft-node.ts";
-import { bootstrapState } from "../../../src/replication/replicator.ts";
+import { bootstrapState } from "../../../src/replication/bootstrap-state.ts";
 
 const ids = (...numbers: readonly number[]): readonly MemberId[] =>
   numbers.map(String) as MemberId[];
