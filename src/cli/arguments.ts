@@ -1,5 +1,6 @@
 // Interprets the server's command line. It has no side effects. The flags are defined in config/flags.ts.
 
+import { nearestWord } from "../base/nearest-word.ts";
 import { type Flags, flagDefinitions } from "../config/flags.ts";
 import { isPort, portForm } from "../config/options/listen-options.ts";
 import { flagValues } from "./command.ts";
@@ -21,9 +22,10 @@ export type Request =
 
 type Value = string | number | boolean;
 
-export function parseArguments(args: readonly string[]): Request {
+/** `commands` are the names that an error may suggest. */
+export function parseArguments(args: readonly string[], commands: readonly string[] = []): Request {
   try {
-    return requestOf(scanFlags(args, flagDefinitions, "server"));
+    return requestOf(scanFlags(args, flagDefinitions, "server"), commands);
   } catch (failure) {
     if (failure instanceof UsageError) {
       return { kind: "misused", message: failure.message };
@@ -32,7 +34,7 @@ export function parseArguments(args: readonly string[]): Request {
   }
 }
 
-function requestOf(scan: Scan): Request {
+function requestOf(scan: Scan, commands: readonly string[]): Request {
   const flags = serverFlags(scan.given);
   const values = flagValues(scan.given);
   if (values.has("version")) {
@@ -46,7 +48,7 @@ function requestOf(scan: Scan): Request {
   }
   const word = scan.words[0];
   if (word !== undefined) {
-    return requestOfWord(word);
+    return requestOfWord(word, commands);
   }
   const command = values.get("signal");
   if (command) {
@@ -61,15 +63,26 @@ function requestOf(scan: Scan): Request {
   return { kind: values.has("t") ? "check" : "serve", flags };
 }
 
-function requestOfWord(word: string): Request {
+function requestOfWord(word: string, commands: readonly string[]): Request {
   switch (word.toLowerCase()) {
     case "version":
       return { kind: "version" };
     case "help":
       return { kind: "help" };
     default:
-      return { kind: "refused", message: `unrecognized command: ${JSON.stringify(word)}` };
+      return {
+        kind: "refused",
+        message: `unrecognized command: ${JSON.stringify(word)}${hintFor(word, commands)}`,
+      };
   }
+}
+
+function hintFor(word: string, commands: readonly string[]): string {
+  if (commands.includes(word)) {
+    return " (a command must come before its flags)";
+  }
+  const nearest = nearestWord(word, commands);
+  return nearest === null ? "" : ` (did you mean ${nearest}?)`;
 }
 
 /** Ignores the flags that are not the server's. Throws UsageError. */

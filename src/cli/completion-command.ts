@@ -68,6 +68,8 @@ function fishScript(program: string, commands: readonly Command[]): string {
   const line = (condition: string, rest: string): string =>
     `complete -c ${program} -n '${condition}' ${rest}\n`;
   const position = (at: number): string => `test (count (commandline -opc)) -eq ${at}`;
+  // Only the first argument names a command: in `-n cluster`, the word is a value.
+  const beginsWith = (names: string): string => `contains -- (commandline -opc; echo)[2] ${names}`;
   const flagLines = (condition: string, flags: readonly Flag[]): readonly string[] =>
     flags.map(({ names, value, help }) => {
       const options = names.map((name) => `${dashed(name).startsWith("--") ? "-l" : "-o"} ${name}`);
@@ -78,7 +80,7 @@ function fishScript(program: string, commands: readonly Command[]): string {
     });
   const ofCommands = commands.flatMap((command) => {
     const { name, summary, actions = {} } = command;
-    const seen = `__fish_seen_subcommand_from ${name}`;
+    const seen = beginsWith(name);
     return [
       line(position(1), `-f -a ${name} -d ${quoted(summary)}`),
       ...Object.keys(actions).map((action) =>
@@ -87,6 +89,6 @@ function fishScript(program: string, commands: readonly Command[]): string {
       ...flagLines(seen, allFlagsOf(command)),
     ];
   });
-  const isServer = `not __fish_seen_subcommand_from ${commands.map(({ name }) => name).join(" ")}`;
+  const isServer = `not ${beginsWith(commands.map(({ name }) => name).join(" "))}`;
   return [...ofCommands, ...flagLines(isServer, flagDefinitions)].join("");
 }

@@ -54,8 +54,10 @@ function reportFor(line: CommandLine, deps: CommandDeps): Report {
     operands(line);
     return { text: json(configSchema()), code: 0 };
   }
-  const [config = ""] = operands(line, "FILE");
-  const flags = { ...serverFlags(line.given), config };
+  const given = serverFlags(line.given);
+  const [config = ""] =
+    given.config && line.words.length === 0 ? [given.config] : operands(line, "FILE");
+  const flags = { ...given, config };
   const isJson = line.flags.has("json");
   return line.action === "show"
     ? show(flags, isJson, deps)

@@ -215,9 +215,10 @@ function runRequest(request: Request): number | Promise<number> {
 
 async function main(): Promise<number> {
   const args = process.argv.slice(2);
+  const names = commands.map(({ name }) => name);
   const deps = { program, print, fail, host, ports, inputLines, interrupted };
   try {
-    return (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args)));
+    return (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args, names)));
   } catch (failure) {
     return fail(messageOrRethrow(failure));
   }

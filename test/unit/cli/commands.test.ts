@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { mkdirSync, writeFileSync } from "node:fs";
+import { parseArguments } from "../../../src/cli/arguments.ts";
 import { commands } from "../../../src/cli/commands.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { createServer } from "../../../src/index.ts";
@@ -49,6 +50,33 @@ test("bash completes commands, actions and flags", async () => {
   );
   const { stdout } = Bun.spawnSync(["bash", "-c", text + tries.join("\n")]);
   expect(stdout.toString()).toBe("doctor\nrestore release\n--latest\n--store_dir\n\n");
+});
+
+test.skipIf(Bun.which("fish") === null)(
+  "fish takes only the first argument for a command",
+  async () => {
+    const { text } = await commandResult(host, ["completion", "fish"]);
+    const tries = ["--jets", "-n cluster --jets", "tier rest", "doctor import --acc"].map(
+      (line) => `echo (complete -C "midge ${line}" | cut -f1)`,
+    );
+    const { stdout } = Bun.spawnSync(["fish", "--no-config", "-c", text + tries.join("\n")]);
+    expect(stdout.toString()).toBe("--jetstream\n--jetstream\nrestore\n\n");
+  },
+);
+
+test.each([
+  ["docter", '"docter" (did you mean doctor?)'],
+  ["-c a.conf doctor", '"doctor" (a command must come before its flags)'],
+])("'%s' gets a hint", (line, text) => {
+  expect(parseArguments(line.split(" "), ["doctor"])).toEqual({
+    kind: "refused",
+    message: `unrecognized command: ${text}`,
+  });
+});
+
+test("config takes its file from -c too, like the server", async () => {
+  const ports = memoryPorts({ [fileName]: "port: 4333" });
+  expect(await run(`config show -c ${fileName}`, { ports })).toMatch(/4333.*exit 0$/s);
 });
 
 test("doctor takes an address without a scheme, and prints names unchanged", async () => {
