@@ -140,12 +140,29 @@ class Members {
   #clustered(options: Options, routePort: number): Options {
     const urlOf = (port: number): string => `nats://route:${this.#secret}@${loopback}:${port}`;
     const others = this.#ports.map((ports) => ports.routePort).filter((port) => port !== routePort);
+    const directory = options.jetStream.storeDir ?? this.#store.path;
+    this.#checkStoredSize(directory);
     return applyFlags(options, {
       clusterName: this.#shared.name ?? options.clusterName ?? "local",
       clusterListen: urlOf(routePort),
       routes: others.map(urlOf).join(","),
-      storeDir: `${options.jetStream.storeDir ?? this.#store.path}/${options.serverName}`,
+      storeDir: `${directory}/${options.serverName}`,
     });
+  }
+
+  /** Half of a stored cluster, or less, could never elect a meta leader. */
+  #checkStoredSize(directory: string): void {
+    const size = this.#ports.length;
+    let stored = 0;
+    while (this.#host.disk.exists(`${directory}/n${stored + 1}`)) {
+      stored++;
+    }
+    if (size <= stored / 2) {
+      throw new ServerError(
+        "config",
+        `${directory} holds the stores of ${stored} servers, of which ${size} are no quorum: use the size ${stored}, or another directory`,
+      );
+    }
   }
 
   async #settle(): Promise<void> {

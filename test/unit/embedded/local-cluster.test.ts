@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { existsSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { createServer } from "../../../src/embedded/embedded-server.ts";
@@ -51,6 +51,16 @@ test("a cluster with a store directory keeps its streams for the next one", asyn
     await client.streams.add({ name: "S", num_replicas: 2 });
     expect(await client.publish()).toBe(sequence);
   }
+});
+
+test("a cluster that is no quorum of the stored one is rejected", async () => {
+  using store = temporaryDirectory();
+  for (const name of ["n1", "n2", "n3", "n4"]) {
+    mkdirSync(`${store.path}/${name}`);
+  }
+  await expect(createCluster({ size: 2, jetStream: { storeDir: store.path } })).rejects.toThrow(
+    "use the size 4",
+  );
 });
 
 test("a cluster that cannot start gives the reason", async () => {
