@@ -30,6 +30,7 @@ func consumers(size int) {
 		publish(spreadMessages, func(i int) *nats.Msg { return message("devices." + id(i%size) + ".command") })
 		until("all are delivered", func() bool { return received.Load() >= spreadMessages })
 	})
+	stepDown("devices", "devices.probe")
 	recovery("devices", "devices.probe")
 }
 
@@ -57,6 +58,7 @@ func watchers(size int) {
 	rest()
 	idle()
 	phase("publish", func() { update(min(spreadMessages, 64*size)) })
+	stepDown("KV_settings", "$KV.settings.probe")
 	recovery("KV_settings", "$KV.settings.probe")
 	phase("resume", func() { update(size) })
 }

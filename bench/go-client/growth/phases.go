@@ -88,6 +88,17 @@ func idle() {
 	phase("idle", func() { time.Sleep(10 * time.Second) })
 }
 
+// stepDown moves the leadership of a replicated stream.
+func stepDown(stream, subject string) {
+	if replicas > 1 {
+		phase("stepdown", func() {
+			must(connect().Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN."+stream, nil, phaseLimit))
+			time.Sleep(time.Second)
+			awaitPublish(subject)
+		})
+	}
+}
+
 // recovery kills a single server and then restarts it cleanly. In a cluster, it kills the stream's leader, and starts it
 // again after the failover.
 // Each phase lasts until a publish to the subject is acknowledged again.

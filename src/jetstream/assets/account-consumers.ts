@@ -1,6 +1,7 @@
 // Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
 // request gets its reply. Message delivery is implemented by Consumer.
 
+import { forEachInBatches, type Gradual, inTurns } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type {
@@ -68,6 +69,9 @@ export interface ConsumersDeps {
 /** The length of a consumer name that the server generates. */
 const generatedNameLength = 8;
 
+/** One step of a change of leader handles this many consumers. */
+const stepConsumers = 64;
+
 export class AccountConsumers implements ConsumerChanges {
   readonly #deps: ConsumersDeps;
   readonly #byName: Map<string, ApiConsumer> = new Map();
@@ -78,6 +82,7 @@ export class AccountConsumers implements ConsumerChanges {
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   #memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
+  readonly #fence = { isClosed: false };
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
 
@@ -109,6 +114,24 @@ export class AccountConsumers implements ConsumerChanges {
   expirePulls(hasSuccessor: boolean): void {
     for (const consumer of this.#running.values()) {
       consumer.expirePulls(hasSuccessor);
+    }
+  }
+
+  expirePullsInSteps(hasSuccessor: boolean, onDone: () => void): void {
+    this.#eachInSteps((consumer) => consumer.expirePulls(hasSuccessor), onDone);
+  }
+
+  /** The first step runs at once, and is the only one for most streams. */
+  #eachInSteps(visit: (consumer: Consumer) => void, onDone: () => void): void {
+    const { stream, accountDeps } = this.#deps;
+    const consumers = this.#running.values();
+    function* visitAll(): Gradual<void> {
+      yield* forEachInBatches(consumers, stepConsumers, stream.guarded(visit));
+      onDone();
+    }
+    const work = visitAll();
+    if (work.next().done !== true) {
+      inTurns(work, accountDeps.longWork);
     }
   }
 
@@ -241,6 +264,16 @@ export class AccountConsumers implements ConsumerChanges {
     // The stream still exists, so the error must be one that clients retry.
     this.closedError = apiErrors.clusterNotAvail;
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
+  }
+
+  /** After a lost leadership. All consumers fall silent at once, and are then stopped in steps. */
+  stopInSteps(onStopped: () => void): void {
+    this.closedError = apiErrors.clusterNotAvail;
+    this.#fence.isClosed = true;
+    for (const consumer of this.#running.values()) {
+      consumer.stopBackgroundWork();
+    }
+    this.#eachInSteps((consumer) => void consumer.stop("leadership"), onStopped);
   }
 
   /** Deletes all consumers when the stream is deleted. Their files are removed with the stream's directory. */
@@ -422,6 +455,7 @@ export class AccountConsumers implements ConsumerChanges {
       name,
       createdNanos,
       isAdopted,
+      fence: this.#fence,
       openStore: this.#storeOf(name, config, snapshot),
       settings: this.#consumerSettings(accountDeps.settings),
       events: {

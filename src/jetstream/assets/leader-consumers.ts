@@ -42,6 +42,8 @@ export class LeaderConsumers implements ConsumerHost {
   readonly announced: AnnouncedConsumers;
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
+  /** The number of earlier periods of leadership whose consumers are still being stopped. */
+  #stopping = 0;
   /** The replica that follows the log. */
   replica: StreamReplica | null = null;
 
@@ -110,7 +112,7 @@ export class LeaderConsumers implements ConsumerHost {
     const startSome = replica.stream.guarded(() => {
       const until = replica.clock.now + startSliceMillis;
       for (let count = 0; consumers.closedError === null; count++) {
-        if (count >= startBatchSize && replica.clock.now >= until) {
+        if (this.#stopping > 0 || (count >= startBatchSize && replica.clock.now >= until)) {
           return true;
         }
         const next = waiting.next();
@@ -131,8 +133,11 @@ export class LeaderConsumers implements ConsumerHost {
   stopLeading(): void {
     const leadership = this.#leadership;
     this.#leadership = null;
-    leadership?.log.end();
-    void leadership?.consumers.stop("leadership");
+    if (leadership !== null) {
+      leadership.log.end();
+      this.#stopping++;
+      leadership.consumers.stopInSteps(() => this.#stopping--);
+    }
   }
 }
 

@@ -109,6 +109,11 @@ export class ConsumerCore implements RemovalObserver {
     this.deps.turns.addLater(this.deps.stream.guarded(action));
   }
 
+  /** See `ConsumerDeps.fence`. */
+  get isFenced(): boolean {
+    return this.deps.fence?.isClosed === true;
+  }
+
   /** Monotonic time in milliseconds. */
   get now(): number {
     return this.deps.clock.monotonicMillis();

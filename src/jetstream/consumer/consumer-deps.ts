@@ -37,6 +37,8 @@ export interface ConsumerEvents {
 }
 
 export interface ConsumerDeps {
+  /** Once it is closed, the consumer is about to be stopped. It then ignores messages and timers, and sends nothing. */
+  readonly fence?: { readonly isClosed: boolean };
   readonly stream: StreamAccess;
   /** Already validated, with defaults filled in by consumer-defaults.ts. */
   readonly config: ConsumerConfig;

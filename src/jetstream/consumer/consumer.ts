@@ -135,10 +135,16 @@ export class Consumer implements StreamListener, CoreOwner {
     if (core.awaitsAcks) {
       for (const names of core.acceptedAckSubjects) {
         const { length } = ackPrefix(names);
-        this.#subscribe(ackPattern(names), (message) => this.#acks.deliver(message, length));
+        this.#subscribe(
+          ackPattern(names),
+          (message) => core.isFenced || this.#acks.deliver(message, length),
+        );
       }
     }
-    this.#subscribe(nextSubject(stream.name, name), (message) => this.#requests.deliver(message));
+    this.#subscribe(
+      nextSubject(stream.name, name),
+      (message) => core.isFenced || this.#requests.deliver(message),
+    );
     this.#push?.start();
     this.#watchInactivity();
     this.#applyPause();
@@ -219,6 +225,12 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#end();
   }
 
+  /** Stops the components that a closed fence does not silence. */
+  stopBackgroundWork(): void {
+    this.deadLetters?.stop();
+    this.#order?.stop();
+  }
+
   async #end(): Promise<void> {
     if (!this.#isRunning) {
       return;
@@ -231,8 +243,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#pull?.stop();
     this.#push?.stop();
     this.#redeliveryTimer.stop();
-    this.deadLetters?.stop();
-    this.#order?.stop();
+    this.stopBackgroundWork();
     this.#inactivityTimer?.stop();
     this.#pauseTimer?.stop();
     for (const owned of this.#owned.splice(0)) {
@@ -379,6 +390,9 @@ export class Consumer implements StreamListener, CoreOwner {
   onRemoved(sequence: number, isPurged = false): void {
     const core = this.#core;
     const { store } = this.#deps.stream;
+    if (core.isFenced) {
+      return;
+    }
     if (isPurged || this.#order !== null) {
       core.removedTicket = store.written;
     }
@@ -394,6 +408,9 @@ export class Consumer implements StreamListener, CoreOwner {
   onPurged(isPrefix = false): void {
     const core = this.#core;
     const { store } = this.#deps.stream;
+    if (core.isFenced) {
+      return;
+    }
     core.removedTicket = store.written;
     applyPurge(core.ledger, store, isPrefix);
     this.#order?.onPurged();
@@ -452,7 +469,7 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#delivery.pump();
     }
     this.#isTouched = false;
-    if (!this.#isRunning) {
+    if (!this.#isRunning || core.isFenced) {
       return;
     }
     if (core.hasAcknowledged) {

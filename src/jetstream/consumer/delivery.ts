@@ -81,6 +81,9 @@ export class Delivery {
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
+    if (this.#core.isFenced) {
+      return;
+    }
     if (this.isPaused && this.#isRunning) {
       // A `no_wait` request must not wait for the end of the pause.
       this.#receiver.ranDry(true, this.#core.now);

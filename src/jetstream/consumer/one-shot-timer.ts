@@ -9,6 +9,8 @@ const minMillis = 1;
 export interface TimerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
+  /** See `ConsumerDeps.fence`. */
+  readonly fence?: { readonly isClosed: boolean };
 }
 
 export class OneShotTimer {
@@ -30,7 +32,9 @@ export class OneShotTimer {
     this.#timer = this.#deps.timers.after(Math.max(minMillis, millis), () => {
       this.#timer = null;
       this.due = Number.POSITIVE_INFINITY;
-      action();
+      if (this.#deps.fence?.isClosed !== true) {
+        action();
+      }
     });
   }
 

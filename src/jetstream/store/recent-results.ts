@@ -1,9 +1,9 @@
-// Remembers the result of the last long search or count for a few filters, so that a similar one only examines the difference.
+// Remembers the result of the last long search or count for recent filters, so that a similar one only examines the difference.
 
 import type { SubjectFilter } from "./subject-filter.ts";
 
-/** The number of filters whose result is kept. */
-const maxRememberedFilters = 64;
+/** The number of filters whose result is kept. Each message of an atomic batch may need one until its commit. */
+const maxRememberedFilters = 1024;
 
 export class RecentResults<Result> {
   /** Ordered from oldest to newest. Null until first used, because most streams never need it. */

@@ -340,6 +340,7 @@ export class Stream implements StreamCore {
     this.#tiering?.stop();
     this.#expiry.stop();
     this.#subscribe();
+    this.publishing.waiting.rejectAll();
   }
 
   /** Stops a stream that is being deleted and deletes its consumers on its origins. */

@@ -134,7 +134,53 @@ test.each(["stop", "kill"] as const)(
   300_000,
 );
 
-test("many consumers are taken over and recovered in steps, and keep their messages", async () => {
+test.each([1, 3])(
+  "with %d replicas, a wildcard in an expected sequence is searched in steps, and publishes keep their order",
+  async (replicas) => {
+    const size = 24_000;
+    const config = { num_replicas: replicas, allow_atomic: true };
+    const stream = new LargeStream(new StreamCluster(1), size, config);
+    const { cluster } = stream;
+    using meter = new VisitMeter(cluster.simulation.time);
+    const expecting = (last: number, filter: string): string =>
+      `Nats-Expected-Last-Subject-Sequence: ${last}\r\nNats-Expected-Last-Subject-Sequence-Subject: ${filter}\r\n`;
+    const ofBatch = (at: number): string => `Nats-Batch-Id: b\r\nNats-Batch-Sequence: ${at}\r\n`;
+    const publish = async (subject: string, lines = ""): Promise<unknown> => {
+      const reply = await cluster
+        .client(0)
+        .request(subject, "x", lines && `NATS/1.0\r\n${lines}\r\n`);
+      const { error, seq } = JSON.parse(reply?.body || "{}");
+      return error?.description ?? seq;
+    };
+    await cluster.play(async () => {
+      await stream.fill();
+      meter.reset();
+      const replies = Promise.all([
+        publish("s.a.b.new", expecting(0, "s.*.*.new")),
+        publish("s.plain"),
+        publish("s.a.c.new", expecting(0, "s.*.*.new")),
+        publish("s.wrong", expecting(0, "s.*.*.early")),
+        publish("s.first", ofBatch(1) + expecting(2, "*.*.*.early")),
+        publish("s.last", `${ofBatch(2)}Nats-Batch-Commit: 1\r\n${expecting(0, "s.*.*.none")}`),
+      ]);
+      if (replicas > 1) {
+        await stream.api("STREAM.LEADER.STEPDOWN.S");
+      }
+      expect(await replies).toEqual([
+        size + 1,
+        size + 2,
+        `wrong last sequence: ${size + 1}`,
+        "wrong last sequence: 2",
+        undefined,
+        size + 4,
+      ]);
+      expect(meter.longest).toBeLessThan(maxVisits);
+    });
+  },
+  300_000,
+);
+
+test("many consumers are taken over, recovered and given up in steps, and keep their messages", async () => {
   const count = 600;
   const stream = new LargeStream(new StreamCluster(1), 0, {
     num_replicas: 3,
@@ -161,6 +207,9 @@ test("many consumers are taken over and recovered in steps, and keep their messa
     expect([listed["total"], fetched]).toEqual([count, [`s.${count - 1}`]]);
     cluster.start(leader);
     await untilHealthy(cluster);
+    await stream.api("STREAM.LEADER.STEPDOWN.S");
+    await cluster.ask(0, `s.${count - 2}`, "x", succeeded);
+    expect(await stream.fetch(`C${count - 2}`, 1)).toEqual([`s.${count - 2}`]);
     // The slices of a takeover, and the first one of a replica's recovery, are longer than others.
     expect(meter.longest).toBeLessThan(2 * maxVisits);
   });

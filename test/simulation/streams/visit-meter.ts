@@ -15,7 +15,7 @@ const millisPerVisit = 0.001;
 
 /** The methods that are counted, and how many visits one call is worth. */
 const visits: readonly (readonly [object, readonly string[], number?])[] = [
-  [Consumer.prototype, ["start"], 40],
+  [Consumer.prototype, ["start", "stop", "expirePulls"], 40],
   [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "backLink"]],
   [RecordPass.prototype, ["describe"]],

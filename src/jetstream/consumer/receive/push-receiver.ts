@@ -198,7 +198,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
     this.#watch = deps.interests.watch(accountClient, config.deliverSubject, {
       queue: config.deliverGroup,
       hasListener: this.isActive,
-      onChange: (hasListener) => this.#setActive(hasListener),
+      onChange: (hasListener) => this.#core.isFenced || this.#setActive(hasListener),
     });
   }
 
@@ -250,7 +250,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
   deliver(message: PassingMessage): void {
     const { headers, subject } = message;
     const arrival = headerValue(headers, arrivalHeader);
-    if (this.#flow?.answered(subject, arrival === null ? null : numberOf(arrival)) !== true) {
+    if (
+      this.#core.isFenced ||
+      this.#flow?.answered(subject, arrival === null ? null : numberOf(arrival)) !== true
+    ) {
       return;
     }
     const reader = headerValue(headers, readerHeader);

@@ -152,12 +152,9 @@ export class LeadershipTransfer {
     if (stream !== null) {
       stream.publishing.isHeldElsewhere = isHidden;
     }
-    const onHeld = (): void => {
-      if (isHidden) {
-        local.consumerSet.expirePulls(!this.#isStopping);
-      }
-      onQuiet();
-    };
+    const endPulls = (): void =>
+      isHidden ? local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet) : onQuiet();
+    const onHeld = (): void => stream?.publishing.waiting.whenEmpty(endPulls);
     if (stream === null || !this.#holding.handOver(nameOf(stream), onHeld)) {
       stream?.ingest.listenHere(stream.accountClient);
       this.#timers.after(drainMillis, onQuiet);

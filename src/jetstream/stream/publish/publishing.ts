@@ -7,11 +7,13 @@ import type { Backlog, KeptTrace, Subscriber } from "../../../broker/subscriber.
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
+import type { MessageStore } from "../../store/message-store.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
+import type { Scans } from "../scans.ts";
 import type { BatchEntry, StreamEntry } from "../stream-entry.ts";
 import { holdOf, nameOf } from "../stream-name.ts";
 import type { StreamView } from "../stream-view.ts";
@@ -23,6 +25,7 @@ import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import type { AckQueue } from "./publish-ack.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
+import { WaitingPublishes } from "./waiting-publishes.ts";
 
 /** The parts of the stream that the publish path uses. */
 export interface PublishedStream extends AdmittingStream, RepublishingStream {
@@ -32,6 +35,8 @@ export interface PublishedStream extends AdmittingStream, RepublishingStream {
   readonly failure: string | null;
   /** The stream including its entries in flight. */
   readonly view: StreamView;
+  readonly store: MessageStore;
+  readonly scans: Scans;
   readonly committer: Committer;
   readonly accountClient: AccountClient;
   readonly batches: { take(draft: MessageDraft): boolean };
@@ -49,8 +54,12 @@ export interface PublishingDeps {
 /** Publishers are held above this many uncommitted bytes, which is half of what a Raft leader accepts. */
 const maxUnheldBytes = 32 * 1024 * 1024;
 
+/** Publishers are also held while this many bytes wait for a search. */
+const maxUnheldSearchBytes = 4 * 1024 * 1024;
+
 export class Publishing implements Backlog {
   readonly admission: Admission;
+  readonly waiting: WaitingPublishes;
   /** Whether all servers can hold publishes during a change of leader. Otherwise publishers are left to retry. */
   isHeldElsewhere = false;
   #republisher: Republisher | null = null;
@@ -67,6 +76,13 @@ export class Publishing implements Backlog {
     this.#queue = queue;
     this.#expiry = expiry;
     this.admission = new Admission(stream);
+    this.waiting = new WaitingPublishes({
+      store: stream.store,
+      scans: stream.scans,
+      publish: (draft) => this.#isBuffered(draft) && this.#admit(draft, null, 0),
+      reject: (draft) =>
+        this.#wantsReply(draft) && queue.refuseNow(replyOf(draft), apiErrors.clusterNotAvail),
+    });
   }
 
   get holding(): NonNullable<Subscriber["holding"]> {
@@ -78,6 +94,7 @@ export class Publishing implements Backlog {
     const { failure, settings, committer } = this.#stream;
     const isHigh =
       committer.waitingBytes > maxUnheldBytes ||
+      this.waiting.bytes > maxUnheldSearchBytes ||
       this.#visibility.waitingBytes > settings.maxBufferedBytes / 2 ||
       this.#backlogBytes > settings.memory.maxUnheldBacklogBytes;
     return isHigh && failure === null;
@@ -85,7 +102,10 @@ export class Publishing implements Backlog {
 
   /** The memory that this stream's messages use until they are in its files. */
   get #backlogBytes(): number {
-    return Math.max(this.#visibility.waitingBytes, this.#stream.committer.logBytes ?? 0);
+    return (
+      this.waiting.bytes +
+      Math.max(this.#visibility.waitingBytes, this.#stream.committer.logBytes ?? 0)
+    );
   }
 
   get #isOverBudget(): boolean {
@@ -121,13 +141,23 @@ export class Publishing implements Backlog {
     if (this.isHigh) {
       this.#stream.accountClient.slowPublisher(this);
     }
+    if (this.#isBuffered(draft) && !this.waiting.take(draft)) {
+      this.#admit(draft, rows, firstRow);
+    }
+  }
+
+  /** Shortens the draft to the messages that the buffering limits allow. Returns false if it has rejected the first one. */
+  #isBuffered(draft: MessageDraft): boolean {
     const buffered = this.#bufferRule(draft);
     // Republishing looks up the previous message of each subject before the next one is stored.
     draft.shorten(this.#republisher === null ? buffered : 1);
     if (buffered === 0) {
       this.#replyBusy(draft);
-      return;
     }
+    return buffered > 0;
+  }
+
+  #admit(draft: MessageDraft, rows: ReplyRows | null, firstRow: number): void {
     if (this.#isOfBatch(draft)) {
       return;
     }
@@ -243,8 +273,8 @@ export class Publishing implements Backlog {
     const { waitingMessages, waitingBytes } = this.#visibility;
     const { refusal } = committer;
     const waiting = Math.max(waitingMessages + committer.waitingMessages, this.#queue.size);
-    const messages = settings.maxBufferedMessages - waiting;
-    const bytes = settings.maxBufferedBytes - waitingBytes;
+    const messages = settings.maxBufferedMessages - waiting - this.waiting.size;
+    const bytes = settings.maxBufferedBytes - waitingBytes - this.waiting.bytes;
     if (
       failure !== null ||
       refusal === "full" ||
