@@ -112,6 +112,7 @@ func recovery(stream, subject string) {
 	leader := leaderOf(stream)
 	leader.stop(syscall.SIGKILL)
 	phase("failover", func() { awaitPublish(subject) })
+	awaitRecovered()
 	restart(leader, "killed", syscall.SIGKILL, subject)
 }
 

@@ -14,6 +14,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import type { SubjectTree } from "../../subjects/subject-tree.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
 import type { StoreState } from "./message-store.ts";
+import type { RangeTotals } from "./range-totals.ts";
 import type { TimeSpans } from "./time-spans.ts";
 
 export interface IndexParts {
@@ -23,11 +24,14 @@ export interface IndexParts {
   tagged: SequenceSet[];
   readonly times: TimeSpans;
   readonly shifts: ClockShifts;
+  readonly ranges: RangeTotals;
   readonly subjects: SubjectTree;
 }
 
 /** "MIX2", little-endian. */
 const magic = 0x3258494d;
+/** "MIX3", which has range totals after the clock shifts. An index without any is written as "MIX2". */
+const rangesMagic = 0x3358494d;
 /** "MIX1", which has no time spans and clock shifts. */
 const firstMagic = 0x3158494d;
 /** A part with a greater length is invalid. */
@@ -92,10 +96,14 @@ export class IndexState implements StoreState {
 }
 
 export function snapshotIndex(parts: IndexParts): ByteSnapshot {
-  const { state, deletes, expiry, tagged, times, shifts, subjects } = parts;
-  const pieces: Uint8Array[] = [numberBytes(magic), state.dump()];
+  const { state, deletes, expiry, tagged, times, shifts, ranges, subjects } = parts;
+  const pieces: Uint8Array[] = [numberBytes(ranges.isEmpty ? magic : rangesMagic), state.dump()];
   for (const part of [deletes, expiry, ...tagged, times, shifts]) {
     const bytes = part.dump();
+    pieces.push(numberBytes(bytes.length), bytes);
+  }
+  if (!ranges.isEmpty) {
+    const bytes = ranges.dump((subject) => subject !== "" && subjects.find(subject) !== 0);
     pieces.push(numberBytes(bytes.length), bytes);
   }
   return joinedSnapshot([...pieces, subjects.snapshot()]);
@@ -104,7 +112,8 @@ export function snapshotIndex(parts: IndexParts): ByteSnapshot {
 /** Returns false, and leaves the parts in an undefined state, if the bytes are truncated or are not a valid index. */
 export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolean> {
   const found = takeNumber(source);
-  const state = found === magic || found === firstMagic ? source.take(IndexState.dumpBytes) : null;
+  const version = [firstMagic, magic, rangesMagic].indexOf(found ?? 0) + 1;
+  const state = version > 0 ? source.take(IndexState.dumpBytes) : null;
   const deletes = state !== null && into.state.load(state) ? takeSet(source) : null;
   const expiryBytes = deletes === null ? null : takeLength(source);
   if (deletes === null || expiryBytes === null || !(yield* into.expiry.load(source, expiryBytes))) {
@@ -116,10 +125,11 @@ export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolea
   }
   into.deletes = deletes;
   into.tagged = tagged;
-  if (found === firstMagic) {
+  if (version === 1) {
     into.times.setUnknown(into.state.firstSequence, into.state.lastSequence);
   }
-  for (const part of found === magic ? [into.times, into.shifts] : []) {
+  const laterParts = [...(version >= 2 ? [into.times, into.shifts] : []), ...(version >= 3 ? [into.ranges] : [])];
+  for (const part of laterParts) {
     const bytes = takePart(source);
     if (bytes === null || !part.load(bytes)) {
       return false;

@@ -95,8 +95,8 @@ export class MatchCounter {
       count.value = index.countBetween(from, state.lastSequence);
       return;
     }
-    const costAfter = this.#scanCost(from, state.lastSequence);
-    const costBefore = isWalked ? this.#scanCost(0, from - 1) : Number.POSITIVE_INFINITY;
+    const costAfter = this.#passCost(from, state.lastSequence);
+    const costBefore = isWalked ? this.#passCost(state.firstSequence, from - 1) : Number.POSITIVE_INFINITY;
     const chainCost = isWalked ? effort.divided * linkCost : Number.POSITIVE_INFINITY;
     if (Math.min(costAfter, costBefore, chainCost) > maxStepCost && !effort.hasPaused) {
       // Counts that begin in the same turn can share a pass, so the method is chosen after them.
@@ -220,6 +220,15 @@ export class MatchCounter {
   #scanCost(first: number, last: number): number {
     const { index } = this.#source;
     return index.countBetween(first, last) * averageRecordCost(index.state);
+  }
+
+  /** Like `#scanCost`, for the shared pass, which takes the totals of whole ranges instead of reading their records. */
+  #passCost(first: number, last: number): number {
+    const { ranges, state } = this.#source.index;
+    const whole = ranges.within(first, last);
+    const skipped = whole.reduce((sum, range) => sum + range.last - range.first + 1, 0);
+    const readCost = this.#scanCost(first, last) - skipped * averageRecordCost(state);
+    return Math.max(0, readCost) + whole.length * ranges.subjects.length;
   }
 
   #remember(filter: SubjectFilter, from: number, count: number): void {

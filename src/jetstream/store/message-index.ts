@@ -20,6 +20,7 @@ import {
 } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { RangeTotals } from "./range-totals.ts";
 import { TimeSpans } from "./time-spans.ts";
 
 /** The queries that the index makes to its store. */
@@ -61,6 +62,7 @@ export class MessageIndex implements StoreIndex {
   readonly miscounted: SequenceSet = new SequenceSet();
   readonly times: TimeSpans = new TimeSpans();
   readonly shifts: ClockShifts = new ClockShifts();
+  readonly ranges: RangeTotals;
   #attached: IndexedStore | null;
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
@@ -78,6 +80,7 @@ export class MessageIndex implements StoreIndex {
   constructor(store: IndexedStore | null, firstSequence: number) {
     this.#attached = store;
     this.state = new IndexState(firstSequence);
+ this.ranges = new RangeTotals(this.state);
   }
 
   attach(store: IndexedStore): void {
@@ -90,7 +93,7 @@ export class MessageIndex implements StoreIndex {
   }
 
   get memoryBytes(): number {
-    const parts = [this.#subjects, this.#deletes, this.#expiry, ...this.#tagged];
+    const parts = [this.#subjects, this.#deletes, this.#expiry, this.ranges, ...this.#tagged];
     return parts.reduce((sum, part) => sum + part.memoryBytes, 512);
   }
 
@@ -163,7 +166,9 @@ export class MessageIndex implements StoreIndex {
       this.#tag(sequence, state.lastSequence, message.tags);
     }
     this.observer?.changed(subject.text, sequence, state.lastSequence, count);
-    return this.#count(subject, sequence, count);
+    const previous = this.#count(subject, sequence, count);
+ this.ranges.added(subject, sequence, count, previous);
+ return previous;
   }
 
   /** Ensures that the next message has a sequence of at least `next`. */
@@ -277,6 +282,7 @@ export class MessageIndex implements StoreIndex {
     this.#deletes.remove(sequence);
     this.gaps++;
     this.restorations++;
+ this.ranges.clear();
     this.observer?.invalidated();
     state.deleted = this.#deletes.size;
     state.messages++;
@@ -471,14 +477,14 @@ export class MessageIndex implements StoreIndex {
   }
 
   get #parts(): IndexParts {
-    const { state, times, shifts } = this;
+    const { state, times, shifts, ranges } = this;
     const [deletes, expiry, tagged, subjects] = [
       this.#deletes,
       this.#expiry,
       this.#tagged,
       this.#subjects,
     ];
-    return { state, deletes, expiry, tagged, times, shifts, subjects };
+    return { state, deletes, expiry, tagged, times, shifts, ranges, subjects };
   }
 
   #tag(first: number, last: number, sum: number): void {
@@ -507,6 +513,7 @@ export class MessageIndex implements StoreIndex {
       }
     } else {
       this.#deletes.add(sequence);
+ this.ranges.invalidate(sequence);
       this.gaps++;
     }
     state.deleted = this.#deletes.size;
@@ -536,6 +543,7 @@ export class MessageIndex implements StoreIndex {
     this.#deletes.clear();
     this.#subjects.clear();
     this.times.clear();
+ this.ranges.clear();
     this.#expiry.clear();
     for (const set of this.#tagged) {
       set.clear();

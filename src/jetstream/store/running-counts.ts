@@ -8,6 +8,7 @@ import { maxPositions } from "./match-positions.ts";
 import type { IndexObserver } from "./message-index.ts";
 import type { MessageSource, RemoteSearch } from "./message-source.ts";
 import { MessageView } from "./message-view.ts";
+import type { TotalledRange } from "./range-totals.ts";
 import { maxStepCost, recordCost } from "./search-costs.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
@@ -153,8 +154,7 @@ export class RunningCounts implements IndexObserver {
 
   /** Scans for one step, for counts that all continue at `from`. Returns the sequence at which it stopped. Throws UnreadableError. */
   scan(counts: readonly RunningCount[], from: number, below: number): number {
-    const { index, remote = null } = this.#source;
-    const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
+        const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
     for (const group of groups) {
       group.matches = 0;
     }
@@ -162,12 +162,7 @@ export class RunningCounts implements IndexObserver {
     for (const { filter } of collecting) {
       this.#groupOf(filter).found = [];
     }
-    const start = Math.min(index.nextPresent(from), below);
-    const comparisons = groups.length * Math.min(index.state.subjects, maxObjectSubjects);
-    const end =
-      remote !== null && start < remote.firstLocalSequence && comparisons <= 2 * maxObjectSubjects
-        ? this.#scanObject(remote, groups, start, below)
-        : this.#scanRecords(groups, start, below);
+    const end = this.#scanPart(groups, from, below);
     for (const count of counts) {
       const { matches } = this.#groupOf(count.filter);
       count.value += from < count.from ? -matches : matches;
@@ -185,6 +180,34 @@ export class RunningCounts implements IndexObserver {
 
   #groupOf(filter: SubjectFilter): Group {
     return required(this.#groups.get(filter.key), "the group of a running count");
+  }
+
+  #scanPart(groups: readonly Group[], from: number, below: number): number {
+    const { index, remote = null } = this.#source;
+    const start = Math.min(index.nextPresent(from), below);
+    const range = index.ranges.rangeFrom(start);
+    const isCovered = range !== undefined && range.last < below;
+    if (isCovered && range.first === start) {
+      return this.#addRange(range);
+    }
+    const comparisons = groups.length * Math.min(index.state.subjects, maxObjectSubjects);
+    return remote !== null && start < remote.firstLocalSequence && comparisons <= 2 * maxObjectSubjects
+      ? this.#scanObject(remote, groups, start, below)
+      : this.#scanRecords(groups, start, isCovered ? range.first : below);
+  }
+
+  #addRange({ counts, last }: TotalledRange): number {
+    const { subjects } = this.#source.index.ranges;
+    for (let at = Math.min(counts.length, subjects.length) - 1; at >= 0; at--) {
+      const messages = counts[at] ?? 0;
+      if (messages > 0) {
+        for (const group of this.#matching(subjects[at] ?? "")) {
+          group.matches += messages;
+          group.found = null;
+        }
+      }
+    }
+    return last + 1;
   }
 
   /** Uses the totals per subject of one remote object. */
