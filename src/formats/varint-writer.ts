@@ -7,6 +7,8 @@ import type { TextBytes } from "../base/text-bytes.ts";
 const firstCapacity = 256;
 /** `endRange` pads the length to this many bytes, which hold any 32-bit number. */
 const paddedBytes = 5;
+/** Up to this length, a loop is faster than calls of `copyWithin`. */
+const maxLoopedBytes = 256;
 const maxInt32 = 0x7fff_ffff;
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -97,9 +99,16 @@ export class VarintWriter {
   repeatFrom(start: number, copies: number): void {
     const end = this.#length + (this.#length - start) * copies;
     this.reserve(end - this.#length);
+    const bytes = this.#bytes;
+    if (end - start <= maxLoopedBytes) {
+      for (let from = start, at = this.#length; at < end; from++, at++) {
+        bytes[at] = bytes[from] ?? 0;
+      }
+      this.#length = end;
+    }
     while (this.#length < end) {
       const length = Math.min(this.#length - start, end - this.#length);
-      this.#bytes.copyWithin(this.#length, start, start + length);
+      bytes.copyWithin(this.#length, start, start + length);
       this.#length += length;
     }
   }

@@ -15,6 +15,7 @@ import type {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
+import type { Pending } from "../consumer/ack/pending.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import {
   checkChangedOnWorkQueue,
@@ -176,15 +177,16 @@ export class AccountConsumers implements ConsumerChanges {
 
   /**
    * Starts an existing consumer without validating it again: one found on disk, or one taken over from another leader with the
-   * state in `snapshot`.
+   * state in `snapshot`. If `pending` is given, it replaces the pending messages of the snapshot.
    */
   adopt(
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
+    pending?: Pending,
   ): Consumer {
     const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
     const state = isMisplaced ? this.#takeFromDisk({ name, config, createdNanos }) : snapshot;
-    return this.#start(name, withLifetime(config), createdNanos, state, true);
+    return this.#start(name, withLifetime(config), createdNanos, state, true, pending);
   }
 
   /**
@@ -445,6 +447,7 @@ export class AccountConsumers implements ConsumerChanges {
     createdNanos: bigint,
     snapshot: Uint8Array | null,
     isAdopted = false,
+    pending?: Pending,
   ): Consumer {
     const { accountDeps, location, stream } = this.#deps;
     const consumer = new Consumer({
@@ -469,7 +472,7 @@ export class AccountConsumers implements ConsumerChanges {
     this.#byName.set(name, consumer);
     this.#running.set(name, consumer);
     this.#directCount += config.direct ? 1 : 0;
-    consumer.start();
+    consumer.start(pending);
     return consumer;
   }
 

@@ -2,16 +2,18 @@
 // the replicated state, and stops them when it ends.
 
 import { assert } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
+import { Pending } from "../consumer/ack/pending.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
-import type { StateClock } from "../consumer/state/consumer-state.ts";
+import { copyPending, type StateClock, stepPending } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
 import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
@@ -108,20 +110,18 @@ export class LeaderConsumers implements ConsumerHost {
     const consumers = this.#deps.make(log);
     this.#leadership = { log, consumers };
     const { longWork } = this.#deps;
-    const waiting = replica.consumers.entries();
+    const waiting = takeOverAll({ log, consumers }, replica);
     const startSome = replica.stream.guarded(() => {
       const until = replica.clock.now + startSliceMillis;
       for (let count = 0; consumers.closedError === null; count++) {
         if (this.#stopping > 0 || (count >= startBatchSize && replica.clock.now >= until)) {
           return true;
         }
-        const next = waiting.next();
-        if (next.done === true) {
+        if (waiting.next().done === true) {
           this.announced.lead();
           onStarted();
           break;
         }
-        takeOver({ log, consumers }, ...next.value);
       }
       return false;
     });
@@ -141,15 +141,26 @@ export class LeaderConsumers implements ConsumerHost {
   }
 }
 
-function takeOver({ log, consumers }: Leadership, name: string, replica: ConsumerReplica): void {
-  const { config, createdNanos } = replica;
-  // An announced consumer may have been started and logged between two steps.
-  if (config !== null && consumers.find(name) === null) {
-    log.isTakingOver = true;
-    consumers
-      .adopt({ name, config, createdNanos }, replica.snapshot())
-      .inherit(replica.activity, replica.movedMillis);
-    log.isTakingOver = false;
+/** Each step starts a consumer, or copies some of the pending messages of one that has many. */
+function* takeOverAll(
+  { log, consumers }: Leadership,
+  { consumers: replicas, clock }: StreamReplica,
+): Gradual<void> {
+  for (const replica of replicas.values()) {
+    const { name, config, createdNanos, ledger } = replica;
+    const pending = ledger.pending.size > stepPending ? new Pending() : undefined;
+    if (pending !== undefined) {
+      yield* copyPending(ledger.pending, pending, clock.now);
+    }
+    // An announced consumer may have been started and logged between two steps.
+    if (config !== null && consumers.find(name) === null) {
+      log.isTakingOver = true;
+      consumers
+        .adopt({ name, config, createdNanos }, replica.snapshot(pending === undefined), pending)
+        .inherit(replica.activity, replica.movedMillis);
+      log.isTakingOver = false;
+    }
+    yield;
   }
 }
 

@@ -10,6 +10,7 @@ import type { StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
+import type { Pending } from "./ack/pending.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
@@ -118,8 +119,11 @@ export class Consumer implements StreamListener, CoreOwner {
   // --- lifecycle
 
   /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
-  start(): void {
+  start(pending?: Pending): void {
     const core = this.#core;
+    if (pending !== undefined) {
+      core.ledger.pending.takeOver(pending);
+    }
     const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);

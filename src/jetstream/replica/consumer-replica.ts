@@ -1,6 +1,7 @@
 // Holds a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
 // as a running consumer is.
 
+import { Pending } from "../consumer/ack/pending.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { Cursor } from "../consumer/cursor.ts";
@@ -18,7 +19,12 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import { consumerChange } from "./entry-layout.ts";
 
+export interface ChangeWatcher {
+  beforeChange(consumer: ConsumerReplica): void;
+}
+
 export class ConsumerReplica implements StreamListener {
+  readonly name: string;
   filter: SubjectFilter = SubjectFilter.all;
   config: ConsumerConfig | null = null;
   /** The log entry that set `config`. Encoding thousands of them for every save would stall the server. */
@@ -35,6 +41,7 @@ export class ConsumerReplica implements StreamListener {
   index = 0;
   readonly #stream: StreamAccess;
   readonly #clock: StateClock;
+  readonly #watchers: ReadonlySet<ChangeWatcher>;
   /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   resume = 0;
   #listening: Disposable | null = null;
@@ -42,14 +49,26 @@ export class ConsumerReplica implements StreamListener {
   #counting: Cursor | null = null;
   #pending: number | null = null;
 
-  constructor(stream: StreamAccess, clock: StateClock) {
+  constructor(
+    name: string,
+    stream: StreamAccess,
+    clock: StateClock,
+    watchers: ReadonlySet<ChangeWatcher>,
+  ) {
+    this.name = name;
+    this.#watchers = watchers;
     this.#stream = stream;
     this.#clock = clock;
   }
 
   /** Encodes the state from which the consumer recovers when this server becomes the leader. */
-  snapshot(): Uint8Array {
-    return snapshotOf(this.ledger, this.#clock, this.resume);
+  snapshot(includesPending = true): Uint8Array {
+    return snapshotOf(
+      this.ledger,
+      this.#clock,
+      this.resume,
+      includesPending ? this.ledger.pending : new Pending(),
+    );
   }
 
   /**
@@ -74,6 +93,7 @@ export class ConsumerReplica implements StreamListener {
 
   /** Applies one `consumerChange`. Returns false if the bytes are malformed. */
   apply(change: number, bytes: Uint8Array): boolean {
+    this.#beforeChange();
     switch (change) {
       case consumerChange.configured:
         return this.#configure(bytes);
@@ -112,15 +132,25 @@ export class ConsumerReplica implements StreamListener {
   }
 
   onRemoved(sequence: number, isPurged = false): void {
+    this.#beforeChange();
     applyRemoval(this.ledger, this.#stream.store, sequence, isPurged);
   }
 
   onPurged(isPrefix = false): void {
+    this.#beforeChange();
     applyPurge(this.ledger, this.#stream.store, isPrefix);
   }
 
   needs(): boolean {
     return !this.isLocalLeader;
+  }
+
+  #beforeChange(): void {
+    if (this.#watchers.size > 0) {
+      for (const watcher of this.#watchers) {
+        watcher.beforeChange(this);
+      }
+    }
   }
 
   /** The state of an ephemeral consumer is logged as a whole, and so is that of a consumer that was reset. */

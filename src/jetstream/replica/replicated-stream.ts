@@ -2,10 +2,10 @@
 // appends them to the log before applying them. Leader-only state is discarded when the leadership ends, so the next leader
 // continues from the log alone.
 
-import { assert } from "../../base/assert.ts";
+import { assert, required } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
-import { atOnce, type Gradual } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -39,6 +39,7 @@ import { originEntries } from "./entry-writer.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
+import { SerialJob } from "./serial-job.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
@@ -102,6 +103,11 @@ export class ReplicatedStream implements ReplicatedState {
   /** Synced message ids were missing at startup, and no snapshot has brought them since. */
   #hasLostIds = false;
   #isSaving = false;
+  /** Takes over the consumers of a snapshot. Anything that uses the consumers completes it first. */
+  readonly #installing: SerialJob;
+  readonly #encoding: SerialJob;
+  /** The content for the next write of the progress file. */
+  #encoded: Uint8Array | null = null;
   /** The size of the last progress file, and the bytes to apply before writing it again is worth its cost. */
   #savedBytes = 0;
   #bytesUntilSave = 0;
@@ -121,7 +127,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.#committer = committer;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
-    this.#file = deps.openFile?.(() => this.#content()) ?? null;
+    this.#installing = new SerialJob(this.stream.scans);
+    this.#encoding = new SerialJob(this.stream.scans);
+    this.#file = deps.openFile?.(() => this.#takeEncoded()) ?? null;
     try {
       if (deps.saved !== null) {
         this.#recover(deps.saved);
@@ -226,6 +234,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
+    this.#installing.complete();
     const configuration = this.#configuration;
     // The group already counts these entries as applied, so it must also have been caught up before them.
     this.stream.ages.isFollowingLive &&= this.group?.hasCaughtUp === true;
@@ -281,6 +290,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   lead(_term: number): void {
+    this.#installing.complete();
     this.#isLeading = true;
     this.#isStarting = true;
     const lease = this.group?.lease ?? null;
@@ -382,7 +392,11 @@ export class ReplicatedStream implements ReplicatedState {
       if (this.#file === null) {
         finish(null);
       } else {
-        this.#file.replace(finish);
+        this.#installing.complete();
+        this.#encoding.run(this.#content(), (content) => {
+          this.#encoded = content ?? this.#encoded;
+          content === null ? finish("the stream was closed") : this.#file?.replace(finish);
+        });
       }
     });
   }
@@ -398,7 +412,13 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  #content(): Uint8Array {
+  #takeEncoded(): Uint8Array {
+    const content = required(this.#encoded, "the content of the progress file");
+    this.#encoded = null;
+    return content;
+  }
+
+  *#content(): Gradual<Uint8Array> {
     const writer = new VarintWriter();
     writer.reserve(2 * this.#savedBytes);
     writeProgress(writer, {
@@ -412,7 +432,7 @@ export class ReplicatedStream implements ReplicatedState {
       configuration: this.#configuration?.entry ?? null,
       entries: [...this.#erased.entries, ...originEntries(this.stream)],
     });
-    this.replica.writeConsumers(writer);
+    yield* this.replica.writeConsumers(writer);
     this.#savedBytes = writer.length;
     this.#bytesUntilSave = writer.length - savedBytesPerSecond;
     return writer.bytes;
@@ -458,7 +478,8 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   openSnapshot(position: number): SnapshotSource {
-    const consumers = this.replica.consumerEntries();
+    this.#installing.complete();
+    const consumers = this.replica.captureConsumers();
     return this.#erased.prependTo(new StreamSnapshot(this.stream, consumers, position));
   }
 
@@ -487,17 +508,20 @@ export class ReplicatedStream implements ReplicatedState {
         this.#reads.stop();
       },
       finish: (onDone) => {
-        if (isWhole) {
-          isWhole = atOnce(replica.take(last, index));
-        }
-        if (isWhole) {
-          this.#applied = index;
-          this.#hasLostIds = false;
-          this.#deps.onConfigured?.();
-          this.#save(onDone);
-        } else {
+        if (!isWhole) {
           onDone(false);
+          return;
         }
+        this.#installing.run(replica.take(last, index), (isTaken) => {
+          if (isTaken === true) {
+            this.#applied = index;
+            this.#hasLostIds = false;
+            this.#deps.onConfigured?.();
+            this.#save(onDone);
+          } else {
+            onDone(false);
+          }
+        });
       },
       abandon: () => undefined,
     };
@@ -610,8 +634,9 @@ function writeProgress(writer: VarintWriter, progress: ReplicaProgress): void {
  * so a stored message that no entry accounts for proves that the log lost its end.
  */
 export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
+  const reader = new ChangesReader();
   for (const { bytes } of entries.toReversed()) {
-    const last = isChanges(bytes) ? lastSequenceOfChanges(bytes) : 0;
+    const last = isChanges(bytes) ? lastSequenceOfChanges(reader.open(bytes)) : 0;
     if (last > 0) {
       return last;
     }
@@ -629,8 +654,7 @@ export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
   return 0;
 }
 
-function lastSequenceOfChanges(entry: Uint8Array): number {
-  const reader = new ChangesReader().open(entry);
+function lastSequenceOfChanges(reader: ChangesReader): number {
   let last = 0;
   for (let change = reader.next(); change !== null; change = reader.next()) {
     last = change.kind === "append" ? change.endSequence : last;

@@ -1,15 +1,15 @@
 // Applies log entries to a replica of a stream and its consumers. On a follower, the log is the only source of changes.
 
 import { equalBytes } from "../../base/bytes.ts";
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { clearList } from "../../base/lists.ts";
-import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type StateClock, writeSnapshot } from "../consumer/state/consumer-state.ts";
+import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
-import { beginConsumerEntry, consumerEntry } from "./consumer-recorder.ts";
-import { ConsumerReplica } from "./consumer-replica.ts";
+import { ConsumerCapture } from "./consumer-capture.ts";
+import { consumerEntry } from "./consumer-recorder.ts";
+import { type ChangeWatcher, ConsumerReplica } from "./consumer-replica.ts";
 import { consumerChange, entryKind } from "./entry-layout.ts";
 import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
@@ -24,6 +24,7 @@ export class StreamReplica {
   /** The consumers that the entry being applied has changed. */
   readonly #changed: ConsumerReplica[] = [];
   readonly #reader: ChangesReader = new ChangesReader();
+  readonly #captures: Set<ChangeWatcher> = new Set();
   #isLocalLeader = false;
 
   /** The stream must not be running. */
@@ -71,32 +72,18 @@ export class StreamReplica {
 
   /** Entries that recreate this replica's state other than its messages. The consumers come last. */
   entries(): readonly Uint8Array[] {
-    return [...originEntries(this.stream), ...this.consumerEntries()];
+    return [...originEntries(this.stream), ...this.captureConsumers()];
   }
 
-  consumerEntries(): readonly Uint8Array[] {
-    const writer = new VarintWriter();
-    this.writeConsumers(writer);
-    const entries: Uint8Array[] = [];
-    for (const reader = new VarintReader(writer.bytes); !reader.isAtEnd; ) {
-      entries.push(reader.range());
-    }
-    return entries;
+  captureConsumers(writer: VarintWriter = new VarintWriter()): ConsumerCapture {
+    return new ConsumerCapture(this.consumers.values(), this.#captures, this.clock, writer);
   }
 
-  /** Appends each of the `consumerEntries` as a range, without an allocation per consumer. */
-  writeConsumers(writer: VarintWriter): void {
-    const clock = { now: this.clock.now, wallMillis: this.clock.wallMillis };
-    for (const [name, { configEntry, ledger, resume }] of this.consumers) {
-      if (configEntry !== null) {
-        writer.range(configEntry, 0, configEntry.length);
-        const entry = writer.beginRange();
-        beginConsumerEntry(writer, name, consumerChange.moved);
-        const snapshot = writer.beginRange();
-        writeSnapshot(writer, ledger, clock, resume);
-        writer.endRange(snapshot);
-        writer.endRange(entry);
-      }
+  /** Appends the entries that recreate the consumers as they are at the first step, each as a range. */
+  *writeConsumers(writer: VarintWriter): Gradual<void> {
+    using capture = this.captureConsumers(writer);
+    while (capture.step()) {
+      yield;
     }
   }
 
@@ -156,10 +143,10 @@ export class StreamReplica {
         yield;
       }
     }
-    for (const [name, consumer] of deleted) {
+    yield* forEachInBatches(deleted, takeBatchSize, ([name, consumer]) => {
       consumer.stop();
       this.consumers.delete(name);
-    }
+    });
     return true;
   }
 
@@ -170,7 +157,7 @@ export class StreamReplica {
       this.consumers.delete(name);
       return true;
     }
-    const consumer = known ?? new ConsumerReplica(this.stream, this.clock);
+    const consumer = known ?? new ConsumerReplica(name, this.stream, this.clock, this.#captures);
     consumer.isLocalLeader = this.#isLocalLeader;
     this.consumers.set(name, consumer);
     consumer.index = index;

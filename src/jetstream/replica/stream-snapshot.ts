@@ -37,6 +37,7 @@ export class StreamSnapshot implements SnapshotSource {
   /** The entries that are sent before the messages, and those sent after them. */
   #head: readonly Uint8Array[];
   #tail: readonly Uint8Array[];
+  readonly #consumers: Iterator<Uint8Array, undefined>;
   readonly #last: number;
   readonly #receivedUpTo: number;
   #next: number;
@@ -50,8 +51,9 @@ export class StreamSnapshot implements SnapshotSource {
     this.#view.sequence <= this.#last;
 
   /** `consumers` are the entries that recreate the stream's consumers. Up to `receivedUpTo`, only absent sequences are listed. */
-  constructor(stream: Stream, consumers: readonly Uint8Array[], receivedUpTo = 0) {
+  constructor(stream: Stream, consumers: Iterable<Uint8Array>, receivedUpTo = 0) {
     this.#stream = stream;
+    this.#consumers = consumers[Symbol.iterator]();
     this.#writer = new EntryWriter(stream.createdNanos);
     const { state, integrity, tier } = stream.store;
     const { lastSequence } = state;
@@ -87,7 +89,6 @@ export class StreamSnapshot implements SnapshotSource {
           )
         : []),
       ...originEntries(stream),
-      ...consumers,
     ];
   }
 
@@ -110,11 +111,13 @@ export class StreamSnapshot implements SnapshotSource {
     if (!this.#hasMore && this.#piece.length < maxPieceBytes) {
       this.#add(this.#tail);
       this.#tail = [];
+      this.#addConsumers();
     }
     return this.#piece.length === 0 ? null : this.#piece.bytes.slice();
   }
 
   close(): void {
+    this.#consumers.return?.();
     this.#next = this.#last + 1;
     this.#idsFrom = this.#idsBelow;
   }
@@ -130,6 +133,16 @@ export class StreamSnapshot implements SnapshotSource {
     this.#idsBelow = below;
     if (bytes.length > 1) {
       this.#add([concatBytes([Uint8Array.of(snapshotTag, recordKind.ids), bytes])]);
+    }
+  }
+
+  #addConsumers(): void {
+    while (this.#piece.length < maxPieceBytes) {
+      const { value } = this.#consumers.next();
+      if (value === undefined) {
+        return;
+      }
+      this.#add([value]);
     }
   }
 

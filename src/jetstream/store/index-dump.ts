@@ -128,7 +128,10 @@ export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolea
   if (version === 1) {
     into.times.setUnknown(into.state.firstSequence, into.state.lastSequence);
   }
-  const laterParts = [...(version >= 2 ? [into.times, into.shifts] : []), ...(version >= 3 ? [into.ranges] : [])];
+  const laterParts = [
+    ...(version >= 2 ? [into.times, into.shifts] : []),
+    ...(version >= 3 ? [into.ranges] : []),
+  ];
   for (const part of laterParts) {
     const bytes = takePart(source);
     if (bytes === null || !part.load(bytes)) {

@@ -96,7 +96,9 @@ export class MatchCounter {
       return;
     }
     const costAfter = this.#passCost(from, state.lastSequence);
-    const costBefore = isWalked ? this.#passCost(state.firstSequence, from - 1) : Number.POSITIVE_INFINITY;
+    const costBefore = isWalked
+      ? this.#passCost(state.firstSequence, from - 1)
+      : Number.POSITIVE_INFINITY;
     const chainCost = isWalked ? effort.divided * linkCost : Number.POSITIVE_INFINITY;
     if (Math.min(costAfter, costBefore, chainCost) > maxStepCost && !effort.hasPaused) {
       // Counts that begin in the same turn can share a pass, so the method is chosen after them.

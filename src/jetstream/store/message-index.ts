@@ -19,8 +19,8 @@ import {
   type SubjectTotals,
 } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
-import type { SubjectFilter } from "./subject-filter.ts";
 import { RangeTotals } from "./range-totals.ts";
+import type { SubjectFilter } from "./subject-filter.ts";
 import { TimeSpans } from "./time-spans.ts";
 
 /** The queries that the index makes to its store. */
@@ -80,7 +80,7 @@ export class MessageIndex implements StoreIndex {
   constructor(store: IndexedStore | null, firstSequence: number) {
     this.#attached = store;
     this.state = new IndexState(firstSequence);
- this.ranges = new RangeTotals(this.state);
+    this.ranges = new RangeTotals(this.state);
   }
 
   attach(store: IndexedStore): void {
@@ -167,8 +167,8 @@ export class MessageIndex implements StoreIndex {
     }
     this.observer?.changed(subject.text, sequence, state.lastSequence, count);
     const previous = this.#count(subject, sequence, count);
- this.ranges.added(subject, sequence, count, previous);
- return previous;
+    this.ranges.added(subject, sequence, count, previous);
+    return previous;
   }
 
   /** Ensures that the next message has a sequence of at least `next`. */
@@ -282,7 +282,7 @@ export class MessageIndex implements StoreIndex {
     this.#deletes.remove(sequence);
     this.gaps++;
     this.restorations++;
- this.ranges.clear();
+    this.ranges.clear();
     this.observer?.invalidated();
     state.deleted = this.#deletes.size;
     state.messages++;
@@ -513,7 +513,7 @@ export class MessageIndex implements StoreIndex {
       }
     } else {
       this.#deletes.add(sequence);
- this.ranges.invalidate(sequence);
+      this.ranges.invalidate(sequence);
       this.gaps++;
     }
     state.deleted = this.#deletes.size;
@@ -543,7 +543,7 @@ export class MessageIndex implements StoreIndex {
     this.#deletes.clear();
     this.#subjects.clear();
     this.times.clear();
- this.ranges.clear();
+    this.ranges.clear();
     this.#expiry.clear();
     for (const set of this.#tagged) {
       set.clear();

@@ -113,7 +113,11 @@ export class RangeTotals {
     for (const { first, last, counts } of this.#ranges) {
       writer.number(first);
       writer.number(last);
-      writer.range(new Uint8Array(counts.buffer), 0, 2 * Math.min(counts.length, this.subjects.length));
+      writer.range(
+        new Uint8Array(counts.buffer),
+        0,
+        2 * Math.min(counts.length, this.subjects.length),
+      );
     }
     return writer.bytes;
   }
@@ -128,7 +132,11 @@ export class RangeTotals {
       this.#numbers.set(subject, this.subjects.push(subject) - 1);
     }
     while (!reader.isAtEnd) {
-      const [first, last, { buffer, length }] = [reader.number(), reader.number(), reader.range().slice()];
+      const [first, last, { buffer, length }] = [
+        reader.number(),
+        reader.number(),
+        reader.range().slice(),
+      ];
       if (first < this.#next || last < first || length > 2 * this.subjects.length) {
         return false;
       }
@@ -150,8 +158,15 @@ export class RangeTotals {
       return;
     }
     const kept = Math.min(maxRanges, Math.floor(maxTotalsBytes / 2 / this.subjects.length)) - 1;
-    this.#ranges.splice(0, Math.max(this.#indexAfter(firstSequence - 1), this.#ranges.length - kept));
-    this.#open = { first, last, counts: new Uint16Array(this.subjects.length + maxTotalledSubjects) };
+    this.#ranges.splice(
+      0,
+      Math.max(this.#indexAfter(firstSequence - 1), this.#ranges.length - kept),
+    );
+    this.#open = {
+      first,
+      last,
+      counts: new Uint16Array(this.subjects.length + maxTotalledSubjects),
+    };
     this.#ranges.push(this.#open);
     this.#lookups = 0;
     if (this.#numberAt === noNumbers) {

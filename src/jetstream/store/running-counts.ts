@@ -154,7 +154,7 @@ export class RunningCounts implements IndexObserver {
 
   /** Scans for one step, for counts that all continue at `from`. Returns the sequence at which it stopped. Throws UnreadableError. */
   scan(counts: readonly RunningCount[], from: number, below: number): number {
-        const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
+    const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
     for (const group of groups) {
       group.matches = 0;
     }
@@ -191,7 +191,9 @@ export class RunningCounts implements IndexObserver {
       return this.#addRange(range);
     }
     const comparisons = groups.length * Math.min(index.state.subjects, maxObjectSubjects);
-    return remote !== null && start < remote.firstLocalSequence && comparisons <= 2 * maxObjectSubjects
+    return remote !== null &&
+      start < remote.firstLocalSequence &&
+      comparisons <= 2 * maxObjectSubjects
       ? this.#scanObject(remote, groups, start, below)
       : this.#scanRecords(groups, start, isCovered ? range.first : below);
   }

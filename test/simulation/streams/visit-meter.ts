@@ -2,6 +2,7 @@
 // servers' turn budgets work as on a real machine.
 
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
+import { ConsumerCapture } from "../../../src/jetstream/replica/consumer-capture.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
@@ -16,6 +17,7 @@ const millisPerVisit = 0.001;
 /** The methods that are counted, and how many visits one call is worth. */
 const visits: readonly (readonly [object, readonly string[], number?])[] = [
   [Consumer.prototype, ["start", "stop", "expirePulls"], 40],
+  [ConsumerCapture.prototype, ["beforeChange"], 10],
   [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "backLink"]],
   [RecordPass.prototype, ["describe"]],

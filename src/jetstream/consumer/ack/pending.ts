@@ -73,6 +73,20 @@ export class Pending {
     return index;
   }
 
+  /** Replaces the entries with those of another table, which must not be used afterwards. */
+  takeOver(other: Pending): void {
+    this.#sequences = other.#sequences;
+    this.#consumerSequences = other.#consumerSequences;
+    this.#times = other.#times;
+    this.#deliveries = other.#deliveries;
+    this.#turns = other.#turns;
+    this.#flags = other.#flags;
+    this.#head = other.#head;
+    this.#end = other.#end;
+    this.#size = other.#size;
+    this.#redelivered = other.#redelivered;
+  }
+
   /** Makes space for this many more entries at once. */
   reserve(count: number): void {
     if (this.#end + count > this.#sequences.length) {
@@ -158,9 +172,9 @@ export class Pending {
     return isHere && ((this.#flags[index] ?? 0) & isRemoved) === 0 ? index : -1;
   }
 
-  /** Returns the index of the first entry at or after this sequence, or -1 if there is none. */
-  firstFrom(sequence: number): number {
-    return this.#liveFrom(this.#lowerBound(sequence));
+  /** Returns the index of the first entry at or after this sequence, or -1 if there is none. The search begins at `fromIndex`. */
+  firstFrom(sequence: number, fromIndex = 0): number {
+    return this.#liveFrom(this.#lowerBound(sequence, Math.max(fromIndex, this.#head)));
   }
 
   first(): number {
@@ -254,11 +268,11 @@ export class Pending {
   }
 
   /** Returns the first index, live or hole, whose sequence is at least `sequence`. */
-  #lowerBound(sequence: number): number {
+  #lowerBound(sequence: number, fromIndex: number = this.#head): number {
     const sequences = this.#sequences;
-    let low = this.#head;
+    let low = fromIndex;
     let high = this.#end;
-    // Sequences increase by at least one per entry, so the entry is at most this far from the head.
+    // Sequences increase by at least one per entry, so the entry is at most this far from `low`.
     const distance = sequence - (sequences[low] ?? 0);
     if (distance <= 0) {
       return low;

@@ -9,6 +9,7 @@
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
+import type { Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
@@ -291,9 +292,14 @@ export class ChangeWriter implements LedgerRecorder {
  * Encodes a snapshot. Up to sequence `resume`, only the last message of each subject is delivered; it is 0 if that does not
  * apply.
  */
-export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: number): Uint8Array {
+export function snapshotOf(
+  ledger: ConsumerLedger,
+  clock: StateClock,
+  resume: number,
+  pending: Pending = ledger.pending,
+): Uint8Array {
   const writer = new VarintWriter();
-  writeSnapshot(writer, ledger, clock, resume);
+  writeSnapshot(writer, ledger, clock, resume, pending);
   return writer.bytes;
 }
 
@@ -303,8 +309,9 @@ export function writeSnapshot(
   ledger: ConsumerLedger,
   clock: StateClock,
   resume: number,
+  pending: Pending = ledger.pending,
 ): void {
-  const { pending, exceeded, order } = ledger;
+  const { exceeded, order } = ledger;
   writer.byte(order === null ? snapshotVersion : orderedVersion);
   writer.number(Math.max(0, Math.round(clock.wallMillis)));
   writer.number(resume);
@@ -348,6 +355,38 @@ function writePending(writer: VarintWriter, pending: Pending, now: number): void
   }
 }
 
+/** First deliveries whose times ascend need no entry in the redelivery heap. */
+function isDueInOrder(
+  deliveries: number,
+  time: number,
+  previousTime: number,
+  now: number,
+): boolean {
+  return deliveries === 1 && time >= previousTime && time <= now;
+}
+
+/** The pending messages that one step of a copy takes. */
+export const stepPending = 4096;
+
+/** Has the effect of writing and reading a snapshot, in steps. Entries may be removed between them, but not added. */
+export function* copyPending(from: Pending, into: Pending, now: number): Gradual<void> {
+  let inOrderTime = Number.NEGATIVE_INFINITY;
+  into.reserve(from.size);
+  for (let index = from.first(); index !== -1; index = from.after(index)) {
+    const time = from.time(index);
+    const deliveries = from.deliveries(index);
+    const isInOrder = isDueInOrder(deliveries, time, inOrderTime, now);
+    inOrderTime = isInOrder ? time : inOrderTime;
+    into.setOwnDue(
+      into.add(from.sequence(index), from.consumerSequence(index), time, deliveries),
+      !isInOrder,
+    );
+    if (into.size % stepPending === 0) {
+      yield;
+    }
+  }
+}
+
 /** `savedAt` is the time of the snapshot on the ledger's clock. Returns false if an entry is invalid. */
 function readPending(reader: VarintReader, pending: Pending, savedAt: number): boolean {
   let sequence = 0;
@@ -367,8 +406,7 @@ function readPending(reader: VarintReader, pending: Pending, savedAt: number): b
     }
     sequence += step;
     consumerSequence += consumerStep;
-    // First deliveries whose times ascend need no entry in the redelivery heap.
-    const isInOrder = deliveries === 1 && time >= inOrderTime && time <= savedAt;
+    const isInOrder = isDueInOrder(deliveries, time, inOrderTime, savedAt);
     inOrderTime = isInOrder ? time : inOrderTime;
     pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), !isInOrder);
     if (isInOrder && step === 1 && consumerStep === 1) {

@@ -73,7 +73,7 @@ function dropMissingPending(
     if (isMissing(store, sequence)) {
       drop(index);
     }
-    index = pending.firstFrom(store.index.nextAbsent(sequence + 1));
+    index = pending.firstFrom(store.index.nextAbsent(sequence + 1), index);
   }
 }
 

@@ -9,7 +9,7 @@ test("a follower reports the priority group of a consumer as the leader does", (
     priorityGroups: ["jobs"],
   }).start();
   const clock = { now: time.monotonicMillis(), wallMillis: time.wallMillis() };
-  const replica = new ConsumerReplica(rig.stream, clock);
+  const replica = new ConsumerReplica("C", rig.stream, clock, new Set());
   const { priorityGroups } = new FollowerConsumer("C", consumer.config, replica, clock).status();
   expect(priorityGroups).toMatchObject([{ group: "jobs" }]);
   expect(priorityGroups).toEqual(consumer.status().priorityGroups);

@@ -118,7 +118,7 @@ class Life {
         return time.wallMillis();
       },
     };
-    this.#replica = new ConsumerReplica(this.#stream, this.#clock);
+    this.#replica = new ConsumerReplica("C", this.#stream, this.#clock, new Set());
     this.#chance = new Chance(seed);
     this.#turns = new TurnQueue(this.#time, () => this.#time.endOfTurn(() => this.#turns.run()));
     this.#rules = rulesBy(this.#chance);

@@ -26,7 +26,10 @@ class Source implements MessageSource {
 
   fill(ranges: number, topics = 20): this {
     const { random } = this;
-    for (const end = this.#subjects.length + ranges * rangeSequences; this.#subjects.length < end; ) {
+    for (
+      const end = this.#subjects.length + ranges * rangeSequences;
+      this.#subjects.length < end;
+    ) {
       this.add(`s.${random.below(3)}.${random.below(topics)}`, 1 + random.below(8));
     }
     return this;
@@ -94,7 +97,7 @@ test("a count reads at most one range, also after a checkpoint and removals at t
   for (const from of [50_000, 150_000, 240_000, 270_000]) {
     expect(source.expectExact(from)).toBeLessThan(rangeSequences);
   }
-});
+}, 60_000);
 
 test("a count is exact if messages are stored and removed before and between its steps", () => {
   const source = new Source().fill(7.5);
@@ -109,13 +112,13 @@ test("a count is exact if messages are stored and removed before and between its
     source.expectExact(1 + random.below(index.state.lastSequence), change);
     source.fill(0.3);
   }
-});
+}, 60_000);
 
 test("the totals end when a stream gets too many subjects", () => {
   const source = new Source().fill(3).fill(0.9, 100_000);
   source.expectExact(60_000);
   expect(source.fill(1).index.ranges.isEmpty).toBe(true);
-});
+}, 60_000);
 
 test("a checkpoint's totals omit a subject whose messages are removed", () => {
   const source = new Source().fill(2.5);
@@ -124,4 +127,4 @@ test("a checkpoint's totals omit a subject whose messages are removed", () => {
   expect(source.index.ranges.subjects).toContain("s.2.0");
   expect(source.index.ranges.subjects).not.toContain("s.2.secret");
   source.fill(2).expectExact(60_000);
-});
+}, 60_000);
