@@ -6,7 +6,7 @@ import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
-import { EncodedJson } from "../../formats/gradual-json.ts";
+import { EncodedJson, GradualValue } from "../../formats/gradual-json.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
@@ -30,6 +30,7 @@ export const maxSubjectDetails = 100_000;
 const subjectBatchSize = 1000;
 /** The most deleted sequences in one reply. Listing more would take too much memory. */
 const maxDeletedDetails = 1_000_000;
+const deletedBatchSize = 2000;
 
 export interface StreamInfoRequest {
   /** Lists and replies to a create request omit some fields of the full info. */
@@ -112,7 +113,7 @@ export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "fo
     num_subjects: omitEmpty(state.subjects),
     subjects: wanted.subjects,
     num_deleted: omitEmpty(state.deleted),
-    deleted: wanted.hasDeletedDetails === true ? omitEmpty(deletedOf(stream)) : undefined,
+    deleted: wanted.hasDeletedDetails === true && state.deleted > 0 ? deletedOf(stream) : undefined,
     lost: lost === null ? undefined : { msgs: lost.sequences, bytes: lost.bytes },
     consumer_count: stream.consumerCount,
   };
@@ -184,16 +185,22 @@ export function timeOf(micros: number, restNanos: number): string {
     : goTime(BigInt(micros) * bigNanosPerMicro + BigInt(restNanos));
 }
 
-function deletedOf(stream: ApiStream): readonly number[] {
-  const deleted: number[] = [];
-  stream.access.store.index.eachGap((first, last) => {
-    for (let sequence = first; sequence <= last; sequence++) {
-      if (deleted.length === maxDeletedDetails) {
-        return false;
+/** Lists the sequences that are deleted now, when the reply is encoded. */
+function deletedOf(stream: ApiStream): GradualValue {
+  const gaps = stream.access.store.index.copyGaps();
+  return new GradualValue(function* () {
+    const parts: string[] = [];
+    for (
+      let at = gaps.nextPresent(0);
+      at >= 0 && parts.length * deletedBatchSize < maxDeletedDetails;
+    ) {
+      const batch: number[] = [];
+      for (; at >= 0 && batch.length < deletedBatchSize; at = gaps.nextPresent(at + 1)) {
+        batch.push(at);
       }
-      deleted.push(sequence);
+      parts.push(batch.join());
+      yield;
     }
-    return true;
+    return new EncodedJson(`[${parts.join()}]`);
   });
-  return deleted;
 }

@@ -1,6 +1,6 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
-import { inTurns } from "../../base/gradual.ts";
+import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import {
   flag,
@@ -96,9 +96,9 @@ export function streamInfo(call: ApiCall): void {
     };
     // The reply waits for the sync, so that every message it counts is readable and cannot be lost.
     stream.whenDurable(() =>
-      subjects === undefined
+      subjects === undefined && !wanted.deleted_details
         ? call.answer(fields)
-        : call.answerEncoded(withEncodedState(fields), {}),
+        : inTurns(answerLongInfo(call, fields), call.context.work),
     );
   };
   if (wanted.subjects_filter === "") {
@@ -108,10 +108,14 @@ export function streamInfo(call: ApiCall): void {
   }
 }
 
-/** Encodes stream info whose state has a page of subjects that is already encoded. */
-function withEncodedState(fields: Readonly<Record<string, unknown>>): string {
-  const state = new EncodedJson([...jsonPieces(fields["state"])].join(""));
-  return [...jsonPieces({ ...fields, state })].join("");
+/** Sends stream info whose state lists subjects or deleted sequences. */
+function* answerLongInfo(call: ApiCall, fields: Readonly<Record<string, unknown>>): Gradual<void> {
+  let state = "";
+  for (const piece of jsonPieces(fields["state"])) {
+    state += piece;
+    yield;
+  }
+  call.answerEncoded([...jsonPieces({ ...fields, state: new EncodedJson(state) })].join(""), {});
 }
 
 /** `STREAM.DELETE.<stream>` */

@@ -43,6 +43,10 @@ const minStepBytes = 1 << 20;
 const stepBytesPerChange = 2048;
 const maxStepBytes = 1 << 24;
 
+/** After this many messages, a log that has been idle for `idleMillis` need not have grown by `checkpointBytes`. */
+const minIdleMessages = 32_768;
+const idleMillis = 1000;
+
 function always(): boolean {
   return true;
 }
@@ -74,6 +78,7 @@ export class FileCheckpoints implements StoreCheckpoints {
   /** The last sequence of the last checkpoint; 0 if there is no usable one. */
   #sequence: number;
   #pending: Pending | null = null;
+  #idleTimer: Disposable | null = null;
   /** Set by `stop`. */
   #abandoning: Promise<void> | null = null;
   /** The log's last ticket at the previous step of the pending checkpoint. */
@@ -158,6 +163,7 @@ export class FileCheckpoints implements StoreCheckpoints {
     this.#bytes += number === this.#segment ? end - this.#end : end;
     this.#segment = number;
     this.#end = end;
+    this.#watchIdle();
     if (this.#pending !== null || this.#abandoning !== null || !this.#isDue) {
       return;
     }
@@ -176,6 +182,7 @@ export class FileCheckpoints implements StoreCheckpoints {
 
   /** Abandons a pending checkpoint and begins no other, before the log is settled for `close`. */
   stop(): void {
+    this.#idleTimer?.[Symbol.dispose]();
     this.#abandoning = this.#pending?.writer.abandon() ?? Promise.resolve();
     this.#pending = null;
     this.releaseFiles();
@@ -193,14 +200,42 @@ export class FileCheckpoints implements StoreCheckpoints {
     }
   }
 
+  get #weightedBytes(): number {
+    return this.#index.memoryBytes + (this.#owner?.sectionBytes() ?? 0) * sectionWeight;
+  }
+
+  get #newMessages(): number {
+    return this.#index.state.lastSequence - this.#sequence;
+  }
+
+  #watchIdle(): void {
+    const isRequested = this.#bytes === Number.POSITIVE_INFINITY;
+    if (
+      this.#idleTimer !== null ||
+      this.#newMessages < minIdleMessages ||
+      isRequested ||
+      this.#abandoning !== null
+    ) {
+      return;
+    }
+    const { written } = this.#log;
+    this.#idleTimer = this.#context.deps.timers.after(idleMillis, () => {
+      this.#idleTimer = null;
+      if (this.#log.written !== written) {
+        this.#watchIdle();
+      } else if (this.#log.failure === null && this.#bytes >= this.#weightedBytes * sizeTimes) {
+        this.request();
+      }
+    });
+  }
+
   get #isDue(): boolean {
     const { checkpointBytes } = this.#context.deps;
     if (this.#bytes < checkpointBytes && this.#kept.length === 0) {
       return false;
     }
-    const size = this.#index.memoryBytes + (this.#owner?.sectionBytes() ?? 0) * sectionWeight;
-    const messages = this.#index.state.lastSequence - this.#sequence;
-    const isSlow = messages * bytesPerMessage >= size;
+    const size = this.#weightedBytes;
+    const isSlow = this.#newMessages * bytesPerMessage >= size;
     const wanted = Math.max(checkpointBytes, isSlow ? size / maxAmplification : size * sizeTimes);
     const keptBytes = this.#kept.reduce((sum, { end }) => sum + end, 0);
     const maxKeptBytes = Math.min(size * sizeTimes, this.#log.liveBytes / keptShare);

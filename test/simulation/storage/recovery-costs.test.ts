@@ -25,10 +25,16 @@ class Rig {
   readonly random: SimulatedRandom = new SimulatedRandom(1);
   time: SimulatedTime = new SimulatedTime();
   disk: SimulatedDisk = new SimulatedDisk({ random: this.random, timers: this.time });
-  store: MessageStore = atOnce(this.#open());
+  store: MessageStore;
+  readonly #checkpointBytes: number;
   /** The bytes that were read from segments, and the most that one step read from all files. */
   logBytes = 0;
   maxStepBytes = 0;
+
+  constructor(checkpointBytes = mebibyte) {
+    this.#checkpointBytes = checkpointBytes;
+    this.store = atOnce(this.#open());
+  }
 
   /** Keeps at most `limit` messages. */
   async append(count: number, limit = Number.POSITIVE_INFINITY): Promise<void> {
@@ -104,7 +110,7 @@ class Rig {
     log.notice = (text: string): void => void this.notices.push(text);
     const stores: Stores = openStores(disk, time, random, {
       segmentLimits: { minBytes: mebibyte / 2, maxBytes: mebibyte / 2, minMillis: 0 },
-      checkpointBytes: mebibyte,
+      checkpointBytes: this.#checkpointBytes,
       wake: () => time.endOfTurn(() => stores.commitTurn()),
       log,
     });
@@ -141,6 +147,21 @@ test("a stream at its limit is recovered from its checkpoint, although it drops 
     const scanned = rig.notices.splice(0).filter((text) => text.includes("scanning"));
     expect(scanned.length).toBeLessThan(fullBytes / (mebibyte / 2) - 2);
   }
+});
+
+test("a stream that falls idle after many messages writes its checkpoint early", async () => {
+  const rig = new Rig(64 * mebibyte);
+  const { store, time } = rig;
+  for (let sequence = 1; sequence <= 40_000; sequence++) {
+    store.append(runOfOne(newMessage({ sequence, subject: subjectOf(sequence % 2) })));
+    if (sequence % 1000 === 0) {
+      await time.until(() => store.durable === store.written);
+    }
+  }
+  await time.until(() => rig.disk.exists(`${messagesDirectory}/index`));
+  rig.killAndRecover();
+  expect(rig.store.state.messages).toBe(40_000);
+  expect(rig.logBytes).toBeLessThan(rig.segmentBytes / 4);
 });
 
 test("an erasure deletes the segments that were kept for the checkpoint", async () => {
