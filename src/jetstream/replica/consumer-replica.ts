@@ -99,6 +99,10 @@ export class ConsumerReplica implements StreamListener {
         return this.#configure(bytes);
       case consumerChange.moved: {
         const ledger = new ConsumerLedger();
+        if (bytes.length > this.ledger.pending.size) {
+          // A new leader logs about the same pending messages again. After a reset, the arrays are freed instead.
+          ledger.pending.reuse(this.ledger.pending);
+        }
         const resume = readSnapshot(ledger, bytes, this.#clock);
         this.#noteActivity(this.ledger, ledger);
         this.ledger = ledger;

@@ -73,14 +73,19 @@ export class Pending {
     return index;
   }
 
-  /** Replaces the entries with those of another table, which must not be used afterwards. */
-  takeOver(other: Pending): void {
+  /** An empty table takes the arrays of another, which must not be used afterwards. The first writes to new large arrays are slow. */
+  reuse(other: Pending): void {
     this.#sequences = other.#sequences;
     this.#consumerSequences = other.#consumerSequences;
     this.#times = other.#times;
     this.#deliveries = other.#deliveries;
     this.#turns = other.#turns;
     this.#flags = other.#flags;
+  }
+
+  /** Like `reuse`, but keeps the other table's entries. */
+  takeOver(other: Pending): void {
+    this.reuse(other);
     this.#head = other.#head;
     this.#end = other.#end;
     this.#size = other.#size;

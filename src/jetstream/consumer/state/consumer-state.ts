@@ -47,8 +47,8 @@ const signedOne = 2;
 /** Deliveries within this many milliseconds share one timestamp. */
 const timeGrainMillis = 50;
 const keptChangeBytes = 4096;
-/** The size of a pending message in a snapshot, if it is up to 17 minutes old and near the previous one. */
-const usualEntryBytes = 6;
+/** A little more than the size of a pending message in a snapshot, if it is up to 17 minutes old and near the previous one. */
+const usualEntryBytes = 7;
 
 export interface StateClock {
   /** The current time on the clock that the ledger uses. */
