@@ -113,7 +113,7 @@ export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "fo
     num_subjects: omitEmpty(state.subjects),
     subjects: wanted.subjects,
     num_deleted: omitEmpty(state.deleted),
-    deleted: wanted.hasDeletedDetails === true && state.deleted > 0 ? deletedOf(stream) : undefined,
+    deleted: wanted.hasDeletedDetails === true ? deletedOf(stream) : undefined,
     lost: lost === null ? undefined : { msgs: lost.sequences, bytes: lost.bytes },
     consumer_count: stream.consumerCount,
   };
@@ -186,8 +186,11 @@ export function timeOf(micros: number, restNanos: number): string {
 }
 
 /** Lists the sequences that are deleted now, when the reply is encoded. */
-function deletedOf(stream: ApiStream): GradualValue {
+function deletedOf(stream: ApiStream): GradualValue | undefined {
   const gaps = stream.access.store.index.copyGaps();
+  if (gaps.size === 0) {
+    return undefined;
+  }
   return new GradualValue(function* () {
     const parts: string[] = [];
     for (

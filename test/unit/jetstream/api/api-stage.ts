@@ -2,6 +2,7 @@
 // calls, a fixed clock, and turns that the test ends.
 
 import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
+import { SequenceSet } from "../../../../src/base/sequence-set.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import {
   type AccountBytes,
@@ -123,7 +124,12 @@ export class StageStream implements ApiStream {
         previous: () => false,
         sequenceAt: () => 1,
         index: {
-          eachGap: (visit: (first: number, last: number) => boolean) => visit(3, 5) && visit(9, 9),
+          copyGaps: () => {
+            const gaps = new SequenceSet();
+            gaps.addRange(3, 5);
+            gaps.add(9);
+            return gaps;
+          },
         },
         eachSubject: (
           _filter: unknown,
