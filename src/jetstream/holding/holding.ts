@@ -147,6 +147,7 @@ export class Holding implements NoticeListener, Disposable {
 
   onJoined(server: string): void {
     this.#led.onJoined(server);
+    this.#known.serverJoined();
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */

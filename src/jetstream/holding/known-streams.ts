@@ -145,6 +145,12 @@ export class KnownStreams implements Disposable {
     }
   }
 
+  serverJoined(): void {
+    for (const { hold } of this.#holding) {
+      hold?.serverJoined();
+    }
+  }
+
   /** A link to the server has closed, or the server has stopped answering. */
   lost(server: string): void {
     this.#lostGets.serverLost([...this.#watches.keys()]);

@@ -2,9 +2,9 @@
 // order when it has one again. Other subscribers of those subjects are not affected.
 //
 //   holding <---> forwarding ---> ended
-//      |              ^
+//      ^              ^
 //      v              |
-//   refusing ---------+      after `maxHoldMillis` without a leader
+//   refusing ---------+      after `maxHoldMillis` without a leader, until another server connects
 
 import { holdRole } from "../../base/holds.ts";
 import { plural } from "../../base/plural.ts";
@@ -22,6 +22,8 @@ import { refusePublish, sendNoResponders } from "./refusals.ts";
 
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
 export const maxHoldMillis = 4000;
+/** After `maxHoldMillis`, a publish still waits this long for a returning server. The Go client retries "no responders" for as long. */
+export const maxLateHoldMillis = 500;
 /** The held messages of all streams of a server. Publishers are slowed down from half of it. */
 export const maxHeldBytes: number = 64 * 1024 * 1024;
 /** The memory that a held message needs apart from its bytes. */
@@ -42,6 +44,8 @@ interface Held {
   readonly kind: HeldKind;
   readonly message: HeldMessage;
   readonly bytes: number;
+  /** The message is not refused for lack of a leader before this time. */
+  readonly keptUntilMillis: number;
 }
 
 export interface StreamHoldDeps {
@@ -79,6 +83,7 @@ export class StreamHold implements Backlog {
   #bytes = 0;
   #state: "holding" | "refusing" | "forwarding" | "ended" = "holding";
   #sinceMillis: number;
+  #serverJoinedMillis = Number.NEGATIVE_INFINITY;
   #hasLeaderFailed = false;
   #nextSlice: Disposable | null = null;
 
@@ -129,6 +134,15 @@ export class StreamHold implements Backlog {
     if (this.#state === "holding") {
       this.#ackGates ??= this.#openGates(ackPatternsOf(this.#deps.stream), "ack");
       this.#coverGets();
+    }
+  }
+
+  /** The server may have the stream's only replica, or complete its quorum, so messages are held again. */
+  serverJoined(): void {
+    if (this.#state === "refusing") {
+      this.#state = "holding";
+      this.#serverJoinedMillis = this.#deps.clock.monotonicMillis();
+      this.hold();
     }
   }
 
@@ -189,16 +203,19 @@ export class StreamHold implements Backlog {
   #add(kind: HeldKind, message: HeldMessage): void {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
-    const { total } = this.#deps;
+    const { total, clock } = this.#deps;
+    const isLate = this.#state === "refusing";
+    const mayBeLate = kind === "publish" && reply !== "" && this.#bytes < maxSliceBytes;
     // A message of any size is held if it is the only one.
     if (
-      this.#state === "refusing" ||
+      (isLate && !mayBeLate) ||
       (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) ||
       (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
     ) {
       this.#refuse(kind, message);
     } else {
-      this.#queue.push({ kind, message, bytes });
+      const keptUntilMillis = isLate ? clock.monotonicMillis() + maxLateHoldMillis : 0;
+      this.#queue.push({ kind, message, bytes, keptUntilMillis });
       this.#bytes += bytes;
       total.bytes += bytes;
     }
@@ -219,8 +236,11 @@ export class StreamHold implements Backlog {
 
   /** Call several times a second, unless the stream is being reopened. */
   tick(): void {
-    const { stream, log } = this.#deps;
-    if (this.#state === "holding" && this.ageMillis < maxHoldMillis) {
+    const { stream, log, clock } = this.#deps;
+    const waited = Math.min(this.ageMillis, clock.monotonicMillis() - this.#serverJoinedMillis);
+    if (this.#state === "refusing") {
+      this.#work();
+    } else if (this.#state === "holding" && waited < maxHoldMillis) {
       this.#coverGets();
     } else if (this.#state === "holding") {
       const count = this.#queue.length - this.#first;
@@ -229,6 +249,7 @@ export class StreamHold implements Backlog {
         log.warn(`JetStream stream '${stream.account} > ${stream.name}' ${text}`);
       }
       this.#state = "refusing";
+      this.#hasLeaderFailed = true;
       this.#closeAckGates();
       this.#closeGetGates();
       this.#work();
@@ -246,7 +267,7 @@ export class StreamHold implements Backlog {
 
   /** Forwards or refuses one slice. The gates close in the same step as the last message leaves, so that none can overtake it. */
   #work(): void {
-    const { client, timers, onEnded } = this.#deps;
+    const { client, clock, timers, onEnded } = this.#deps;
     this.#nextSlice?.[Symbol.dispose]();
     this.#nextSlice = null;
     const state = this.#state;
@@ -258,7 +279,7 @@ export class StreamHold implements Backlog {
       held = this.#next
     ) {
       pulls += held.kind === "pull" ? 1 : 0;
-      if (this.#state === "refusing") {
+      if (this.#state === "refusing" && held.keptUntilMillis <= clock.monotonicMillis()) {
         this.#shift(held);
         this.#refuse(held.kind, held.message);
       } else if (this.#state !== "forwarding" || !this.#send(held)) {

@@ -11,6 +11,7 @@ import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leade
 import {
   maxHeldBytes,
   maxHoldMillis,
+  maxLateHoldMillis,
   StreamHold,
 } from "../../../src/jetstream/holding/stream-hold.ts";
 import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
@@ -671,7 +672,8 @@ test("without a quorum, publishes get an error and never no responders, and work
       await cluster.pause(50);
       expect((await client.request("no.stream", "", "", 20))?.headers).toContain("503");
       await cluster.pause(maxHoldMillis + 1000);
-      expect((await client.request("s.late", "", "", 20))?.body).toContain('"err_code":10008');
+      const late = await client.request("s.late", "", "", maxLateHoldMillis + 120);
+      expect(late?.body).toContain('"err_code":10008');
       cluster.start(leader);
       await cluster.pause(3000);
     });
@@ -680,6 +682,26 @@ test("without a quorum, publishes get an error and never no responders, and work
     expect(application?.jobs).toContain(application?.published.at(-1) ?? "");
   });
 }, 120_000);
+
+test.each([0, 300])(
+  "a publish is stored if the only replica's server returns %d ms later from a long outage",
+  async (millis) => {
+    const cluster = new StreamCluster(592);
+    await cluster.play(async () => {
+      await prepare(cluster, { num_replicas: 1 });
+      const leader = await leaderOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      await cluster.stop(leader);
+      cluster.kill(leader);
+      await cluster.pause(2 * maxHoldMillis);
+      const reply = client.request("s.a", "late", "", 5000);
+      await cluster.pause(millis);
+      cluster.start(leader);
+      expect((await reply)?.body).toBe('{"stream":"S","seq":2}');
+    });
+  },
+  120_000,
+);
 
 test("a deleted stream's subjects get no responders on every server", async () => {
   const cluster = new StreamCluster(578);

@@ -201,7 +201,7 @@ export class LeafHolds implements Disposable {
     const hold = new StreamHold({
       ...this.#deps,
       client,
-      // The followers go on serving direct gets.
+      // The followers continue to serve direct gets.
       stream: { ...stream, allowsDirect: false },
       key: leafHoldKey(holdKeyOf(stream), byteTextOf(cluster)),
       isReopening: false,
