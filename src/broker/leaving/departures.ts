@@ -105,7 +105,7 @@ export class Departures implements Disposable {
     const roundTrip = Math.min(connection.roundTripMillis, maxQuietWaitMillis);
     if (departure.phase === "finishing") {
       departure.isIdle = silence >= idleMillis;
-      const isFinished = Math.max(waited, silence) >= finishMillis && silence >= quietMillis;
+      const isFinished = silence >= finishMillis || (waited >= finishMillis && beginsGap(silence));
       if (!isFinished && waited < finishMillis + maxQuietWaitMillis) {
         return false;
       }
@@ -174,6 +174,11 @@ export class Departures implements Disposable {
     this.#leaving.clear();
     this.#inboxes[Symbol.dispose]();
   }
+}
+
+/** A client that sends at intervals then has the most time to reconnect. nats.js discards what is published meanwhile. */
+function beginsGap(silenceMillis: number): boolean {
+  return silenceMillis >= quietMillis && silenceMillis < quietMillis + 2 * tickMillis;
 }
 
 function closeWaitOf({ isIdle }: Departure): number {
