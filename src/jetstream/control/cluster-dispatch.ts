@@ -59,6 +59,7 @@ interface Owned {
   readonly onResult: (result: DispatchResult) => void;
   readonly sinceMillis: number;
   attempts: number;
+  hasBeenLate: boolean;
 }
 
 interface Running {
@@ -143,7 +144,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#requests++;
     this.#requestBytes += sizeOf(request);
     const sinceMillis = this.#deps.clock.monotonicMillis();
-    this.#attempt({ request, onResult, sinceMillis, attempts: 0 });
+    this.#attempt({ request, onResult, sinceMillis, attempts: 0, hasBeenLate: false });
   }
 
   /** Leadership or assignments changed, so waiting requests may have a destination now. */
@@ -157,7 +158,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   #attempt(owned: Owned): void {
     const destination = this.#deps.routing.destinationOf(owned.request, this.#isLate(owned));
-    if (destination.kind === "here") {
+    const suspect = this.#takeSuspect(owned);
+    if (suspect !== undefined) {
+      this.#offer(owned, suspect, true);
+    } else if (destination.kind === "here") {
       this.#run(owned.request, destination.epoch, this.#isLate(owned), (response) =>
         this.#settle(owned, response),
       );
@@ -175,6 +179,15 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     } else {
       this.#settle(owned, { kind: destination.kind === "wait" ? "retry" : destination.kind });
     }
+  }
+
+  /** Before a request fails for lack of a leader, it is offered once to a replica that may give a better reason. */
+  #takeSuspect(owned: Owned): PeerId | undefined {
+    if (owned.hasBeenLate || !isOfStream(owned.request) || !this.#isLate(owned)) {
+      return undefined;
+    }
+    owned.hasBeenLate = true;
+    return this.#deps.routing.suspectsOf(owned.request).find((one) => this.#takesOffers(one));
   }
 
   #offer(owned: Owned, peer: PeerId, isRedirected: boolean): void {

@@ -10,6 +10,8 @@ import type { ControlDeps } from "./cluster-deps.ts";
 
 /** After this many ticks without a leader, and without a quorum to elect one, requests fail without waiting. */
 const giveUpTicks = 40;
+/** An election among working replicas takes fewer ticks than this. */
+const suspectTicks = 30;
 
 export type Destination =
   /** `epoch` identifies the leadership under which the request runs. */
@@ -64,6 +66,19 @@ export class RequestRouting {
       peers: linked().filter((peer) => this.isReachable(peer)),
       isProbe: true,
     };
+  }
+
+  /**
+   * The other replicas' servers, if the stream has no leader although its local replica works and a quorum of its servers is up. Those
+   * replicas may be halted, and only they know the reason.
+   */
+  suspectsOf({ account, stream }: RoutedRequest): readonly PeerId[] {
+    const { meta, replicator } = this.#deps;
+    const placed = meta.state?.find(account, stream);
+    const group = placed && replicator.group(placed.stream.group);
+    return group?.error === null && group.leaderlessTicks > suspectTicks && this.#hasQuorum(group)
+      ? group.peers.map(peerOf).filter((peer) => this.isReachable(peer))
+      : [];
   }
 
   servedBy({ scope, account, stream }: RoutedRequest, peer: PeerId): void {

@@ -150,9 +150,6 @@ describe.each(["expectRecovery", "expectDeletion"] as const)("ending with %s", (
       failToStore();
       stage.cluster.client(0).publish("BAD.poison", "x");
       await stage.expectHalted("OTHER");
-      // A follower that responds only after the leader has halted would never learn that the entry is committed.
-      stage.cluster.delayAll(1);
-      stage.cluster.limitSyncs(1);
       await stage.restart();
       await stage.expectHalted("ANOTHER");
       const replies: string[] = [];
@@ -292,6 +289,22 @@ describe("a broken invariant", () => {
       await stage.expectReply("GOOD.next", "x", '"seq":2}');
     }));
 });
+
+test("a replica that works reports why the others are halted", () =>
+  play(3, { num_replicas: 3 }, async (stage) => {
+    const { cluster } = stage;
+    await cluster.stop(0);
+    failToStore();
+    await cluster.pause(1000);
+    cluster.client(1).publish("BAD.poison", "x");
+    await cluster.pause(3000);
+    cluster.start(0);
+    await cluster.pause(3000);
+    for (const api of ["STREAM.INFO.BAD", "STREAM.PURGE.BAD"]) {
+      const reply = await cluster.client(0).request(`$JS.API.${api}`, "", "", 4900);
+      expect(reply?.body).toContain(`stream is offline: ${haltReason}`);
+    }
+  }));
 
 test("a memory stream halts like a file stream", () =>
   play(1, { storage: "memory" }, async (stage) => {
