@@ -210,7 +210,7 @@ export class RaftNode {
     if (this.#leader === id) {
       this.#loseLeader();
     }
-    if (this.#leadership !== null && !this.#hasActiveQuorum) {
+    if (this.#leadership !== null && !this.hasActiveQuorum) {
       this.#follow(noMember);
     }
   }
@@ -346,7 +346,7 @@ export class RaftNode {
     if (this.isRecovering && this.#leader === noMember) {
       this.#election.poll();
     }
-    if (this.#mayCampaign && this.#hasActiveQuorum) {
+    if (this.#mayCampaign && this.hasActiveQuorum) {
       this.#leader = noMember;
       this.#election.ask();
     }
@@ -435,7 +435,7 @@ export class RaftNode {
     return this.#leadership === null && !this.lacksState && this.#election.mayCampaign;
   }
 
-  get #hasActiveQuorum(): boolean {
+  get hasActiveQuorum(): boolean {
     const { quorumMembers, loweredQuorum } = this.log;
     return isQuorum(quorumMembers, (id) => !this.#silent.has(id), loweredQuorum);
   }

@@ -328,6 +328,11 @@ export class ReplicaGroup {
     }
   }
 
+  /** Whether enough members are responding to elect a leader. */
+  get hasActiveQuorum(): boolean {
+    return this.#node.hasActiveQuorum;
+  }
+
   /** The number of votes that form a quorum. */
   get quorum(): number {
     const { quorumMembers, loweredQuorum } = this.log;

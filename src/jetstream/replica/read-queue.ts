@@ -8,6 +8,8 @@ import type { WaitingSize } from "../stream/read/read-gate.ts";
 
 /** Long enough for an election. A read that waited so long is refused. */
 const maxWaitMillis = 3000;
+/** A read waits this much longer while a quorum responds, because an election begins late after a leader has frozen. */
+const maxExtraWaitMillis = 1000;
 const retryMillis = 100;
 const maxWaitingReads = 100_000;
 const maxWaitingBytes = 32 * 1024 * 1024;
@@ -18,6 +20,7 @@ interface WaitingRead {
   /** The index that must be applied first. Infinite until a read index covers this read. */
   index: number;
   readonly deadlineMillis: number;
+  readonly needsQuorum: boolean;
   readonly onDone: (mayAnswer: boolean) => void;
 }
 
@@ -35,6 +38,7 @@ export interface ReadQueueDeps {
 /** The parts of a Raft group that the queue uses. */
 export interface ReadSource {
   readonly applied: number;
+  readonly hasActiveQuorum?: boolean;
   readonly readIndex: Pick<ReadIndex, "request" | "retry">;
 }
 
@@ -79,7 +83,8 @@ export class ReadQueue<Group extends ReadSource> {
     waitMillis: number = maxWaitMillis,
   ): void {
     const { clock, timers } = this.#deps;
-    const read = { size, index, deadlineMillis: clock.monotonicMillis() + waitMillis, onDone };
+    const deadlineMillis = clock.monotonicMillis() + waitMillis;
+    const read = { size, index, deadlineMillis, needsQuorum: !Number.isFinite(index), onDone };
     this.#waitingCount += size.count;
     this.#waitingBytes += size.byteLength;
     this.#waiting.push(read);
@@ -132,7 +137,9 @@ export class ReadQueue<Group extends ReadSource> {
 
   #checkWaiting(): void {
     const now = this.#deps.clock.monotonicMillis();
-    const isLate = (read: WaitingRead): boolean => read.deadlineMillis <= now;
+    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraWaitMillis : 0;
+    const isLate = (read: WaitingRead): boolean =>
+      read.deadlineMillis + (read.needsQuorum ? extraMillis : 0) <= now;
     this.applied();
     if (this.#waiting.some(isLate)) {
       this.#release(isLate, this.#deps.onLate?.() === true);
