@@ -60,6 +60,7 @@ export class HoldingService implements Service {
           ...deps.gateways.mesh.outbound,
           ...deps.leafnodes.leafnodes.toHubs,
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
+      routedServers: () => [...deps.cluster.mesh.servers].map(({ id }) => id),
       isSilent: (server) => this.#silentIds().includes(server),
       flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
       exists: (stream, lastLeader) => this.#exists(stream, lastLeader),

@@ -51,6 +51,18 @@ export class ForwardedPulls {
     }
   }
 
+  /** Removes and returns the requests whose reply subjects have subscription interest now. */
+  takeReachable(): ForwardedPulls {
+    const taken = new ForwardedPulls(this.#client);
+    for (const [reply, pull] of this.#pulls) {
+      if (this.#client.hasInterest(reply)) {
+        this.#pulls.delete(reply);
+        taken.#pulls.set(reply, pull);
+      }
+    }
+    return taken;
+  }
+
   /**
    * Ends the requests as if they had expired, after which clients pull again at once. A request for one message is repeated instead, if
    * `unanswered` has its subject under its reply subject.

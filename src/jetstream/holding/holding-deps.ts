@@ -27,6 +27,8 @@ export interface HoldingDeps {
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
   /** The longest round trip of a route, a gateway or a link to a hub. */
   readonly maxRoundTripMillis: () => number;
+  /** The ids of the other servers of this cluster. */
+  readonly routedServers: () => readonly string[];
   readonly isSilent: (server: string) => boolean;
   /**
    * Calls back when the links that lead to the server have answered a PING, and never if one of them closes first. Null stands for

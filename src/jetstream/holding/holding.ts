@@ -12,6 +12,7 @@ import { KnownStreams } from "./known-streams.ts";
 import { HubRequests } from "./leaf/hub-requests.ts";
 import { LeafHolds } from "./leaf/leaf-holds.ts";
 import { linkNoticeCodec, type NoticeLink } from "./leaf/link-notices.ts";
+import { LinkedPulls } from "./leaf/linked-pulls.ts";
 import { LedStreams } from "./led-streams.ts";
 
 const reviewMillis = 1000;
@@ -19,6 +20,7 @@ const reviewMillis = 1000;
 const maxReopenMillis = 30_000;
 
 export class Holding implements NoticeListener, Disposable {
+  readonly linkedPulls: LinkedPulls;
   readonly #deps: HoldingDeps;
   readonly #notices: HoldNotices;
   readonly #led: LedStreams;
@@ -36,12 +38,14 @@ export class Holding implements NoticeListener, Disposable {
     this.#led = new LedStreams(deps, this.#notices);
     this.#resources.defer(() => this.#led.dropPlaceholders());
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#total));
+    this.linkedPulls = this.#resources.use(new LinkedPulls(deps));
     this.#hubs = new HubRequests(deps);
     this.#leaves = this.#resources.use(new LeafHolds(deps, this.#notices.servers, this.#total));
   }
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
+    this.linkedPulls.listen(systemClient);
     this.#leaves.listen(systemClient);
     this.#notices.listen(systemClient);
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
@@ -130,6 +134,7 @@ export class Holding implements NoticeListener, Disposable {
   dropAccount(name: string, client: InternalClient): void {
     this.#led.dropPlaceholders();
     this.#known.dropAccount(name, client);
+    this.linkedPulls.dropAccount(name);
     this.#leaves.dropAccount(name, client);
   }
 
@@ -177,6 +182,7 @@ export class Holding implements NoticeListener, Disposable {
   #take(from: Sender, notice: Notice): (() => void) | null {
     switch (notice.kind) {
       case "leading":
+        this.linkedPulls.leading(from.id, idOf(notice.stream));
         // The stream's own notice is early if it only resumes in order to be reopened.
         return this.#reopening.has(idOf(notice.stream)) && from.id === this.#deps.self().id
           ? null
@@ -202,9 +208,11 @@ export class Holding implements NoticeListener, Disposable {
         );
         return null;
       case "left":
+        this.linkedPulls.left(from.id, notice.id);
         this.#known.left(from, notice.id, notice.tenure);
         return null;
       case "gone":
+        this.linkedPulls.left(from.id, notice.id);
         this.#known.gone(from, notice.id);
         return null;
       case "wanted":

@@ -1,5 +1,6 @@
 // Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
 
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -71,6 +72,8 @@ export interface StreamAccess {
   whenDurable?(onDone: OnStreamDone): void;
   /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
   purge(request: PurgeRequest, onDone: OnPurged): void;
+  /** Called for each pull request to one of the stream's consumers. */
+  readonly onPull?: ((request: PassingMessage) => void) | null;
 }
 
 /** `failure` is null on success. */

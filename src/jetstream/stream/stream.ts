@@ -6,6 +6,7 @@ import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Step, TurnWork } from "../../base/turn-work.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -73,6 +74,7 @@ export class Stream implements StreamCore {
   readonly assignments: StreamCore["assignments"];
   /** Replaced by the stream's replica, if it has a Raft group. */
   readGate: ReadGate = unreplicatedGate(this);
+  onPull: ((request: PassingMessage) => void) | null = null;
   readonly batches: Batches;
   readonly origins: Origins;
   #tiering: StreamTiering | null = null;

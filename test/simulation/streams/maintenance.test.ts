@@ -250,6 +250,37 @@ test("no client of a hub notices a step-down, a restart or a scaling in a leaf c
   });
 }, 120_000);
 
+test.each([
+  ["a hub", "L", ["C", "L", "L", "L"], 0],
+  ["a leaf node", "C", ["C", "C", "C", "L"], 3],
+])(
+  "a worker at %s pulls again after each crash of a leader across the link",
+  async (_, home, regions, at) => {
+    const cluster = new StreamCluster(593, [...regions.keys()], {}, regions, "leafnodes");
+    await cluster.play(async () => {
+      await prepare(cluster, { placement: { cluster: home } });
+      const client = cluster.client(at);
+      await leaderOf(cluster, client);
+      for (const leader of cluster.alive.filter((one) => one !== at)) {
+        const placement = { preferred: cluster.options(leader).serverName };
+        await client.request("$JS.API.STREAM.LEADER.STEPDOWN.S", JSON.stringify({ placement }));
+        await cluster.pause(1000);
+        expect(await leaderOf(cluster, client)).toBe(leader);
+        const [inbox, statuses] = [`_INBOX.${leader}`, [] as string[]];
+        using _jobs = client.subscribe(inbox, ({ headers }) => statuses.push(headers.slice(9, 12)));
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", '{"batch":9,"expires":30000000000}', inbox);
+        await cluster.pause(100);
+        cluster.kill(leader);
+        await cluster.pause(4000);
+        expect(statuses).toEqual(["408"]);
+        cluster.start(leader);
+        await untilHealthy(cluster);
+      }
+    });
+  },
+  120_000,
+);
+
 test.each(["kill", "freeze"])(
   "every direct get has one response after the %s of a follower",
   async (fault) => {

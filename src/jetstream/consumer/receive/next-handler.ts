@@ -34,6 +34,7 @@ export class NextHandler implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
+    this.#core.deps.stream.onPull?.(message);
     this.take(message, message.bodyStart, message.bodyLength);
   }
 

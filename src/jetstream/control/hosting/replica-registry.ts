@@ -172,6 +172,11 @@ export class ReplicaRegistry {
       return;
     }
     const { holding, batches } = this.deps;
+    stream.onPull = (pull): void => {
+      if (stream.isReplicated) {
+        holding.linkedPulls.report(stream, pull);
+      }
+    };
     stream.ingest.onChanged = (): void => {
       if (stream.ingest.isListening) {
         batches.restore(stream);
