@@ -73,6 +73,11 @@ export function userKeyOf(identity: Identity | null): string {
     : JSON.stringify([identity.oidc.issuer, identity.oidc.subject]);
 }
 
+/** Whether an auth callout has left the user's name to the client, so that several users can have the same key. */
+export function isUnnamed(identity: Identity | null): boolean {
+  return identity?.token?.isByCallout === true && identity.token.user.name === "";
+}
+
 export function hasSecret({ proof }: Identity): boolean {
   return proof === "secret" || proof === "certificate";
 }

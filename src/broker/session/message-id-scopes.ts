@@ -1,6 +1,6 @@
 // Gives the message ids of a confined user a prefix, so that a stream never takes another user's message for a duplicate of them.
 
-import { type Identity, userKeyOf } from "../../auth/identity.ts";
+import { type Identity, isUnnamed, userKeyOf } from "../../auth/identity.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -40,12 +40,27 @@ export class MessageIdScopes {
   #prefixOf(identity: Identity): string {
     let prefix = this.#prefixes.get(identity);
     if (prefix === undefined) {
-      const user = utf8Bytes(JSON.stringify([identity.account, userKeyOf(identity)]));
+      const user = utf8Bytes(JSON.stringify(scopeOf(identity)));
       prefix = `${digestToken(this.#crypto.sha256(user), hashLength)}.`;
       this.#prefixes.set(identity, prefix);
     }
     return prefix;
   }
+}
+
+/**
+ * An auth callout need not give its users distinct names, but users with separate data have different permissions. The subscriptions
+ * of a named user are left out, because its inbox may change with each login.
+ */
+function scopeOf(identity: Identity): readonly unknown[] {
+  const { account, permissions, token } = identity;
+  const user = [account, userKeyOf(identity)];
+  if (!token?.isByCallout || permissions === null) {
+    return user;
+  }
+  const { publish, subscribe } = permissions;
+  const lists = [publish.allow, publish.deny, isUnnamed(identity) ? subscribe.allow : null];
+  return [...user, lists.map((list) => list?.toSorted())];
 }
 
 /** An id that the user has read back from the stream already has the prefix. */

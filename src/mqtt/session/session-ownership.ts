@@ -1,6 +1,6 @@
 // Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
 
-import { type Identity, userKeyOf } from "../../auth/identity.ts";
+import { type Identity, isUnnamed, userKeyOf } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type { Client } from "../../broker/session/client.ts";
 import { matches } from "../../subjects/overlap.ts";
@@ -28,7 +28,7 @@ export function mayTakeOver(
   connectedUser?: string,
 ): boolean {
   const holder = session?.user ?? connectedUser;
-  if (permissionSet === null || holder === userKeyOf(identity)) {
+  if (permissionSet === null) {
     return true;
   }
   const { permissions } = permissionSet;
@@ -38,6 +38,10 @@ export function mayTakeOver(
       .every(({ subject, queue }) =>
         permissions.maySubscribe(readableText(subject), readableText(queue)),
       ) ?? true;
+  if (holder === userKeyOf(identity)) {
+    const mayBeAnother = isUnnamed(identity) && (permissions.isConfined || holder === "");
+    return !mayBeAnother || mayReceiveAll();
+  }
   // A session of an earlier release has no user, and may be this user's own from before a change of permissions.
   return holder === undefined
     ? !permissions.isConfined || mayReceiveAll()

@@ -1,0 +1,45 @@
+// Tests that confined users of an auth callout stay separate although the service does not give them distinct names.
+
+import { expect, test } from "bun:test";
+import { Permissions } from "../../../src/accounts/permissions.ts";
+import type { Client } from "../../../src/broker/session/client.ts";
+import { MessageIdScopes } from "../../../src/broker/session/message-id-scopes.ts";
+import { mayTakeOver } from "../../../src/mqtt/session/session-ownership.ts";
+import type { StoredSession } from "../../../src/mqtt/store/stored-session.ts";
+
+function user(name: string, publish: string[], subscribe: string): Client {
+  const permissions = {
+    publish: { allow: publish, deny: [] },
+    subscribe: { allow: [subscribe], deny: [] },
+    responses: null,
+    isConfined: true,
+  };
+  const token = { isByCallout: true, user: { name } };
+  return {
+    identity: { account: "A", claim: { name: name || "sent" }, nkey: null, permissions, token },
+    permissionSet: { permissions: new Permissions(permissions) },
+  } as unknown as Client;
+}
+
+test.each([
+  ["no name and other subjects", user("", ["a"], "in"), user("", ["b"], "in"), false],
+  ["no name and other inboxes", user("", ["a"], "in.1"), user("", ["a"], "in.2"), false],
+  ["one name and other subjects", user("n", ["a"], "in"), user("n", ["b"], "in"), false],
+  ["other names", user("n", ["a"], "in"), user("m", ["a"], "in"), false],
+  ["one name and a new inbox", user("n", ["a"], "in.1"), user("n", ["a"], "in.2"), true],
+  ["reordered subjects", user("", ["a", "b"], "in"), user("", ["b", "a"], "in"), true],
+])("only logins of one user share message ids: %s", (_, one, other, isShared) => {
+  const scopes = new MessageIdScopes({ sha256: (bytes) => Bun.CryptoHasher.hash("sha256", bytes) });
+  const header = "Nats-Msg-Id: 1\r\n";
+  expect(scopes.apply(one, header) === scopes.apply(other, header)).toBe(isShared);
+});
+
+test("the name that a client sends does not give it another user's MQTT session", () => {
+  const subscriptions = new Map([["ann", { subject: "ann", queue: "" }]]);
+  const session = { user: "sent", subscriptions } as unknown as StoredSession;
+  expect(
+    [user("", [], "ann"), user("", [], "bob"), user("sent", [], "bob")].map((one) =>
+      mayTakeOver(one, session),
+    ),
+  ).toEqual([true, false, true]);
+});
