@@ -6,7 +6,7 @@ import { store } from "../../support/release-stores/8ef10403-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { ack, MqttWorld } from "./mqtt-world.ts";
 
-test("the sessions, wills and retained messages of commit 8ef10403 resume after its crash", async () => {
+async function startOnOldStore(more = ""): Promise<MqttWorld> {
   const world = await MqttWorld.start("one server");
   const { simulation } = world.servers;
   const machine = simulation.machine(ip(0));
@@ -17,8 +17,26 @@ test("the sessions, wills and retained messages of commit 8ef10403 resume after 
     machine.disk.makeDirectory(`/${name.slice(0, name.lastIndexOf("/"))}`);
     machine.disk.openFile(`/${name}`, "create").write(bytes, 0, bytes.length, 0);
   }
-  world.servers.start(0, world.config(0, "").replace("/data", "/one"));
+  world.servers.start(0, `${world.config(0, "").replace("/data", "/one")}\n${more}`);
   await world.run(1000);
+  return world;
+}
+
+test("a session that was stored without a user belongs to the first one who may resume it", async () => {
+  const user = (name: string, subjects: string): string =>
+    `{ user: ${name}, password: ${name}, permissions: { subscribe: [${subjects}], confined: true } }`;
+  const users = [user("bob", "other"), user("ann", '">"'), user("eve", '">"')];
+  const world = await startOnOldStore(`authorization { users: [${users}] }`);
+  const results: unknown[] = [];
+  for (const name of ["bob", "ann", "eve", "ann"]) {
+    results.push((await world.connect("classic", { user: name, expiry: 60 })).connack);
+  }
+  const [resumed, notAuthorized] = ["\x20\x02\x01\0", "\x20\x02\0\x05"];
+  expect(results).toEqual([notAuthorized, resumed, notAuthorized, resumed]);
+});
+
+test("the sessions, wills and retained messages of commit 8ef10403 resume after its crash", async () => {
+  const world = await startOnOldStore();
   expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
 
   const classic = await world.connect("classic", { expiry: 60 });
