@@ -203,9 +203,9 @@ export function closeAccount(account: Account): void {
   nameAccount(account, 0, 0);
   setRemoteAccountName(account, 0, 0);
   dropCachedOf(account);
-  if (account.mapped != 0) {
-    freeSet(changetype<PatternSet>(<usize>account.mapped));
-  }
+  freeOwnedSet(account.mapped);
+  freeOwnedSet(account.inspectedForRestricted);
+  freeOwnedSet(account.inspectedForConfined);
   freeTrie(account.root);
   totals.inMessages += account.inMessages;
   totals.inBytes += account.inBytes;
@@ -216,10 +216,25 @@ export function closeAccount(account: Account): void {
 
 /** Sets the account's pattern set of mapped subjects (0 for none). The account takes ownership of it. */
 export function setMapped(account: Account, set: u32): void {
-  if (account.mapped != 0) {
-    freeSet(changetype<PatternSet>(<usize>account.mapped));
-  }
+  freeOwnedSet(account.mapped);
   account.mapped = set;
+}
+
+/** Sets one of the account's pattern sets of inspected subjects (0 for none). The account takes ownership of it. */
+export function setInspected(account: Account, isForConfined: bool, set: u32): void {
+  if (isForConfined) {
+    freeOwnedSet(account.inspectedForConfined);
+    account.inspectedForConfined = set;
+  } else {
+    freeOwnedSet(account.inspectedForRestricted);
+    account.inspectedForRestricted = set;
+  }
+}
+
+function freeOwnedSet(set: u32): void {
+  if (set != 0) {
+    freeSet(changetype<PatternSet>(<usize>set));
+  }
 }
 
 export function setTracesParents(account: Account, isOn: u32): void {

@@ -149,19 +149,27 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   const payload = stop + 2;
   const subjectLength = subjectStop - subject;
   const permissions = slot.permissions;
+  const account = slot.account;
   if (
     permissions != null &&
     (!listsAllow(permissions, subject, subjectLength) ||
-      (inline.always(mayNeedInspection(permissions, subject)) &&
-        hasInspectedSubjects(permissions, subject, subjectLength, reply, replyLength)))
+      (inline.always(mayNeedInspection(permissions, account, subject)) &&
+        hasInspectedSubjects(
+          permissions,
+          account,
+          subject,
+          subjectLength,
+          reply,
+          replyLength,
+        )))
   ) {
     return NOT_TAKEN;
   }
   cursor.position = payload + <usize>size + 2;
-  countIn(slot, slot.account, size);
-  const match = findPublished(slot.account, subject, subjectLength);
+  countIn(slot, account, size);
+  const match = findPublished(account, subject, subjectLength);
   if (match != 0) {
-    fillMessage(slot, slot.account, subject, subjectLength, subjectStop, payload);
+    fillMessage(slot, account, subject, subjectLength, subjectStop, payload);
     message.reply = reply;
     message.replyLength = replyLength;
     message.payloadLength = size;

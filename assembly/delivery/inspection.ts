@@ -1,6 +1,7 @@
 // Selects the publishes of a restricted user that TypeScript must inspect before they are delivered, because they could make the
 // server write to another subject.
 
+import { Account } from "../subject/account";
 import { contains, PatternSet, PermissionSet } from "../subject/permission";
 import { message } from "./message";
 
@@ -10,13 +11,16 @@ const NATS: u32 = 0x7374614e; // Nats
 const FAST_BATCH: u32 = 0x4946242e; // .$FI
 const HYPHEN: u8 = 45;
 
-/** Is inlined before the other functions, so that a user who is not confined pays for a lookup only on subjects under `$JS.`. */
-export function mayNeedInspection(set: PermissionSet, subject: usize): bool {
-  return set.inboxes != null || load<u32>(subject) == STREAMS;
+/** Is inlined before the other functions, so that a user who is not confined usually pays for a lookup only under `$JS.`. */
+export function mayNeedInspection(set: PermissionSet, account: Account, subject: usize): bool {
+  return (
+    set.inboxes != null || load<u32>(subject) == STREAMS || account.inspectedForRestricted != 0
+  );
 }
 
 export function hasInspectedSubjects(
   set: PermissionSet,
+  account: Account,
   subject: usize,
   subjectLength: usize,
   reply: usize,
@@ -24,8 +28,14 @@ export function hasInspectedSubjects(
 ): bool {
   const inspected = set.inspected;
   const inboxes = set.inboxes;
+  const ofAccount = <usize>(
+    (inboxes == null ? account.inspectedForRestricted : account.inspectedForConfined)
+  );
   return (
-    (inspected != null && contains(inspected, subject, subjectLength)) ||
+    (ofAccount != 0 && contains(changetype<PatternSet>(ofAccount), subject, subjectLength)) ||
+    (inspected != null &&
+      (inboxes != null || load<u32>(subject) == STREAMS) &&
+      contains(inspected, subject, subjectLength)) ||
     (inboxes != null && replyLength > 0 && !isPlainInbox(inboxes, reply, replyLength))
   );
 }
@@ -45,21 +55,22 @@ function hasNatsHeader(): bool {
   return false;
 }
 
-function isMapped(): bool {
-  const mapped = <usize>message.account.mapped;
-  return (
-    mapped != 0 && contains(changetype<PatternSet>(mapped), message.subject, message.subjectLength)
-  );
-}
-
 /** Decides for the publish in `message`. */
 export function needsInspection(set: PermissionSet | null): bool {
   const subject = message.subject;
-  if (set == null || !inline.always(mayNeedInspection(set, subject))) {
+  const account = message.account;
+  if (set == null || !inline.always(mayNeedInspection(set, account, subject))) {
     return false;
   }
   return (
-    hasInspectedSubjects(set, subject, message.subjectLength, message.reply, message.replyLength) ||
-    (set.inboxes != null && (hasNatsHeader() || isMapped()))
+    hasInspectedSubjects(
+      set,
+      account,
+      subject,
+      message.subjectLength,
+      message.reply,
+      message.replyLength,
+    ) ||
+    (set.inboxes != null && hasNatsHeader())
   );
 }

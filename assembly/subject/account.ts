@@ -44,6 +44,9 @@ export class Account {
   logsTraffic: u32;
   /** The account has been introduced to all gateways up to this sequence number. */
   knownToGateway: u32;
+  /** Pattern sets, or 0, of the subjects that are inspected for users with permissions (delivery/inspection.ts). */
+  inspectedForRestricted: u32;
+  inspectedForConfined: u32;
   /** All open accounts, in the order of their ids. */
   nextOpen: Account | null;
   previousOpen: Account | null;

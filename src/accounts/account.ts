@@ -3,9 +3,16 @@
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
+import { byteTextOf } from "../base/byte-text.ts";
 import type { AccountLimits, AccountOptions } from "../config/options/options.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
-import { type ImportsAndExports, mappedImports, type StreamImport } from "./imports.ts";
+import { PatternTrie } from "../subjects/pattern-trie.ts";
+import {
+  type ImportsAndExports,
+  mappedImports,
+  type ServiceImport,
+  type StreamImport,
+} from "./imports.ts";
 import { isLimitReached } from "./limits.ts";
 import { lost, type Mappings } from "./mappings.ts";
 
@@ -33,6 +40,7 @@ export class Account {
   #compiled: CompiledAccount;
   /** Computed on first use, because there may be very many accounts. */
   #streamImports: readonly StreamImport[] | null = null;
+  #serviceImports: PatternTrie<ServiceImport> | null = null;
   #index: AccountNumber | null = null;
   #connections = 0;
   /** Connection counts on other servers, by server ID. */
@@ -72,6 +80,18 @@ export class Account {
     const { importsAndExports, mappings } = this.#compiled;
     this.#streamImports ??= mappedImports(importsAndExports.streamImports, mappings);
     return this.#streamImports;
+  }
+
+  /** Returns the service imports that forward this subject, which is byte text. */
+  serviceImportsOn(subject: string): readonly ServiceImport[] {
+    const { serviceImports } = this.importsAndExports;
+    if (this.#serviceImports === null && serviceImports.length > 0) {
+      this.#serviceImports = new PatternTrie();
+      for (const one of serviceImports) {
+        this.#serviceImports.add(byteTextOf(one.from), one);
+      }
+    }
+    return this.#serviceImports?.match(subject) ?? [];
   }
 
   get mappings(): Mappings {
@@ -146,6 +166,7 @@ export class Account {
     );
     this.#compiled = compiled;
     this.#streamImports = null;
+    this.#serviceImports = null;
   }
 }
 

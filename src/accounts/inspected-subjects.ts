@@ -1,6 +1,9 @@
 // Lists the JetStream subjects that a stream grant opens, and those whose requests are inspected before they are delivered.
 
-/** An account can import another one's JetStream API under any prefix. Requests are recognized after up to this many tokens. */
+import { collide } from "../subjects/overlap.ts";
+import type { Account } from "./account.ts";
+
+/** A server behind a leaf node link can import a JetStream API under any prefix. Requests are recognized after up to this many tokens. */
 const maxApiPrefixTokens = 8;
 
 /** The requests that can set a dead letter subject. They are inspected for every user whose publishes are restricted. */
@@ -18,6 +21,32 @@ export const confinedRequests: readonly string[] = Array.from(
     (request) => `${prefix}${request}.>`,
   ),
 );
+
+/**
+ * Returns the subjects that the account's mappings and imports may turn into a request that needs inspection. An exporter can
+ * forward any subject again, so all of them count for a confined user.
+ */
+export function redirectedSubjects({
+  options,
+  importsAndExports,
+}: Account): Record<"restricted" | "confined", string[]> {
+  const redirects = [
+    ...importsAndExports.serviceImports,
+    ...options.mappings.flatMap(({ source, destinations }) =>
+      // A destination can contain functions, so it is not a pattern.
+      destinations.map(({ destination }) => ({
+        from: source,
+        to: destination.startsWith("$JS.") ? "$JS.>" : destination,
+      })),
+    ),
+  ];
+  return {
+    restricted: redirects
+      .filter(({ to }) => consumerCreations.some((request) => collide(request, to)))
+      .map(({ from }) => from),
+    confined: redirects.map(({ from }) => from),
+  };
+}
 
 /** These patterns are wider than the grant. Each request is inspected, and limited to the user's subjects and consumers. */
 export function subjectsOfGrant(stream: string): readonly string[] {

@@ -402,7 +402,8 @@ export class Server implements RunningState {
       serverInfo: this.clientInfo.current(),
     });
     const newName = (): string => newNuid(this.host.random);
-    broker.clients.inspector = (user, publish) => inspectForJetStream(user, publish, newName);
+    broker.clients.inspector = (user, publish, aliases) =>
+      inspectForJetStream(user, publish, aliases, newName);
     return broker;
   }
 }

@@ -217,7 +217,7 @@ export interface PermissionsSpec {
   readonly inspected?: readonly string[];
   /**
    * Is set for a confined user, whose publish also becomes opKind.traced if it has a reply subject that these patterns do not match,
-   * if it is part of a fast batch, if its header block contains `Nats-`, or if its subject is mapped.
+   * if it is part of a fast batch, or if its header block contains `Nats-`.
    */
   readonly inboxes?: readonly string[] | null;
 }
@@ -509,6 +509,12 @@ export interface Fabric {
   closeAccount(account: AccountIndex): void;
   /** Publishes of clients to subjects matching these patterns become opKind.mapped. Replaces the set. */
   setMappedSubjects(account: AccountIndex, patterns: readonly string[]): void;
+  /** Publishes become opKind.traced on `confined` if the permissions have `inboxes`, and on `restricted` with other permissions. */
+  setInspectedSubjects(
+    account: AccountIndex,
+    restricted: readonly string[],
+    confined: readonly string[],
+  ): void;
   /** Whether HPUBs with `traceparent` among their headers become opKind.traced, too. */
   setTracesParents(account: AccountIndex, isOn: boolean): void;
   /** Whether HPUBs with `Nmqtt-Retain` among their headers become opKind.traced, too, in every account. */

@@ -13,6 +13,7 @@ export interface FabricExports {
   openAccount(index: number): number;
   closeAccount(account: number): void;
   setMapped(account: number, set: number): void;
+  setInspected(account: number, isForConfined: number, set: number): void;
   mqttTarget(): number;
   translateMqtt(slot: number, length: number, version: number): number;
   mqttFrameBytes(): number;

@@ -147,6 +147,17 @@ export class WasmFabric implements Fabric {
     this.#exports.setMapped(this.#account(account) | 0, set | 0);
   }
 
+  setInspectedSubjects(
+    account: AccountIndex,
+    restricted: readonly string[],
+    confined: readonly string[],
+  ): void {
+    for (const [isForConfined, patterns] of [restricted, confined].entries()) {
+      const set = patterns.length === 0 ? 0 : this.#patternSet(patterns);
+      this.#exports.setInspected(this.#account(account) | 0, isForConfined, set | 0);
+    }
+  }
+
   setReportsRetained(isOn: boolean): void {
     this.#exports.setReportsRetained(isOn ? 1 : 0);
   }

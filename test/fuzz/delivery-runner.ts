@@ -141,6 +141,11 @@ export class DeliveryRunner {
         return;
       case "mapped":
         this.#fabric.setMappedSubjects(this.#transcript.account(step.account), step.patterns);
+        this.#fabric.setInspectedSubjects(
+          this.#transcript.account(step.account),
+          step.patterns.slice(1),
+          ["a", ...step.patterns],
+        );
         this.#fabric.setTracesParents(
           this.#transcript.account(step.account),
           step.patterns.length > 0,

@@ -121,6 +121,17 @@ export class PlainFabric implements Fabric {
     this.#state.account(account).mappedSubjects = patterns.map(checkedText);
   }
 
+  setInspectedSubjects(
+    account: AccountIndex,
+    restricted: readonly string[],
+    confined: readonly string[],
+  ): void {
+    this.#state.account(account).inspected = {
+      restricted: restricted.map(checkedText),
+      confined: confined.map(checkedText),
+    };
+  }
+
   setReportsRetained(isOn: boolean): void {
     this.#state.reportsRetained = isOn;
   }

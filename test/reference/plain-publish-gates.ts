@@ -39,14 +39,22 @@ export function needsInspection(
   slot: PlainSlot,
   { subject, reply, headers }: Readonly<Record<"subject" | "reply" | "headers", string>>,
 ): boolean {
-  const { inspected = [], inboxes = null } = state.permissionsOf(slot)?.spec ?? {};
+  const permissions = state.permissionsOf(slot);
+  if (permissions === null) {
+    return false;
+  }
+  const { inspected = [], inboxes = null } = permissions.spec;
+  const { restricted, confined } = state.account(slot.options.account).inspected;
+  if ((inboxes === null ? restricted : confined).some((pattern) => matches(pattern, subject))) {
+    return true;
+  }
   const isListed = inspected.some((pattern) => matches(pattern, subject));
   if (inboxes === null) {
     return isListed && subject.startsWith("$JS.");
   }
   const hasOtherReply =
     reply !== "" && (reply.endsWith(".$FI") || !inboxes.some((pattern) => matches(pattern, reply)));
-  return isListed || hasOtherReply || headers.includes("Nats-") || isMapped(state, slot, subject);
+  return isListed || hasOtherReply || headers.includes("Nats-");
 }
 
 export type PublishCheck = "allowed" | "publishDenied" | "replyDenied";

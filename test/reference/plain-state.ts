@@ -39,6 +39,10 @@ export class PlainAccount {
   readonly counters: Counters = new Counters();
   /** By the kind of link. */
   readonly linkCounters: readonly Counters[] = Array.from({ length: 5 }, () => new Counters());
+  inspected: Record<"restricted" | "confined", readonly string[]> = {
+    restricted: [],
+    confined: [],
+  };
   mappedSubjects: readonly string[] = [];
   tracesParents = false;
   logsTraffic = false;

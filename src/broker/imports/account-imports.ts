@@ -3,6 +3,7 @@
 
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
+import { redirectedSubjects } from "../../accounts/inspected-subjects.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type {
   AccountIndex,
@@ -195,6 +196,12 @@ export class AccountImports implements ImportRouting {
 
   #mapSubjects(account: Account): void {
     this.#fabric.setMappedSubjects(account.index, account.mappings.sources.map(byteTextOf));
+    const { restricted, confined } = redirectedSubjects(account);
+    this.#fabric.setInspectedSubjects(
+      account.index,
+      restricted.map(byteTextOf),
+      confined.map(byteTextOf),
+    );
     this.#fabric.setTracesParents(account.index, account.options.messageTrace !== null);
   }
 

@@ -2,6 +2,7 @@
 // listeners of connects and disconnects.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
+import { destinationsFrom } from "../../accounts/destinations.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
@@ -199,7 +200,15 @@ export class ClientSessions {
       },
       makeNonce: () => makeNonce(random),
       isSystemAccount: (account) => accounts.isSystem(account),
-      inspect: (permissions, publish) => inspectPublish(permissions, publish, this.inspector),
+      inspect: (account, permissions, publish) =>
+        inspectPublish(
+          permissions,
+          publish,
+          destinationsFrom(accounts, { account, subject: publish.subject })?.map(
+            (one) => one.subject,
+          ) ?? null,
+          this.inspector,
+        ),
       onHeaderPublish: (account, subject, op) => this.onHeaderPublish?.(account, subject, op),
       onConnected: (session) => {
         const record = session.record();

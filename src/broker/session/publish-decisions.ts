@@ -117,7 +117,7 @@ function inspect(
   }
   const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
   const bodyStart = op.headerStart + op.headerLength;
-  return deps.inspect(session.permissionSet.permissions, {
+  return deps.inspect(session.account, session.permissionSet.permissions, {
     subject,
     // The server chose such a reply subject, and moved the client's own to a header.
     reply: session.kind === "mqtt" && reply.startsWith(mqttAckPrefix) ? "" : reply,

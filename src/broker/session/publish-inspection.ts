@@ -21,7 +21,14 @@ export type Inspection =
   /** The request is published in this form, which covers only the user's own data. */
   | { readonly kind: "narrowed"; readonly subject: string; readonly body?: Uint8Array };
 
-export type PublishInspector = (permissions: Permissions, publish: InspectedPublish) => Inspection;
+/** The subjects, its own included, that service imports can give a message, or null if there are too many. */
+export type Aliases = readonly string[] | null;
+
+export type PublishInspector = (
+  permissions: Permissions,
+  publish: InspectedPublish,
+  aliases: Aliases,
+) => Inspection;
 
 export const allowed: Inspection = { kind: "allowed" };
 
@@ -32,11 +39,12 @@ export function denied(reason: string): Inspection {
 export function inspectPublish(
   permissions: Permissions,
   publish: InspectedPublish,
+  aliases: Aliases,
   inspector: PublishInspector | null,
 ): Inspection {
   const { reply } = publish;
   if (permissions.isConfined && reply !== "" && !permissions.mayDirectTo(readableText(reply))) {
     return { kind: "replyDenied" };
   }
-  return inspector?.(permissions, publish) ?? allowed;
+  return inspector?.(permissions, publish, aliases) ?? allowed;
 }

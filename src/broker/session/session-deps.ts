@@ -1,6 +1,7 @@
 // Declares the dependencies that client sessions share. Sessions read them at every use, because a reload replaces most of them.
 
 import type { Account } from "../../accounts/account.ts";
+import type { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
@@ -16,7 +17,7 @@ import type { Client } from "./client.ts";
 import type { InfoLines } from "./info-lines.ts";
 import type { MessageIdScopes } from "./message-id-scopes.ts";
 import type { PermissionSets } from "./permission-sets.ts";
-import type { PublishInspector } from "./publish-inspection.ts";
+import type { InspectedPublish, Inspection } from "./publish-inspection.ts";
 
 /** The options that the broker enforces as they are. */
 const limitOptions = [
@@ -98,7 +99,7 @@ export interface SessionDeps {
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
   readonly messageIds: MessageIdScopes;
-  readonly inspect: PublishInspector;
+  inspect(account: Account, permissions: Permissions, publish: InspectedPublish): Inspection;
   /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
   onConnected(session: Client): void;

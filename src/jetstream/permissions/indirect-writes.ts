@@ -6,6 +6,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import type { Result } from "../../base/result.ts";
 import {
+  type Aliases,
   allowed,
   denied,
   type InspectedPublish,
@@ -59,7 +60,7 @@ const infoRule = ruleFor(decoderOf(infoKind), (user, { subjects_filter: filter }
   filter === "" || mayKnow(user, readableText(filter)) ? null : forbidden("the filter", filter),
 );
 
-/** The rules by a part of the request's subject. The prefix is not compared, because an import can give the API any other. */
+/** The rules by a part of the request's subject. The prefix is not compared, because a linked server can give the API any other. */
 const requestRules: readonly (readonly [tokens: string, rule: RequestRule])[] = [
   [".CONSUMER.CREATE.", consumerRule],
   [".CONSUMER.DURABLE.CREATE.", consumerRule],
@@ -75,6 +76,7 @@ const requestRules: readonly (readonly [tokens: string, rule: RequestRule])[] = 
 export function inspectForJetStream(
   permissions: Permissions,
   publish: InspectedPublish,
+  aliases: Aliases,
   newName: () => string,
 ): Inspection {
   const subject = readableText(publish.subject);
@@ -87,7 +89,8 @@ export function inspectForJetStream(
   const isFullyChecked = permissions.isConfined && grants === null;
   error ??= isFullyChecked ? wildcardError(permissions, subject) : null;
   for (const [tokens, rule] of requestRules) {
-    if ((isFullyChecked || rule === consumerRule) && subject.includes(tokens)) {
+    const mayApply = aliases?.some((alias) => alias.includes(tokens)) ?? true;
+    if ((isFullyChecked || rule === consumerRule) && mayApply) {
       error ??= rule(permissions, utf8Text(publish.body));
     }
   }

@@ -440,7 +440,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     const isPermitted =
       permissions === undefined ||
       (permissions.mayPublish(subject) &&
-        deps.sessions.inspect(permissions, publish).kind === "allowed");
+        deps.sessions.inspect(account, permissions, publish).kind === "allowed");
     const fits =
       headers.length + message.payload.length <= admission.slotLimitsIn(account).maxPayload;
     if (fits && isPublishableWill(message) && isPermitted) {

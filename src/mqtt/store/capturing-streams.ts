@@ -1,6 +1,7 @@
 // Finds the streams that store a message which an MQTT client publishes: in its own account, and in others through imports.
 
 import type { Account } from "../../accounts/account.ts";
+import { exportedSubject } from "../../accounts/destinations.ts";
 import type { ServiceImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
@@ -105,17 +106,15 @@ export class CapturingStreams {
         }
       }
     }
-    for (const one of account.importsAndExports.serviceImports) {
-      copies.push(matches(byteTextOf(one.from), subject) ? this.#behind(one, subject) : null);
+    for (const one of account.serviceImportsOn(subject)) {
+      copies.push(this.#behind(one, subject));
     }
     return copies.filter((copy) => copy !== null);
   }
 
   #behind(one: ServiceImport, subject: string): Copy | null {
     const exporter = this.#deps.accountNamed(one.exporter);
-    const target =
-      one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : byteTextOf(one.to));
-    const [only, other] = exporter?.mappings.destinationsOf(target) ?? [];
+    const [only, other] = exporter?.mappings.destinationsOf(exportedSubject(one, subject)) ?? [];
     // With several destinations, the stream that gets the message is not known here.
     if (!exporter?.isOpen || only === undefined || other !== undefined) {
       return null;

@@ -261,6 +261,25 @@ describeFabrics("inspection", (implementation) => {
     }
   });
 
+  test("selects the subjects that the account lists for restricted and for confined users", () => {
+    const here = new Stage(implementation.create(1));
+    const clients = [
+      here.client(),
+      here.client({ permissions: here.permissions({}) }),
+      here.client({ permissions: here.permissions({ inboxes: [] }) }),
+    ];
+    const selected = () =>
+      clients.map((client) =>
+        ["a.x", "b", "c"].filter((one) =>
+          client.send(`PUB ${one} 0\r\n\r\n`)[0]?.startsWith("traced"),
+        ),
+      );
+    here.fabric.setInspectedSubjects(here.account, ["a.*"], ["a.*", "b", "b"]);
+    expect(selected()).toEqual([[], ["a.x"], ["a.x", "b"]]);
+    here.fabric.setInspectedSubjects(here.account, [], []);
+    expect(selected()).toEqual([[], [], []]);
+  });
+
   test("can replace the subject and the body", () => {
     const here = new Stage(implementation.create(1));
     const client = here.client({ permissions: here.permissions({ inboxes: [] }) });

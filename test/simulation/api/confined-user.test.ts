@@ -3,7 +3,8 @@
 import { describe, expect, test } from "bun:test";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 import { seeds } from "../../support/seeds.ts";
-import { ip } from "../cluster/configured-servers.ts";
+import { connect, dial, pub } from "../../unit/config/key-effects/probe.ts";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { ArbitraryRequests } from "./arbitrary-requests.ts";
 import { listsOfAnn, roots, sizes, TenantWorld } from "./tenant-world.ts";
@@ -155,6 +156,55 @@ test("requests that the lists permit are checked too, after mappings and under a
     await isDenied("$JS.API.STREAM.RESTORE.S", { config: own }),
     await isDenied("one.>", {}, "Nats-Rollup: sub\r\n"),
   ]).toEqual([true, true, true, true]);
+});
+
+describe("a consumer request under another subject", () => {
+  const create = "$JS.API.CONSUMER.CREATE.S";
+  const importOf = (account: string, subject: string, to: string): string =>
+    `imports: [{ service: { account: ${account}, subject: "${subject}" }, to: "${to}" }]`;
+  const direct = importOf("DATA", `${create}.*`, "new.*");
+  const mapping = `mappings: { "new.*": "${create}.{{wildcard(1)}}" }`;
+
+  test.each([
+    ["an import", direct, true],
+    ["two imports", importOf("RELAY", "new.*", "new.*"), true],
+    ["the exporter's mapping", importOf("DATA", "new.*", "new.*"), true],
+    ["a mapping", mapping, true],
+    ["an import, without confinement", direct, false],
+    ["a mapping, without confinement", mapping, false],
+  ])("is checked after a reload adds %s", async (_, redirect, isConfined) => {
+    const configWith = (more: string): string => `jetstream { store_dir: /data }
+      accounts {
+        DATA { jetstream: enabled, exports: [{ service: "$JS.API.>" }, { service: "new.*" }], ${mapping} }
+        RELAY { exports: [{ service: "new.*" }], ${direct} }
+        APP { jetstream: enabled, ${more}
+          users: [{ user: ann, password: ann, permissions: ${listsOfAnn(isConfined, ["new.*", `${create}.*`])} }] }
+      }`;
+    const servers = new ConfiguredServers();
+    servers.start(0, configWith(""));
+    await servers.run(500);
+    const ann = dial(servers, 4222);
+    await ann.follow(servers, [
+      20,
+      connect({ user: "ann", pass: "ann" }),
+      "SUB _INBOX.ann.r 1\r\n",
+      20,
+    ]);
+    servers.reload(0, configWith(redirect));
+    await servers.run(100);
+    const isDenied = async (config: object): Promise<boolean> => {
+      const before = ann.received.length;
+      await ann.follow(servers, [pub("new.C", { stream_name: "S", config }, "_INBOX.ann.r"), 100]);
+      const response = ann.received.slice(before);
+      expect(response).toMatch(/Permissions Violation|consumer_create_response/);
+      return !response.includes("consumer_create_response");
+    };
+    expect([
+      await isDenied({ dead_letter_subject: "orders.ann.k", deliver_subject: "_INBOX.ann.k" }),
+      await isDenied({ dead_letter_subject: "orders.bob.k" }),
+      await isDenied({ deliver_subject: "orders.bob.k" }),
+    ]).toEqual([false, true, isConfined]);
+  });
 });
 
 test("a user with a grant cannot have the rollup of another publisher stored again", async () => {
