@@ -2,7 +2,7 @@
 
 import { byteTextAt } from "../../base/byte-text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
-import type { FrameKind, Framing } from "./framing.ts";
+import { type FrameKind, type Framing, isForConsumer } from "./framing.ts";
 
 /** A longer operation is an ordinary message, whatever its subject. */
 export const maxControlBytes = 1024;
@@ -84,10 +84,7 @@ export class ClientFraming implements Framing {
       const isPlain = !hasHeaders && (size === 0 || hasAckVerb(bytes, lineEnd + 1));
       this.kind = isPlain ? "control" : "countedControl";
     }
-    if (
-      this.length > maxControlBytes &&
-      (this.kind === "control" || this.kind === "countedControl")
-    ) {
+    if (this.length > maxControlBytes && isForConsumer(this.kind)) {
       this.kind = "message";
     }
     return isComplete;
@@ -146,7 +143,7 @@ function kindOfRequest(bytes: Uint8Array, start: number, end: number): FrameKind
     hasText(bytes, start, "$JS.") &&
     hasText(bytes, apiAt, ".API") &&
     dotBefore(bytes, start, apiAt) <= start + "$JS".length;
-  return isApi ? "control" : "countedControl";
+  return isApi ? "pull" : "countedPull";
 }
 
 function isConsumerReply(bytes: Uint8Array, subject: number): boolean {

@@ -7,8 +7,9 @@
  * | `request` | a publish with a reply subject | yes | yes, but a stream publish can be rejected |
  * | `upload` | a chunk or the metadata of an object | yes | the same |
  * | `purge` | a request to purge an object store | yes | yes |
- * | `control` | an acknowledgement, pull or flow control reply | beyond the client's credit | no |
+ * | `control` | an acknowledgement or flow control reply | beyond the client's credit | no |
  * | `countedControl` | the same in a form that could carry a message | yes | no |
+ * | `pull`, `countedPull` | a pull request, in the same two forms | the same | only while the backlog is long |
  * | `response` | PONG; MQTT's acknowledgements | no | no |
  * | `command` | subscribing and unsubscribing | no | briefly |
  * | `ping` | PING and PINGREQ, which clients also use to flush | no | briefly |
@@ -22,11 +23,19 @@ export type FrameKind =
   | "purge"
   | "control"
   | "countedControl"
+  | "pull"
+  | "countedPull"
   | "response"
   | "command"
   | "ping"
   | "barrier"
   | "invalid";
+
+export function isForConsumer(kind: FrameKind): boolean {
+  return (
+    kind === "control" || kind === "countedControl" || kind === "pull" || kind === "countedPull"
+  );
+}
 
 export interface Framing {
   /**

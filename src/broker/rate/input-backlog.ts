@@ -2,7 +2,7 @@
 // arrival, and the offsets of the spans give the order between lanes.
 
 import { required } from "../../base/assert.ts";
-import type { FrameKind, Framing } from "./framing.ts";
+import { type FrameKind, type Framing, isForConsumer } from "./framing.ts";
 
 /** A throttled connection is read until its backlog has this size, while all backlogs use less than half of their limit. */
 export const maxReadAheadBytes: number = 8 * 1024 * 1024;
@@ -11,10 +11,17 @@ export const maxShortReadAheadBytes: number = 1024 * 1024;
 /** While all backlogs together have this size, a connection is read only up to `minReadAheadBytes`. */
 export const maxTotalReadAheadBytes: number = 64 * 1024 * 1024;
 export const minReadAheadBytes: number = 16 * 1024;
+/** Beyond that size, this much is kept for tenants whose backlogs are short, so that another tenant's flood does not affect them. */
+export const maxReservedReadAheadBytes: number = 32 * 1024 * 1024;
+/**
+ * A client of a consumer is read this many times as far. Its pulls wait in the additional part, so it receives no new messages, while
+ * the acknowledgements of those that it has are still read.
+ */
+const consumerFactor = 2;
 /** The memory that a span needs in addition to its bytes. */
 const spanOverheadBytes = 192;
 
-/** The size of all backlogs of a broker. */
+/** The size of all backlogs of a broker, or of a tenant: a user with a limit of its own, and otherwise an account. */
 export interface BacklogTotal {
   bytes: number;
 }
@@ -53,6 +60,8 @@ export class InputBacklog {
   readonly late: Lane = new Lane();
   readonly uploads: Lane = new Lane();
   readonly controls: Lane = new Lane();
+  /** The pulls that arrived while the backlog was long. Other pulls keep their order among the controls. */
+  readonly pulls: Lane = new Lane();
   readonly commands: Lane = new Lane();
   readonly pings: Lane = new Lane();
   /** The offset of the next span. */
@@ -65,26 +74,49 @@ export class InputBacklog {
     this.late,
     this.uploads,
     this.controls,
+    this.pulls,
     this.commands,
     this.pings,
   ];
   readonly #total: BacklogTotal;
+  #tenant: BacklogTotal = { bytes: 0 };
   readonly #framing: Framing;
   /** While the ordered lane has spans before this offset, all input joins that lane. */
   #barrierEnd = 0;
+  #usesConsumer = false;
+  /** How much of the earlier input must leave the backlog before the lane of pulls may overtake the rest. */
+  #bytesBeforePulls = 0;
 
   constructor(total: BacklogTotal, framing: Framing) {
     this.#total = total;
     this.#framing = framing;
   }
 
+  setTenant(tenant: BacklogTotal): void {
+    this.#tenant.bytes -= this.bytes;
+    this.#tenant = tenant;
+    tenant.bytes += this.bytes;
+  }
+
   get isFull(): boolean {
+    const factor = this.#usesConsumer && this.uploads.first === null ? consumerFactor : 1;
+    return this.bytes >= factor * this.#readAheadBytes;
+  }
+
+  get #readAheadBytes(): number {
     const total = this.#total.bytes;
-    if (total >= maxTotalReadAheadBytes) {
-      return this.bytes >= minReadAheadBytes;
+    const reserved = this.#tenant.bytes < maxReadAheadBytes ? maxReservedReadAheadBytes : 0;
+    if (total >= maxTotalReadAheadBytes + reserved) {
+      return minReadAheadBytes;
     }
     const isShort = this.uploads.first !== null || 2 * total >= maxTotalReadAheadBytes;
-    return this.bytes >= (isShort ? maxShortReadAheadBytes : maxReadAheadBytes);
+    return isShort ? maxShortReadAheadBytes : maxReadAheadBytes;
+  }
+
+  /** The lane with the oldest span that may overtake messages at once. */
+  get urgent(): Lane {
+    const { pulls, controls } = this;
+    return this.#bytesBeforePulls <= 0 && pulls.offset < controls.offset ? pulls : controls;
   }
 
   /** The lane with the oldest span. */
@@ -101,6 +133,10 @@ export class InputBacklog {
     const isOrdered = span.kind === "barrier" || this.ordered.offset < this.#barrierEnd;
     this.endOffset += span.bytes.length;
     this.#barrierEnd = isOrdered ? this.endOffset : 0;
+    this.#usesConsumer ||= isForConsumer(span.kind);
+    if (this.pulls.first === null) {
+      this.#bytesBeforePulls = this.bytes - this.#readAheadBytes;
+    }
     this.append(isOrdered ? this.ordered : this.#laneOf(span.kind), span);
   }
 
@@ -114,6 +150,9 @@ export class InputBacklog {
       case "countedControl":
       case "response":
         return this.controls;
+      case "pull":
+      case "countedPull":
+        return this.#bytesBeforePulls > 0 ? this.pulls : this.controls;
       case "command":
         return this.commands;
       case "ping":
@@ -145,6 +184,7 @@ export class InputBacklog {
       lane.last = span.next === null ? null : lane.last;
       span.next = null;
       this.#count(-span.bytes.length - spanOverheadBytes, -span.messages);
+      this.#onTaken(span.bytes.length + spanOverheadBytes, span.offset);
       return span;
     }
     const framing = this.#framing;
@@ -166,7 +206,12 @@ export class InputBacklog {
     span.messages -= messages;
     span.size -= size;
     this.#count(-length, -messages);
+    this.#onTaken(length, part.offset);
     return part;
+  }
+
+  #onTaken(bytes: number, offset: number): void {
+    this.#bytesBeforePulls -= offset < this.pulls.offset ? bytes : 0;
   }
 
   clear(): void {
@@ -180,6 +225,7 @@ export class InputBacklog {
   #count(bytes: number, messages: number): void {
     this.bytes += bytes;
     this.#total.bytes += bytes;
+    this.#tenant.bytes += bytes;
     this.messages += messages;
   }
 }

@@ -16,6 +16,12 @@ export const maxPublishWaitMillis = 4000;
 const rejection =
   '{"error":{"code":429,"err_code":10167,"description":"too many requests: rate limit exceeded"},"stream":"","seq":0}';
 
+/** The streams of other domains are not known here, but a bucket's subjects identify it. */
+function isKeySubject(subject: string): boolean {
+  const [first, , third, fourth] = subject.split(".", 4);
+  return first === "$KV" || (first === "$JS" && third === "API" && fourth === "$KV");
+}
+
 export interface LatePublishesDeps {
   readonly fabric: Fabric;
   isStreamSubject(account: Account, subject: string): boolean;
@@ -47,7 +53,10 @@ export class LatePublishes {
     }
     const span = backlog.take(backlog.requests, 1);
     const parts = partsOfPublish(span.bytes);
-    if (!this.#deps.isStreamSubject(this.#client.account, parts.subject) || !this.#reject(parts)) {
+    const isForStream =
+      isKeySubject(parts.subject) ||
+      this.#deps.isStreamSubject(this.#client.account, parts.subject);
+    if (!isForStream || !this.#reject(parts)) {
       backlog.append(backlog.late, span);
     }
     return true;

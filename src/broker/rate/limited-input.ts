@@ -92,7 +92,8 @@ export class LimitedInput implements Decoder, LimitedClient {
     return this.#backlog.bytes;
   }
 
-  setLogin(account: Account, user: string): void {
+  setLogin(account: Account, user: string, tenant: BacklogTotal): void {
+    this.#backlog.setTenant(tenant);
     this.account = account;
     this.throttle.account = account.name;
     this.user = user;
@@ -202,10 +203,10 @@ export class LimitedInput implements Decoder, LimitedClient {
 
   /** A pull needs the subscription to its inbox, and a PONG confirms the subscriptions, so neither overtakes a command. */
   #takeOvertaking(nowMillis: number): Span | null {
-    const { controls, commands, pings } = this.#backlog;
+    const { urgent, commands, pings } = this.#backlog;
     const control =
-      controls.offset < this.#waitedOffset
-        ? this.#take(commands.offset < controls.offset ? commands : controls)
+      urgent.offset < this.#waitedOffset
+        ? this.#take(commands.offset < urgent.offset ? commands : urgent)
         : null;
     const lane = commands.offset < pings.offset ? commands : pings;
     const isDue =
@@ -225,7 +226,7 @@ export class LimitedInput implements Decoder, LimitedClient {
     if (first.messages === 0 || !throttle.isLimited) {
       return this.#backlog.take(lane);
     }
-    const free = first.kind === "control" ? this.#credit.take(first) : 0;
+    const free = first.kind === "control" || first.kind === "pull" ? this.#credit.take(first) : 0;
     if (free > 0) {
       return this.#backlog.take(lane, free);
     }

@@ -16,13 +16,14 @@ import type { Log } from "../../ports/log.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { Connection } from "../connection/connection.ts";
 import { LogThrottle } from "../log-throttle.ts";
+import type { BacklogTotal } from "./input-backlog.ts";
 import { LimitedInput, type LimitedInputDeps } from "./limited-input.ts";
 import { RateBudget, type RateBudgetDeps } from "./rate-budget.ts";
 import type { Throttle } from "./throttle.ts";
 
 /** A user cannot log in while this many of its disconnected clients have a backlog, or while these backlogs have this size. */
-export const maxLeftBacklogs = 1024;
-export const maxLeftBacklogBytes: number = 16 * 1024 * 1024;
+export const maxDisconnectedBacklogs = 1024;
+export const maxDisconnectedBacklogBytes: number = 20 * 1024 * 1024;
 /** The same limits apply to an account, multiplied by this. */
 const accountFactor = 4;
 
@@ -66,7 +67,8 @@ export class RateLimiter implements Disposable {
   readonly #inputDeps: LimitedInputDeps;
   readonly #logThrottle: LogThrottle;
   /** The backlogs that disconnected clients have left, oldest first. */
-  readonly #left: Map<Account, Set<LimitedInput>> = new Map();
+  readonly #disconnected: Map<Account, Set<LimitedInput>> = new Map();
+  readonly #tenantTotals: WeakMap<RateBudget | Account, BacklogTotal> = new WeakMap();
   readonly #byKey: Map<string, SharedBudget> = new Map();
   readonly #byBudget: Map<RateBudget, SharedBudget> = new Map();
   readonly #waiting: Set<Throttle> = new Set();
@@ -99,7 +101,7 @@ export class RateLimiter implements Disposable {
       },
       onDisconnected: (input, cid) => {
         const { account } = input;
-        this.#left.set(account, (this.#left.get(account) ?? new Set()).add(input));
+        this.#disconnected.set(account, (this.#disconnected.get(account) ?? new Set()).add(input));
         account.removeConnection();
         deps.onDisconnected(cid);
       },
@@ -135,7 +137,10 @@ export class RateLimiter implements Disposable {
       return;
     }
     const input = connection.limited ?? this.#limit(connection, account);
-    input.setLogin(account, userKeyOf(identity));
+    const tenant = budgets.find(({ scope }) => scope === "user") ?? account;
+    const total = this.#tenantTotals.get(tenant) ?? { bytes: 0 };
+    this.#tenantTotals.set(tenant, total);
+    input.setLogin(account, userKeyOf(identity), total);
     input.setBudgets(budgets);
     this.#release(former);
   }
@@ -154,14 +159,14 @@ export class RateLimiter implements Disposable {
     this.#release(budgets);
   }
 
-  /** Left backlogs do not count against connection limits, so they have limits of their own, which affect no other account. */
+  /** Disconnected clients do not count against connection limits, so their backlogs are limited for each user and account. */
   hasTooManyBacklogs(account: Account, identity: Identity): boolean {
-    const left = this.#left.get(account);
-    if (left === undefined) {
+    const backlogs = this.#disconnected.get(account);
+    if (backlogs === undefined) {
       return false;
     }
     const user = userKeyOf(identity);
-    const all = [...left];
+    const all = [...backlogs];
     const own = all.filter((input) => input.user === user);
     const isFull =
       reachesLimit(own, 1) ||
@@ -180,7 +185,7 @@ export class RateLimiter implements Disposable {
     if (limited === null) {
       return;
     }
-    const former = [...(this.#left.get(limited.account) ?? [])].findLast(
+    const former = [...(this.#disconnected.get(limited.account) ?? [])].findLast(
       (input) => input.clientId === clientId && input.user === limited.user,
     );
     limited.clientId = clientId;
@@ -197,12 +202,12 @@ export class RateLimiter implements Disposable {
     }
     input.close(reason);
     this.lift(connection);
-    const left = this.#left.get(input.account);
-    if (left?.delete(input)) {
+    const backlogs = this.#disconnected.get(input.account);
+    if (backlogs?.delete(input)) {
       // The session removes the connection from its account when it closes.
       input.account.addConnection();
-      if (left.size === 0) {
-        this.#left.delete(input.account);
+      if (backlogs.size === 0) {
+        this.#disconnected.delete(input.account);
       }
     }
   }
@@ -277,9 +282,12 @@ function applies(limit: RateLimit | undefined): limit is RateLimit {
   return limit !== undefined && isLimiting(limit);
 }
 
-function reachesLimit(left: readonly LimitedInput[], factor: number): boolean {
-  const bytes = left.reduce((sum, input) => sum + input.backlogBytes, 0);
-  return left.length >= factor * maxLeftBacklogs || bytes >= factor * maxLeftBacklogBytes;
+function reachesLimit(backlogs: readonly LimitedInput[], factor: number): boolean {
+  const bytes = backlogs.reduce((sum, input) => sum + input.backlogBytes, 0);
+  return (
+    backlogs.length >= factor * maxDisconnectedBacklogs ||
+    bytes >= factor * maxDisconnectedBacklogBytes
+  );
 }
 
 function keyOf(scope: RateScope, account: Account, identity: Identity | null): string {

@@ -69,6 +69,21 @@ test("the acknowledgements of an earlier connection's messages are free", async 
   expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({ ack_floor: { stream_seq: 100 } });
 });
 
+test("a worker with a long backlog gets no new jobs, and its acknowledgements are still read", async () => {
+  const world = await World.start();
+  await world.client("free", pub("s", "job").repeat(200));
+  const worker = await world.client("slow", "SUB jobs 2\r\n", pull);
+  const results = pub("log", "x".repeat(128 * 1024)).repeat(100);
+  await worker.follow(world.servers, [results, pull, acksOf(worker.received), 1000]);
+  expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({
+    ack_floor: { stream_seq: 100 },
+    delivered: { stream_seq: 100 },
+  });
+  // Later messages do not delay the pull.
+  await worker.follow(world.servers, [results, 3000]);
+  expect(count(worker.received, "$JS.ACK")).toBe(200);
+});
+
 test("a flood of empty pulls ends with the reserve", async () => {
   const world = await World.start();
   const empty = pub("$JS.API.CONSUMER.MSG.NEXT.S.C", { batch: 1, no_wait: true }, "r");
@@ -137,6 +152,41 @@ test("a server without JetStream also rejects late stream publishes", async () =
   ]);
   expect(count(client.received, '"seq":')).toBe(100);
   expect(count(client.received, '"err_code":10167')).toBeWithin(55, 62);
+});
+
+test("late publishes are also rejected through imports, and for the bucket of another domain", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(
+    0,
+    `jetstream { store_dir: /data }
+    accounts {
+      DATA { jetstream: enabled, users: [{ user: data, password: p }], exports: [{ service: "in.*" }], mappings: { "in.s": S } }
+      RELAY { exports: [{ service: "via.*" }], imports: [{ service: { account: DATA, subject: "in.*" }, to: "via.*" }] }
+      APP { users: [{ user: app, password: p }], rate_limit { messages: 10 }
+        imports: [{ service: { account: RELAY, subject: "via.*" }, to: "out.*" }] }
+    }`,
+  );
+  await servers.run(500);
+  const [data, app] = [dial(servers, 4222), dial(servers, 4222)];
+  const create = pub("$JS.API.STREAM.CREATE.S", { name: "S" }, "r");
+  await data.follow(servers, [
+    20,
+    connect({ user: "data", pass: "p" }),
+    "SUB r 1\r\nSUB in.core 2\r\n",
+    create,
+    100,
+  ]);
+  const last = pub("$JS.hub.API.$KV.b.k", "x", "r") + pub("out.core", "x", "r");
+  await app.follow(servers, [
+    connect({ user: "app", pass: "p" }),
+    "SUB r 1\r\n",
+    pub("out.s", "x", "r").repeat(100) + last,
+    4500,
+  ]);
+  expect(count(app.received, '"seq":')).toBe(101);
+  await data.follow(servers, [10_000, pub("$JS.API.STREAM.INFO.S", {}, "r"), 100]);
+  expect(data.received).toContain(`"messages":${count(app.received, '"stream":"S"')},`);
+  expect(data.received).toContain("MSG in.core");
 });
 
 test("a shutdown publishes the backlog", async () => {

@@ -5,7 +5,7 @@ import {
   maxTotalReadAheadBytes,
   minReadAheadBytes,
 } from "../../../../src/broker/rate/input-backlog.ts";
-import { maxLeftBacklogs } from "../../../../src/broker/rate/rate-limiter.ts";
+import { maxDisconnectedBacklogs } from "../../../../src/broker/rate/rate-limiter.ts";
 import { brokerLimitsOf } from "../../../../src/broker/session/session-deps.ts";
 import { loadOptionsFromText } from "../../../../src/config/load.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
@@ -301,7 +301,7 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       const scene = open(
         `max_connections: 1\n${accounts("limits { max_connections: 1 }", "rate_limit { messages: 1 }")}`,
       );
-      for (let count = 0; count < maxLeftBacklogs; count++) {
+      for (let count = 0; count < maxDisconnectedBacklogs; count++) {
         const job = scene.client(publishes(2));
         expect(job.hear()).toBe("");
         job.socket.hangUp();
@@ -354,14 +354,15 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       expect(flood.socket.isPaused).toBeFalse();
     });
 
-    test("is hardly read ahead while the backlogs of all clients are at their limit", () => {
-      const scene = open("rate_limit { messages: 1 }");
+    test("is hardly read ahead while its user has filled the backlogs of the server", () => {
+      const scene = open(accounts("rate_limit { per_user { messages: 1 } }"));
       const text = publishes(maxReadAheadBytes / 1000 + 20, 1000);
       for (let count = 0; count < maxTotalReadAheadBytes / maxReadAheadBytes; count++) {
         scene.client(text);
       }
       expect(scene.client(publishes(2)).socket.isPaused).toBeFalse();
       expect(scene.client(publishes(2, minReadAheadBytes)).socket.isPaused).toBeTrue();
+      expect(scene.client(publishes(9, minReadAheadBytes), "b").socket.isPaused).toBeFalse();
       scene.rig.broker.closeAll(closedReason.kicked);
       expect(scene.client(publishes(2, minReadAheadBytes)).socket.isPaused).toBeFalse();
     });

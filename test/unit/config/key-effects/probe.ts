@@ -32,6 +32,7 @@ const stepMillis = 100;
 /** Follows the steps on a socket, and returns all that it received, with "CLOSED" if the other side closed it. */
 export class Conversation {
   received = "";
+  #unsent: Uint8Array = new Uint8Array(0);
   #socket: Socket | null = null;
 
   readonly open = (socket: Socket) => {
@@ -40,18 +41,24 @@ export class Conversation {
       data: (chunk: Uint8Array): void => {
         this.received += Buffer.from(chunk).toString("latin1");
       },
-      drain: (): void => undefined,
+      drain: (): void => this.#flush(),
       close: (): void => {
         this.received += "CLOSED";
       },
     };
   };
 
+  #flush(): void {
+    const { length } = this.#unsent;
+    const written = this.#socket?.write(this.#unsent, 0, length) ?? -1;
+    this.#unsent = this.#unsent.subarray(written < 0 ? length : written);
+  }
+
   async follow(servers: ConfiguredServers, steps: readonly Step[]): Promise<string> {
     for (const step of steps) {
       if (typeof step === "string") {
-        const bytes = Buffer.from(step, "latin1");
-        this.#socket?.write(bytes, 0, bytes.length);
+        this.#unsent = Buffer.concat([this.#unsent, Buffer.from(step, "latin1")]);
+        this.#flush();
       }
       await servers.run(typeof step === "string" ? stepMillis : step);
     }
