@@ -145,7 +145,10 @@ class ReadErrorRun {
   async #scale(round: number): Promise<void> {
     if (this.#topology !== "standalone" && round % 8 === 4) {
       const stream = this.cluster.simulation.random.pick(["LOG", "KV", "WORK"]);
-      await this.#workload.scale(stream, this.cluster.simulation.random.pick([1, 2]));
+      const replicas = this.cluster.simulation.random.pick([1, 2]);
+      // A single remaining replica could be the one whose damage is not repaired yet.
+      const isDamaged = this.#topology === "R3" && this.#seed % 2 === 0;
+      await this.#workload.scale(stream, isDamaged ? 2 : replicas);
       await this.cluster.pause(500);
       await this.#workload.scale(stream, 3);
     }

@@ -221,7 +221,10 @@ function* sendLastOfEach(
   store: MessageStore,
   request: DirectGetRequest,
 ): Steps {
-  const ceiling = attemptRead(() => ceilingOf(store, request));
+  // The search could pass a lost message just before it is restored.
+  const ceiling = isAwaited(store, 0)
+    ? "unavailable"
+    : attemptRead(() => ceilingOf(store, request));
   const lasts =
     ceiling === "unavailable"
       ? ceiling
