@@ -154,14 +154,7 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
     permissions != null &&
     (!listsAllow(permissions, subject, subjectLength) ||
       (inline.always(mayNeedInspection(permissions, account, subject)) &&
-        hasInspectedSubjects(
-          permissions,
-          account,
-          subject,
-          subjectLength,
-          reply,
-          replyLength,
-        )))
+        hasInspectedSubjects(permissions, account, subject, subjectLength, reply, replyLength)))
   ) {
     return NOT_TAKEN;
   }
