@@ -57,10 +57,19 @@ func removeServers() {
 	}
 }
 
+// lastPort is below the ephemeral range, so that no outgoing connection takes the port of a server that is down.
+var lastPort = 10_000 + os.Getpid()%1000*20
+
 func freeAddress() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer listener.Close()
-	return listener.Addr().String()
+	for range 1000 {
+		lastPort++
+		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
+			listener.Close()
+			return listener.Addr().String()
+		}
+	}
+	fail("no port is free")
+	return ""
 }
 
 func awaitHealth() {
