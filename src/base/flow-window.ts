@@ -5,6 +5,8 @@ const minWindowBytes = 4 * 1024;
 const initialWindowBytes = 32 * 1024;
 /** The delay that a full window adds to the round trip. */
 const targetQueueMillis = 200;
+/** A delay counts as a queue once it has lasted this long. A busy server causes shorter ones, which a smaller window makes worse. */
+const minQueueLifeMillis = 1000;
 /** The window grows to at most this multiple of the bytes that were in flight. */
 const maxGrowth = 8;
 /** With fewer bytes in flight, such as a heartbeat, the path counts as idle. */
@@ -39,6 +41,8 @@ export class FlowWindow {
   /** True until a queue has shown the line's limit. */
   #isStarting = true;
   #queuedSinceMillis = 0;
+  /** Since when every confirmation has shown more than the target queue. */
+  #lateSinceMillis: number | null = null;
   /** The window to return to once the path is empty; 0 unless it is being drained. */
   #suspendedBytes = 0;
 
@@ -104,8 +108,19 @@ export class FlowWindow {
     const fitting = Math.ceil(
       inFlightBytes * Math.min(maxGrowth, spanMillis / (now - sinceMillis)),
     );
-    const kept = queueMillis > targetQueueMillis && !isLight ? this.bytes >> 1 : this.bytes;
+    const isLate = queueMillis > targetQueueMillis && !isLight;
+    const kept = this.#mustShrink(isLate, now) ? this.bytes >> 1 : this.bytes;
     this.bytes = Math.min(this.#maxBytes, Math.max(minWindowBytes, kept, fitting));
+  }
+
+  #mustShrink(isLate: boolean, now: number): boolean {
+    if (!isLate) {
+      this.#lateSinceMillis = null;
+      return false;
+    }
+    this.#lateSinceMillis ??= now;
+    // The initial window is a guess, whereas the line has carried a larger one.
+    return this.bytes <= initialWindowBytes || now - this.#lateSinceMillis >= minQueueLifeMillis;
   }
 
   /** Starts measuring again, because the path may have changed. The bytes in flight stay counted until a later mark is confirmed. */

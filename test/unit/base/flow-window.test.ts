@@ -54,3 +54,22 @@ test.each([
     expect(queueMillis).toBeLessThan(500);
   },
 );
+
+test("a pause of either server does not shrink the window, but a lasting queue does", () => {
+  const clock = { monotonicMillis: 0 };
+  const window = new FlowWindow(2 ** 22, clock);
+  const bytesAfter = (roundTripMillis: number): number => {
+    const marks = Array.from({ length: 4 }, () => {
+      window.sent(window.bytes >> 2);
+      return window.mark();
+    });
+    clock.monotonicMillis += roundTripMillis;
+    for (const mark of marks) {
+      window.confirm(mark, roundTripMillis);
+    }
+    return window.bytes;
+  };
+  expect([1, 1, 1].map(bytesAfter).at(-1)).toBe(2 ** 22);
+  expect(Math.min(...[900, 150, 400, 600, 150].map(bytesAfter))).toBe(2 ** 22);
+  expect([900, 900, 900].map(bytesAfter).at(-1)).toBeLessThan(2 ** 20);
+});
