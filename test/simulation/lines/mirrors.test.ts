@@ -1,7 +1,7 @@
 // Tests mirrors and sources across thin lines: they use the line well, leave room for requests, survive breaks and report their lag.
 
 import { expect, test } from "bun:test";
-import { ip } from "../cluster/configured-servers.ts";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import { api, HubAndEdge, noise } from "./hub-and-edge.ts";
 
 const thin = { roundTripMillis: 300, bitsPerSecond: 1_000_000 };
@@ -77,6 +77,66 @@ test.each([
     expect(Math.min(...gains)).toBeGreaterThan(total / mirrors / 3);
   },
   60_000,
+);
+
+test.each([
+  [3, 160_000, 70],
+  [10, 1_000_000, 10],
+])(
+  "mirrors of %d accounts fill a line of %d bit/s, and delay a request by less than a second",
+  async (count, bitsPerSecond, seconds) => {
+    const servers = new ConfiguredServers();
+    const now = (): number => servers.host(1).clock.monotonicMillis();
+    const names = Array.from({ length: count }, (_, index) => `A${index}`);
+    const accounts = names.map(
+      (name) => `${name} { jetstream: true, users: [{ user: ${name}, password: ${name} }] }`,
+    );
+    const remotes = names.map(
+      (name) => `{ url: "nats://${name}:${name}@${ip(0)}:7422", account: ${name} }`,
+    );
+    const common = (domain: string): string =>
+      `jetstream { store_dir: "/data", domain: ${domain} }, accounts { ${accounts} }`;
+    const line = { ...thin, bitsPerSecond, queueMillis: 10_000 };
+    servers.simulation.network.connectSites([ip(0)], [ip(1)], line);
+    servers.start(0, `${common("hub")}, leafnodes { port: 7422 }`);
+    servers.start(1, `${common("edge")}, leafnodes { remotes: [${remotes}] }`);
+    const [responder, requester] = [servers.client(0, "A0"), servers.client(1, "A0")];
+    const origins = names.map((name) => servers.client(0, name));
+    const mirrors = names.map((name) => servers.client(1, name));
+    responder.subscribe("echo", ({ reply }) => responder.publish(reply, ""));
+    await servers.run(1000);
+    const perSecond = bitsPerSecond / 8000;
+    const config = { name: "S", storage: "memory" };
+    for (const origin of origins) {
+      await api(servers, origin, "STREAM.CREATE.S", config);
+      for (let index = 0; index < ((seconds + 10) * perSecond * 1.5) / count; index++) {
+        origin.publish("S", noise(`${index}`, 1000));
+      }
+    }
+    await servers.run(15_000);
+    for (const client of mirrors) {
+      const mirror = { name: "S", external: { api: "$JS.hub.API" } };
+      await api(servers, client, "STREAM.CREATE.S", { ...config, mirror });
+    }
+    const delays: number[] = [];
+    const copiedAfter = async (millis: number): Promise<number> => {
+      for (const end = now() + millis; now() < end; ) {
+        const sent = now();
+        await servers.finish(requester.request("echo", "", "", 10_000));
+        delays.push(now() - sent - thin.roundTripMillis);
+      }
+      let total = 0;
+      for (const client of mirrors) {
+        total += (await api(servers, client, "STREAM.INFO.S")).state.messages;
+      }
+      return total;
+    };
+    const [before, start] = [await copiedAfter(4000), now()];
+    const gain = (await copiedAfter(seconds * 1000)) - before;
+    expect(gain / perSecond / ((now() - start) / 1000)).toBeGreaterThan(0.85);
+    expect(Math.max(...delays)).toBeLessThan(1000);
+  },
+  120_000,
 );
 
 test.each(["limits", "workqueue"])(

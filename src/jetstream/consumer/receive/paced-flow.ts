@@ -136,7 +136,8 @@ export class PacedFlow implements FlowControl, WindowUser, Disposable {
     }
     this.#unconfirmedBytes -= confirmed.reduce((sum, { part }) => sum + part.bytes, 0);
     this.#isInterrupted = false;
-    if (this.#window.confirm(last.part, arrivedMillis, this.#core.now)) {
+    const { now, deps } = this.#core;
+    if (this.#window.confirm(last.part, arrivedMillis, now, deps.clock.wallMillis())) {
       this.request();
     }
     this.#window.passTurn();
