@@ -102,6 +102,8 @@ export interface AccountInterest {
 /** A connection with a server of another cluster. */
 export interface GatewayRecord {
   readonly connection: ConnectionRecord;
+  /** The second connection, for the system account. The counters of `connection` include it. */
+  readonly systemConnection?: ConnectionRecord | undefined;
   readonly cluster: string;
   readonly serverId: string;
   readonly isConfigured: boolean;

@@ -516,6 +516,7 @@ function gatewayStatus(
   const { mesh, port, host, name } = gateways;
   const recordOf = (gateway: GatewaySession): GatewayRecord => ({
     connection: gateway.record(),
+    systemConnection: gateway.systemRecord,
     cluster: gateway.cluster,
     serverId: gateway.info.serverId,
     isConfigured: gateway.isDialled && mesh.clusterNamed(gateway.cluster)?.isConfigured === true,

@@ -98,13 +98,19 @@ export class GatewaySession extends LinkSession {
     return this.#liveness;
   }
 
-  /** Monitoring shows the two connections as one gateway. */
+  /** The second connection of this gateway, while it is open. */
+  get systemRecord(): ConnectionRecord | undefined {
+    return this.sharesReplication ? undefined : this.#partner?.record();
+  }
+
+  /** The counters cover both connections, because tools expect one for each gateway. */
   override record(): ConnectionRecord {
     const own = super.record();
-    if (this.#partner === null || this.sharesReplication) {
+    const system = this.systemRecord;
+    if (system === undefined) {
       return own;
     }
-    const { received, sent, pendingBytes } = this.#partner.record();
+    const { received, sent, pendingBytes } = system;
     return {
       ...own,
       received: sumOf(own.received, received),

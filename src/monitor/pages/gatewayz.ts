@@ -48,26 +48,35 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
 }
 
 function gatewayBody(view: ServerView, gateway: GatewayRecord, options: GatewayzOptions): object {
-  const { connection, isConfigured, serverId } = gateway;
+  const { connection, systemConnection, isConfigured, serverId } = gateway;
   const now = view.nowNanos();
   const showsAccounts = options.showsAccounts || options.account !== "";
   const accounts = showsAccounts ? gateway.interest(options.account) : [];
   return {
     configured: isConfigured,
-    connection: {
-      cid: connection.id,
-      kind: "Gateway",
-      ip: connection.address,
-      port: connection.port,
-      start: goTime(connection.startNanos),
-      last_activity: goTime(connection.lastActivityNanos),
-      rtt: connection.rttNanos === 0 ? undefined : goDuration(connection.rttNanos),
-      uptime: goUptime(now - connection.startNanos),
-      idle: goUptime(now - connection.lastActivityNanos),
-      ...connectionStats({ ...connection, name: serverId }),
-      ...security(connection, false),
-    },
+    connection: connectionBody(connection, serverId, now),
+    system_connection: systemConnection && connectionBody(systemConnection, serverId, now),
     accounts: omitEmpty(accounts.map((account) => accountBody(account, connection.id, options))),
+  };
+}
+
+function connectionBody(
+  connection: GatewayRecord["connection"],
+  serverId: string,
+  now: bigint,
+): object {
+  return {
+    cid: connection.id,
+    kind: "Gateway",
+    ip: connection.address,
+    port: connection.port,
+    start: goTime(connection.startNanos),
+    last_activity: goTime(connection.lastActivityNanos),
+    rtt: connection.rttNanos === 0 ? undefined : goDuration(connection.rttNanos),
+    uptime: goUptime(now - connection.startNanos),
+    idle: goUptime(now - connection.lastActivityNanos),
+    ...connectionStats({ ...connection, name: serverId }),
+    ...security(connection, false),
   };
 }
 

@@ -130,7 +130,7 @@ test("an upload across a gateway waits for slow disks instead of being rejected"
   expect(acks.map((ack) => JSON.parse(ack).error)).toStrictEqual(Array(30).fill(undefined));
 }, 60_000);
 
-test("the two connections of a gateway are shown as one, and are replaced together", async () => {
+test("the two connections of a gateway are shown in one entry, and are replaced together", async () => {
   const servers = await supercluster({ roundTripMillis: 100 });
   const { broker, gateways } = servers.at(3);
   const dialled = (): number[] =>
@@ -143,6 +143,10 @@ test("the two connections of a gateway are shown as one, and are replaced togeth
     await servers.run(3000);
     expect(dialled().map((cid) => before.includes(cid))).toEqual([false, false]);
     expect(gateways.mesh.outbound).toHaveLength(1);
+    const [first, second] = dialled().map((cid) => ({ cid }));
+    expect(await servers.finish(servers.fetchJson(3, "/gatewayz"))).toMatchObject({
+      outbound_gateways: { w: { connection: first, system_connection: second } },
+    });
     expect(all.flatMap((index) => servers.at(index).gateways.mesh.inbound)).toHaveLength(5);
   }
 }, 60_000);
