@@ -121,8 +121,11 @@ export class Leadership {
 
   /** The number of committed entries that the follower lacks, as far as its responses show. */
   lagOf(id: MemberId): number {
-    const { match = 0, hintedIndex = 0 } = this.#progressOf(id) ?? {};
-    return Math.max(0, this.#store.committed - (match || hintedIndex));
+    return Math.max(0, this.#store.committed - (this.#progressOf(id)?.estimatedIndex ?? 0));
+  }
+
+  lateTicksOf(id: MemberId): number {
+    return this.#progressOf(id)?.lateTicks ?? 0;
   }
 
   stalledTicksOf(id: MemberId): number {
@@ -132,6 +135,11 @@ export class Leadership {
   /** Reports that the follower was sent another part of the snapshot at this index. */
   snapshotAdvanced(id: MemberId, index: number): void {
     this.#progressOf(id)?.snapshotAdvanced(index);
+  }
+
+  /** Reports that the follower has received this share of what it still lacked of the snapshot. */
+  snapshotConfirmed(id: MemberId, index: number, share: number): void {
+    this.#progressOf(id)?.snapshotConfirmed(index, share);
   }
 
   /** Whether every reachable follower has applied the log up to `index`. */
@@ -157,6 +165,7 @@ export class Leadership {
     for (const progress of this.#followers) {
       if (this.#isUnfinished(progress)) {
         progress.tick();
+        progress.timeAgainst(this.#store.committed, 1);
       }
     }
     const isLost = this.#silent.has(this.#transferee) && !this.transferLeadership(noMember);
@@ -377,6 +386,7 @@ export class Leadership {
       progress.advancedAt = ++this.#advances;
     }
     progress.answered(message);
+    progress.timeAgainst(this.#store.committed, 0);
     if (message.isAccepted) {
       this.commitAgreed();
       return;

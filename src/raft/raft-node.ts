@@ -168,7 +168,9 @@ export class RaftNode {
     | "neededIndex"
     | "lagOf"
     | "stalledTicksOf"
+    | "lateTicksOf"
     | "snapshotAdvanced"
+    | "snapshotConfirmed"
   > | null {
     return this.#leadership;
   }

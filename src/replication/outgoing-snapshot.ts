@@ -26,6 +26,8 @@ export class OutgoingSnapshot {
   #sent = 0;
   #confirmed = 0;
   #ticks = 0;
+  /** The source's `remaining` after the last chunk that was reported as confirmed, and after each later one. */
+  readonly #remaining: number[];
 
   constructor(
     request: ChunkRequest | SnapshotRequest,
@@ -35,6 +37,7 @@ export class OutgoingSnapshot {
     this.request = request;
     this.marker = marker;
     this.#source = source;
+    this.#remaining = [source.remaining ?? 0];
   }
 
   get isPipelined(): boolean {
@@ -60,6 +63,14 @@ export class OutgoingSnapshot {
     return { kind: "snapshotStatus", group, from: to, to: from, snapshotId, position };
   }
 
+  /** The share of the previously unconfirmed data that the receiver has confirmed since the last call. */
+  takeConfirmedShare(): number {
+    const remaining = this.#remaining;
+    const [before = 0] = remaining;
+    remaining.splice(0, remaining.length - 1 - (this.#sent - this.#confirmed));
+    return before === 0 ? 0 : 1 - (remaining[0] ?? 0) / before;
+  }
+
   hasNext(path: PeerPath): boolean {
     const maxInFlight = this.isPipelined
       ? minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis)
@@ -79,6 +90,7 @@ export class OutgoingSnapshot {
       return null;
     }
     const { group, from, to, snapshotId } = this.request;
+    this.#remaining.push(this.#source.remaining ?? 0);
     this.#last = {
       kind: "chunk",
       group,

@@ -1,6 +1,7 @@
 // Defines the interface between a Raft group and its state machine. Entries are opaque bytes that only the state machine
 // interprets.
 
+import type { SnapshotPoint } from "../raft/entry.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
 export interface CommittedEntry {
@@ -11,10 +12,14 @@ export interface CommittedEntry {
 
 /** A snapshot of the state at one index. It is read in chunks while the state continues to change. */
 export interface SnapshotSource {
+  /** Replaces the current position in the log, for a source that continues an earlier snapshot. */
+  readonly marker?: SnapshotPoint;
   /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
   /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */
   readonly isBroken?: boolean;
+  /** How much is left to send, in any unit. The reported lag of the receiver falls in proportion. */
+  readonly remaining?: number;
   close(): void;
 }
 
@@ -69,7 +74,7 @@ export interface ReplicatedState {
   /** Tells the sender of a snapshot how much this state already has, from the log or from an interrupted snapshot. 0 means nothing. */
   readonly snapshotPosition?: number;
   /** Opens a snapshot of the current state for a receiver at this `snapshotPosition`, or returns null if that is not possible now. */
-  openSnapshot(position: number): SnapshotSource | null;
+  openSnapshot(position: number, marker: SnapshotPoint): SnapshotSource | null;
   /** Starts receiving a snapshot of another replica's state at `index`. */
   receiveSnapshot(index: number): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.sendToReplica`. The bytes are valid only during the call. */

@@ -171,6 +171,10 @@ export class SnapshotTransfers {
     if (response) {
       this.#owner.post(from, response);
     }
+    if (snapshot !== undefined) {
+      const share = snapshot.takeConfirmedShare();
+      group.followers?.snapshotConfirmed(from, snapshot.marker.index, share);
+    }
     this.wake();
   }
 
@@ -182,11 +186,11 @@ export class SnapshotTransfers {
     if (marker === null || this.#outgoing.size >= 2 * maxTransfers(group, request.from)) {
       return undefined;
     }
-    const source = group.state.openSnapshot("position" in request ? request.position : 0);
+    const source = group.state.openSnapshot("position" in request ? request.position : 0, marker);
     if (source === null) {
       return undefined;
     }
-    const snapshot = new OutgoingSnapshot(request, marker, source);
+    const snapshot = new OutgoingSnapshot(request, source.marker ?? marker, source);
     this.#outgoing.set(snapshot, group);
     return snapshot;
   }

@@ -35,12 +35,13 @@ export interface AssignedStream {
 /** The state of a stream's Raft group. Only the leader lists followers. */
 export interface ReplicationProgress {
   readonly hasLeader: boolean;
-  readonly committed: number;
   readonly followers: readonly {
     readonly name: string;
     readonly isSilent: boolean;
-    /** The index of the last committed entry that the follower has stored. */
-    readonly match: number;
+    /** The committed entries that the follower lacks. */
+    readonly lag: number;
+    /** How long it takes to store a committed entry, beyond the round trip. */
+    readonly lateMillis: number;
     /** For how long it has needed data and taken none; 0 while it advances. */
     readonly stalledMillis: number;
   }[];

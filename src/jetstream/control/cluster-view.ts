@@ -7,6 +7,7 @@ import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { raftTickMillis } from "../../replication/ticker.ts";
 import type {
   AssignedStream,
   ClusterIdentity,
@@ -112,11 +113,11 @@ export class ClusterView implements ClusterStatus {
     return (
       group && {
         hasLeader: group.leader !== "",
-        committed: group.committed,
         followers: (group.isLeading ? group.peers : []).map((id) => ({
           name: this.nameOf(id),
           isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,
-          match: group.committed - (group.followers?.lagOf(id) ?? 0),
+          lag: group.followers?.lagOf(id) ?? 0,
+          lateMillis: (group.followers?.lateTicksOf(id) ?? 0) * raftTickMillis,
           stalledMillis: group.stalledMillisOf(id),
         })),
       }

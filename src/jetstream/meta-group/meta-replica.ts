@@ -1,9 +1,9 @@
 // Holds this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
 // is rebuilt from the log or fetched from a peer.
 
-import { concatBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type {
   CommittedEntry,
@@ -15,12 +15,12 @@ import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { readMetaEntry } from "./meta-entry.ts";
+import { MetaSnapshots } from "./meta-snapshots.ts";
 import { MetaState, type PlacedStream } from "./meta-state.ts";
 
 const fileName = "meta";
 /** The snapshot file is rewritten after this many applied entries. */
 const savedEvery = 50;
-const pieceBytes = 256 * 1024;
 
 export interface MetaListener {
   /** The meta state has changed. */
@@ -48,6 +48,7 @@ export class MetaReplica implements ReplicatedState {
   hasBeenLeader = false;
   readonly #file: ReplacedFile;
   readonly #listener: MetaListener;
+  readonly #snapshots: MetaSnapshots;
   #index = 0;
   /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
   #replayedIndex = 0;
@@ -60,6 +61,7 @@ export class MetaReplica implements ReplicatedState {
     this.#file = new ReplacedFile(deps, directory, fileName, () => this.#encode(), sealer);
     this.#listener = listener;
     this.#clock = deps.clock;
+    this.#snapshots = new MetaSnapshots(deps.checksum);
     const bytes = this.#file.read();
     if (bytes !== null && this.#become(bytes)) {
       this.durableIndex = this.#index;
@@ -100,6 +102,7 @@ export class MetaReplica implements ReplicatedState {
     }
     this.#index = Math.max(this.#index, index);
     this.#replayedIndex = index;
+    this.#snapshots.applied(index);
     if (this.#index - this.durableIndex >= savedEvery) {
       this.makeDurable();
     }
@@ -128,27 +131,20 @@ export class MetaReplica implements ReplicatedState {
     this.#listener.halted(reason);
   }
 
-  openSnapshot(): SnapshotSource {
-    const bytes = this.#encode();
-    let at = 0;
-    return {
-      next: () => {
-        const piece = bytes.subarray(at, at + pieceBytes);
-        at += piece.length;
-        return piece.length === 0 ? null : piece;
-      },
-      close: () => undefined,
-    };
+  get snapshotPosition(): number {
+    return this.#snapshots.position;
+  }
+
+  openSnapshot(position: number, marker: SnapshotPoint): SnapshotSource {
+    return this.#snapshots.open({ marker, bytes: this.#encode() }, position);
   }
 
   receiveSnapshot(): SnapshotTarget {
-    const pieces: Uint8Array[] = [];
+    let pieces = 0;
     return {
-      add: (piece) => {
-        pieces.push(piece);
-      },
+      add: (piece) => this.#snapshots.add(piece, pieces++ === 0),
       finish: (onDone) => {
-        if (this.#become(concatBytes(pieces))) {
+        if (this.#become(this.#snapshots.takeReceived())) {
           this.#save(onDone);
           this.#listener.changed();
         } else {

@@ -706,6 +706,9 @@ class ErasedMessages {
       get isBroken() {
         return snapshot.isBroken === true;
       },
+      get remaining() {
+        return snapshot.remaining ?? 0;
+      },
       close: () => snapshot.close(),
     };
   }

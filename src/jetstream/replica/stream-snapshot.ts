@@ -116,6 +116,10 @@ export class StreamSnapshot implements SnapshotSource {
     return this.#piece.length === 0 ? null : this.#piece.bytes.slice();
   }
 
+  get remaining(): number {
+    return Math.max(0, this.#last - Math.max(this.#next - 1, this.#receivedUpTo));
+  }
+
   close(): void {
     this.#consumers.return?.();
     this.#next = this.#last + 1;

@@ -45,8 +45,8 @@ import {
 import { checkDeletions, checkTier, checkTierKey, checkTierSettings } from "./tier-checks.ts";
 
 /**
- * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or an entry
- * that was committed at least `laggingMillis` ago.
+ * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or stores
+ * them `laggingMillis` later than its distance explains.
  */
 const laggingEntries = 1000;
 const laggingMillis = 1000;
@@ -61,12 +61,6 @@ const certificates: readonly (readonly [TlsListener, string])[] = [
   ["leafnodes", "leaf node certificate"],
 ];
 
-/** A commit index that some follower had not reached at that time. */
-interface AwaitedCommit {
-  readonly index: number;
-  readonly sinceMillis: number;
-}
-
 /** Null marks a point at which the work may pause. */
 type Findings = Iterable<Finding | null>;
 
@@ -74,7 +68,6 @@ export class LocalDiagnosis {
   readonly roster: ClusterRoster;
   readonly #view: ServerView;
   readonly #clock: Clock;
-  readonly #awaited: WeakMap<ApiStream, AwaitedCommit> = new WeakMap();
 
   constructor(view: ServerView, clock: Clock) {
     this.#view = view;
@@ -204,7 +197,7 @@ export class LocalDiagnosis {
       maxMessages: config.maxMessages,
       bytes: store.state.bytes,
       maxBytes: config.maxBytes,
-      followers: progress === undefined ? [] : this.#followers(stream, progress),
+      followers: progress === undefined ? [] : followerSamples(progress),
       origins: (mirror === null ? stream.sourceStatus() : [mirror]).map(originSample),
     });
     yield* this.#consumerFindings(named, stream);
@@ -225,27 +218,14 @@ export class LocalDiagnosis {
       yield null;
     }
   }
+}
 
-  #followers(
-    stream: ApiStream,
-    { committed, followers }: ReplicationProgress,
-  ): readonly FollowerSample[] {
-    const now = this.#clock.monotonicMillis();
-    const lacks = (index: number): boolean =>
-      followers.some(({ isSilent, match }) => !isSilent && match < index);
-    let awaited = this.#awaited.get(stream);
-    if (awaited === undefined || !lacks(awaited.index)) {
-      awaited = { index: committed, sinceMillis: now };
-      this.#awaited.set(stream, awaited);
-    }
-    const overdue = now - awaited.sinceMillis >= laggingMillis ? awaited.index : 0;
-    return followers.map(({ name, isSilent, match, stalledMillis }) => {
-      const lag = Math.max(0, committed - match);
-      const state =
-        lag >= laggingEntries || match < overdue || stalledMillis > 0 ? "lagging" : "current";
-      return { server: name, lag, stalledMillis, state: isSilent ? "unreachable" : state };
-    });
-  }
+function followerSamples({ followers }: ReplicationProgress): readonly FollowerSample[] {
+  return followers.map(({ name, isSilent, lag, lateMillis, stalledMillis }) => {
+    const isLagging = lag >= laggingEntries || lateMillis >= laggingMillis || stalledMillis > 0;
+    const state = isLagging ? "lagging" : "current";
+    return { server: name, lag, stalledMillis, state: isSilent ? "unreachable" : state };
+  });
 }
 
 function located(finding: Finding, where: string): Finding {

@@ -248,8 +248,10 @@ story(
     await world.untilHeld(35);
     expect(await replica()).toMatchObject({ current: false, lag: expect.any(Number) });
     expect((await replica())?.active).toBeLessThan(1e9);
-    expect(problems()).not.toContain("no progress");
+    expect(problems()).toMatch(/its replica on three is \d+ entr\w+ behind$/m);
     await untilHealthy(cluster);
+    await cluster.pause(1000);
+    expect(problems()).not.toContain("behind");
     cluster.machine(far).disk.maxSyncMillis = 1e9;
     await world.publish(1, 10);
     await cluster.pause(12_000);
@@ -323,6 +325,64 @@ story(
     await Promise.all(publishes);
     expect((await reply)?.body).toContain('"success":true');
     expect([(await world.info()).leader, world.held(far)]).toEqual(["three", 120]);
+  },
+);
+
+story(
+  "a replica's lag falls during a snapshot, also across a break",
+  thin,
+  async (world, cluster) => {
+    await world.create();
+    await cluster.stop(far);
+    for (let count = 0; count < 60; count++) {
+      await world.publish(1, 50_000);
+    }
+    await world.miss(0, 0);
+    for (const held of [12, 30, 48]) {
+      await world.untilHeld(held);
+      await cluster.pause(500);
+      const { lag } = (await world.info()).replicas.find(({ name }) => name === "three") ?? {};
+      expect(lag).toBeWithin(60 - held, 63 - held);
+      cluster.simulation.network.breakConnections(
+        cluster.machine(0).address,
+        cluster.machine(far).address,
+      );
+    }
+  },
+);
+
+story(
+  "a meta snapshot resumes after each break, although the state changes",
+  thin,
+  async (world, cluster) => {
+    const create = (name: string, bytes: number): Promise<string> => {
+      const config = { name, storage: "memory", metadata: { text: "x".repeat(bytes) } };
+      return cluster.ask(0, `${api}.CREATE.${name}`, config, success);
+    };
+    await untilHealthy(cluster);
+    await cluster.stop(far);
+    await cluster.pause(3000);
+    for (let count = 0; count < 15; count++) {
+      await create(`LARGE${count}`, 100_000);
+    }
+    await cluster.ask(0, `${api}.CREATE.S`, { name: "S" }, success);
+    await cluster.pause(5000);
+    const before = world.line.carriedBytes;
+    cluster.start(far);
+    for (const bytes of [500_000, 1_000_000]) {
+      while (world.line.carriedBytes - before < bytes) {
+        await cluster.pause(100);
+      }
+      await cluster.ask(0, `${api}.UPDATE.S`, { name: "S", max_msgs: bytes }, success);
+      for (const near of [0, 1]) {
+        cluster.simulation.network.breakConnections(
+          cluster.machine(near).address,
+          cluster.machine(far).address,
+        );
+      }
+    }
+    await untilHealthy(cluster);
+    expect(world.line.carriedBytes - before).toBeWithin(1_500_000, 1_950_000);
   },
 );
 
