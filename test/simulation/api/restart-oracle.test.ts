@@ -13,6 +13,7 @@ import {
   streamConfigJson,
 } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import { pickedSeeds } from "../../support/seeds.ts";
+import { drawLine } from "../host/drawn-line.ts";
 import { runWithHistory } from "../streams/stories.ts";
 import { tierSettings } from "../tier/tier-workload.ts";
 import type { Json } from "./api-script.ts";
@@ -82,8 +83,16 @@ for (const deployment of deployments) {
   test.each(pickedSeeds([7, 9, 10]))(
     `${deployment}: disturbances do not change the result of a history (seed %i)`,
     async (seed) => {
-      await runWithHistory(new RestartOracle(seed, deployment));
+      await runWithHistory(new RestartOracle(seed, deployment, null));
     },
     120_000,
   );
 }
+
+test.each(pickedSeeds([2]))(
+  "disturbances do not change the result of a history over a line (seed %i)",
+  async (seed) => {
+    await runWithHistory(new RestartOracle(seed, "R3", drawLine(seed, 3)));
+  },
+  120_000,
+);

@@ -3,6 +3,7 @@
 
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
+import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { ClusterFaults, type FaultName } from "../streams/cluster-faults.ts";
@@ -15,7 +16,9 @@ import { type Chapter, HistoryGenerator, type HistoryStep } from "./history.ts";
 import { differingPaths, ScriptPlayer } from "./script-player.ts";
 import { type Scope, shortMillis } from "./settings.ts";
 
-const settleMillis = 25;
+const localSettleMillis = 25;
+/** Over a line, the effects of a step need this many round trips more. */
+const settleRoundTrips = 3;
 /** A chapter of a timed history must end well before anything in it expires. */
 const maxChapterMillis = shortMillis - 2000;
 const pollMillis = 250;
@@ -42,21 +45,33 @@ export class RestartOracle {
   history: readonly string[] = [];
   readonly #seed: number;
   readonly #deployment: DeploymentName;
+  readonly #line: DrawnLine | null;
 
-  constructor(seed: number, deployment?: DeploymentName) {
+  constructor(
+    seed: number,
+    deployment?: DeploymentName,
+    line: DrawnLine | null = lineOfSeed(seed, 3),
+  ) {
     this.#seed = seed;
     const random = new SimulatedRandom(seed).fork();
     this.#deployment = deployment ?? random.pick(["standalone", "R1", "R3", "R3"]);
+    this.#line = this.#deployment === "standalone" ? null : line;
   }
 
   async run(): Promise<void> {
     const isTimed = new SimulatedRandom(-this.#seed).isOne(3);
     const scope = { replicas: this.#deployment === "R3" ? 3 : 1, isTimed };
     const chapters = new HistoryGenerator(this.#seed, scope).chapters();
-    const undisturbed = new HistoryRun(this.#seed, this.#deployment, scope, null);
+    const undisturbed = new HistoryRun(this.#seed, this.#deployment, scope, this.#line, null);
     this.history = undisturbed.history;
     const decided = await undisturbed.play(chapters);
-    const disturbed = new HistoryRun(this.#seed, this.#deployment, scope, undisturbed.results);
+    const disturbed = new HistoryRun(
+      this.#seed,
+      this.#deployment,
+      scope,
+      this.#line,
+      undisturbed.results,
+    );
     this.history = disturbed.history;
     await disturbed.play(chapters.slice(0, decided));
   }
@@ -66,6 +81,7 @@ class HistoryRun {
   readonly results: unknown[] = [];
   readonly #cluster: StreamCluster;
   readonly #scope: Scope;
+  readonly #settleMillis: number;
   /** The results of the undisturbed run. Null in that run itself. */
   readonly #expected: readonly unknown[] | null;
   readonly #faults: ClusterFaults;
@@ -81,6 +97,7 @@ class HistoryRun {
     seed: number,
     deployment: DeploymentName,
     scope: Scope,
+    line: DrawnLine | null,
     expected: readonly unknown[] | null,
   ) {
     const cluster =
@@ -92,12 +109,17 @@ class HistoryRun {
       config: { name: "A" },
     });
     this.#faults.note(`${deployment}, ${expected === null ? "undisturbed" : "disturbed"}`);
+    this.#settleMillis = localSettleMillis + settleRoundTrips * (line?.roundTripMillis ?? 0);
+    if (line !== null) {
+      cluster.moveAway(line.distant, line);
+      this.#faults.note(`line: ${JSON.stringify(line)}`);
+    }
     this.#clients = cluster.alive.map((at) => cluster.client(at));
     this.#player = new ScriptPlayer({
       clients: this.#clients,
       replicas: scope.replicas,
       timers: cluster.simulation.time,
-      settleMillis,
+      settleMillis: this.#settleMillis,
       reopensStreams: true,
       jsz: () => this.#jsz(),
     });
@@ -169,12 +191,14 @@ class HistoryRun {
     const client = this.#client;
     const received: Received[] = [];
     const subscription = client.subscribe("push.*", (message) => received.push(message));
-    await this.#cluster.pause(200);
+    await this.#cluster.pause(8 * this.#settleMillis);
     subscription[Symbol.dispose]();
-    await this.#cluster.pause(settleMillis);
+    await this.#cluster.pause(this.#settleMillis);
     const messages = received.filter(({ reply }) => reply.startsWith("$JS.ACK."));
-    await Promise.all(messages.map(({ reply }) => client.request(reply, "+ACK", "", 200)));
-    await this.#cluster.pause(2 * settleMillis);
+    await Promise.all(
+      messages.map(({ reply }) => client.request(reply, "+ACK", "", 8 * this.#settleMillis)),
+    );
+    await this.#cluster.pause(2 * this.#settleMillis);
     return messages.map(({ subject, headers, body, reply }) => {
       return [subject, headers, body, reply.split(".").toSpliced(-2, 1).join(".")];
     });
@@ -198,7 +222,11 @@ class HistoryRun {
     for (let left = last?.store.state.lastSequence === 0 ? 2 : 1; left > 0; left--) {
       await this.#cluster.ask(this.#client, "C.sync", `${++this.#syncs}`, success);
     }
-    await this.#until("B has caught up with C", () => hasSynced(`${this.#syncs}`), settleMillis);
+    await this.#until(
+      "B has caught up with C",
+      () => hasSynced(`${this.#syncs}`),
+      this.#settleMillis,
+    );
   }
 
   async #takeBreak(next: Chapter | undefined): Promise<void> {

@@ -12,13 +12,8 @@ import { readMessage, writeMessage } from "../../../src/raft/message-layout.ts";
 import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { RaftChecker } from "./raft-checker.ts";
+import type { Letter, RaftLine } from "./raft-line.ts";
 import { appliedTo, RaftStation } from "./raft-station.ts";
-
-export interface Letter {
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly bytes: Uint8Array;
-}
 
 /** Called for each action of a member. */
 export type OnAction = (station: RaftStation, action: Action) => void;
@@ -27,6 +22,8 @@ export class RaftCluster {
   readonly stations: Map<MemberId, RaftStation> = new Map();
   readonly checker: RaftChecker = new RaftChecker();
   letters: Letter[] = [];
+  /** Set this before the group is bootstrapped. */
+  line: RaftLine | null = null;
   onAction: OnAction = () => undefined;
   readonly #draw: (id: MemberId) => IntegerSource;
   readonly #writer: VarintWriter = new VarintWriter();
@@ -70,6 +67,11 @@ export class RaftCluster {
     for (const action of node.takeActions()) {
       this.#do(station, node, action);
     }
+  }
+
+  /** Lets time pass on the line. */
+  advance(ticks: number): void {
+    this.letters.push(...(this.line?.advance(ticks) ?? []));
   }
 
   deliver({ from, to, bytes }: Letter): void {
@@ -124,6 +126,7 @@ export class RaftCluster {
 
   #place(station: RaftStation): RaftStation {
     this.stations.set(station.id, station);
+    station.paths = this.line?.pathsOf(station.id) ?? station.paths;
     station.start();
     return station;
   }
@@ -160,6 +163,9 @@ export class RaftCluster {
   #send(from: MemberId, to: MemberId, message: Message): void {
     this.#writer.clear();
     writeMessage(this.#writer, message);
-    this.letters.push({ from, to, bytes: this.#writer.bytes.slice() });
+    const letter = { from, to, bytes: this.#writer.bytes.slice() };
+    if (this.line?.carry(letter) !== true) {
+      this.letters.push(letter);
+    }
   }
 }

@@ -4,8 +4,10 @@ import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
+import { lineOfSeed } from "../host/drawn-line.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { RaftCluster } from "./raft-cluster.ts";
+import { RaftLine } from "./raft-line.ts";
 import type { RaftStation } from "./raft-station.ts";
 
 const maxVoters = 7;
@@ -38,6 +40,9 @@ export class RaftRun {
     this.#cluster = new RaftCluster(() => this.#random.fork());
     this.#cluster.onAction = (station, action) => this.#onAction(station, action);
     const count = 3 + this.#random.below(maxVoters - 2);
+    const line = lineOfSeed(seed, count);
+    this.#cluster.line = line && new RaftLine(line);
+    this.#note(`line: ${JSON.stringify(line)}`);
     this.#cluster.found(Array.from({ length: count }, () => this.#newId()));
     this.#lossy = this.#random.pick([0, 5, 30]);
   }
@@ -68,6 +73,7 @@ export class RaftRun {
     } else if (kind < 650) {
       this.#cluster.sync(station);
     } else if (kind < 850) {
+      this.#cluster.advance(1 / this.#cluster.stations.size);
       this.#cluster.step(station, (node) => {
         node.electorate = [...this.#cluster.stations.keys()];
         node.tick();
@@ -286,6 +292,7 @@ export class RaftRun {
   #converge(): void {
     let wanted = 0;
     for (let tick = 0; tick < minElectionTicks; tick++) {
+      this.#cluster.advance(1);
       this.#settle();
       for (const station of this.#cluster.stations.values()) {
         this.#cluster.step(station, (one) => {

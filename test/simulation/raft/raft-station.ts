@@ -13,6 +13,7 @@ import {
 } from "../../../src/raft/member-store.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { Message } from "../../../src/raft/message.ts";
+import { localPaths, type Paths } from "../../../src/raft/paths.ts";
 import { RaftNode } from "../../../src/raft/raft-node.ts";
 
 export interface HeldSend {
@@ -53,6 +54,7 @@ export class RaftStation {
   /** Written, and not synced. */
   unsynced: Changes[] = [];
   held: HeldSend[] = [];
+  paths: Paths = localPaths;
   state: PlayedState = { index: 0, digest: 0 };
   /** The state on disk, as of the log's snapshot index. */
   savedState: PlayedState = { index: 0, digest: 0 };
@@ -71,6 +73,8 @@ export class RaftStation {
       this.id,
       { state: this.saved.state, log: this.#logFound() },
       this.#draw,
+      this.saved.log.marker.index,
+      this.paths,
     );
     return this.node;
   }

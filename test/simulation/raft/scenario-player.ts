@@ -27,7 +27,8 @@ import { decodeMembers, type Entry, entryKind } from "../../../src/raft/entry.ts
 import { type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import { readMessage } from "../../../src/raft/message-layout.ts";
 import type { Action } from "../../../src/raft/outbox.ts";
-import { type Letter, RaftCluster } from "./raft-cluster.ts";
+import { RaftCluster } from "./raft-cluster.ts";
+import type { Letter } from "./raft-line.ts";
 import type { RaftStation } from "./raft-station.ts";
 
 const maxRounds = 200;

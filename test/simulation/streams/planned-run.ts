@@ -4,6 +4,7 @@
 import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
 import { Application } from "./application.ts";
 import { Conversations } from "./conversations.ts";
+import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -25,15 +26,12 @@ const spare = 3;
 const ackWaitMillis = 2000;
 /** A handover takes several round trips, and must stay below the limit on pauses. */
 const maxRoundTripMillis = 30;
-/** About as many entries as the applications commit in that round trip. */
-const maxEntriesInFlight = 10;
 
 interface Replica {
   readonly name: string;
   readonly current: boolean;
   readonly pending?: boolean;
   readonly offline?: boolean;
-  readonly lag?: number;
 }
 
 interface Placement {
@@ -87,6 +85,7 @@ export class PlannedRun {
       if (complaints.length > 0) {
         throw new Error([...new Set(complaints)].slice(0, 8).join("\n"));
       }
+      await this.#checkConvergence();
     });
   }
 
@@ -198,21 +197,41 @@ export class PlannedRun {
   }
 
   async #untilPlaced(count: number, avoided: string): Promise<void> {
+    let storedBefore = Number.POSITIVE_INFINITY;
     for (let polls = 0; polls < 200; polls++) {
       const { leader = avoided, replicas = [] } = await this.#placement();
-      const areFit = replicas.every((one) => this.#keepsUp(one) && one.name !== avoided);
+      const areFit = replicas.every(
+        (one) => this.#keepsUp(one, storedBefore) && one.name !== avoided,
+      );
       if (leader !== avoided && replicas.length === count - 1 && areFit) {
         return;
       }
+      storedBefore = this.#lastSequenceAt(leader) ?? Number.POSITIVE_INFINITY;
       await this.#cluster.pause(100);
     }
     throw new Error("the replicas do not follow the assignment");
   }
 
-  /** As in nats-server, "current" means no lag, which a replica of a busy stream never reaches if it is farther away than the quorum. */
-  #keepsUp({ current, pending, offline, lag = 0 }: Replica): boolean {
-    const isInFlight = this.#line !== null && lag > 0 && lag <= maxEntriesInFlight;
-    return current || (isInFlight && !pending && !offline);
+  /**
+   * As in nats-server, "current" means no lag, which a replica of a busy stream never reaches if it is farther away than the quorum.
+   * Such a replica must have stored all that the leader had at the previous poll.
+   */
+  #keepsUp({ name, current, pending, offline }: Replica, sequence: number): boolean {
+    const hasFollowed = this.#line !== null && (this.#lastSequenceAt(name) ?? 0) >= sequence;
+    return current || (hasFollowed && !pending && !offline);
+  }
+
+  #lastSequenceAt(server: string): number | undefined {
+    return localReplicas(this.#cluster, "S").get(this.#cluster.at(server))?.store.state
+      .lastSequence;
+  }
+
+  async #checkConvergence(): Promise<void> {
+    await untilReplicasAgree(this.#cluster, "S");
+    const { replicas = [] } = await this.#placement();
+    if (replicas.filter(({ current }) => current).length !== 2) {
+      throw new Error(`an idle stream lacks two current followers: ${JSON.stringify(replicas)}`);
+    }
   }
 
   async #storedBodies(): Promise<readonly string[]> {
