@@ -81,11 +81,11 @@ export class PlannedRun {
       await Promise.all([...applications, ...conversations].map((one) => one.stop()));
       // A lost acknowledgement shows when its job comes again.
       await cluster.pause(ackWaitMillis + 500);
+      await this.#checkConvergence();
       const complaints = complaintsOf(applications, conversations, await this.#storedBodies());
       if (complaints.length > 0) {
         throw new Error([...new Set(complaints)].slice(0, 8).join("\n"));
       }
-      await this.#checkConvergence();
     });
   }
 
