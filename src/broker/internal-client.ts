@@ -47,7 +47,7 @@ export interface InternalDelivery {
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly serverId?: string;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
-  readonly linkBacklogMillis?: (slot: SlotIndex, sinceMillis: number) => number;
+  readonly linkBacklogMillis?: (slot: SlotIndex | "longest", sinceMillis: number) => number;
 }
 
 export interface InternalPublishOptions {
@@ -137,7 +137,7 @@ export class InternalClient implements SubscriptionHome, Disposable {
   }
 
   /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
-  linkBacklogMillis(origin: SlotIndex, sinceMillis = 0): number {
+  linkBacklogMillis(origin: SlotIndex | "longest", sinceMillis = 0): number {
     return this.#delivery.linkBacklogMillis?.(origin, sinceMillis) ?? 0;
   }
 

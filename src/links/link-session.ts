@@ -41,6 +41,8 @@ const spreadShare = 0.2;
 /** A link is probed this long after the last PING or PONG sent on it. The accepting side waits longer, so normally only one side probes. */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
+/** The side that only answers probes sends one too after this much output, because only a PING shows its backlog. */
+const bulkBytes = 64 * 1024;
 /** Input counts as flowing for this long after its last byte, which covers a few retransmissions. */
 const maxInputGapMillis = 3000;
 /** A link that this server holds keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
@@ -100,6 +102,8 @@ export abstract class LinkSession implements Link {
   #nextPingMillis = 0;
   /** When the last probe was due, or the last PING or PONG was sent. */
   #probedMillis = 0;
+  /** The bytes that had been sent at the peer's last probe. */
+  #probedOutBytes = 0;
   /** Since when PINGs have been unanswered without interruption. */
   #askedMillis = 0;
   /** Null until the peer is identified. */
@@ -277,9 +281,7 @@ export abstract class LinkSession implements Link {
       case "+OK":
         return;
       case "PING":
-        this.#probedMillis = this.deps.clock.monotonicMillis();
-        this.connection.write(pongLine);
-        this.deps.broker.slowConsumers.onPeerReading(this.connection);
+        this.#onPing();
         return;
       case "PONG":
         this.#onPong();
@@ -325,6 +327,22 @@ export abstract class LinkSession implements Link {
   }
 
   // --- keepalive
+
+  #onPing(): void {
+    const { connection, deps } = this;
+    const now = deps.clock.monotonicMillis();
+    const isProbe = now - this.#probedMillis >= diallerProbeMillis / 2;
+    this.#probedMillis = now;
+    connection.write(pongLine);
+    deps.broker.slowConsumers.onPeerReading(connection);
+    if (isProbe && this.#isRegistered && !connection.isClosed) {
+      const { outBytes } = deps.broker.fabric.slotCounters(connection.slot);
+      if (outBytes - this.#probedOutBytes >= bulkBytes) {
+        this.#sendPing(null);
+      }
+      this.#probedOutBytes = outBytes;
+    }
+  }
 
   #onPong(): void {
     const { connection, deps } = this;

@@ -105,7 +105,16 @@ export class ConnectionRegistry {
   }
 
   /** `Link.backlogMillis` of the slot, or 0 if it is no link or has had no input since that time. */
-  backlogMillisAt(slot: SlotIndex, sinceMillis = 0): number {
+  backlogMillisAt(slot: SlotIndex | "longest", sinceMillis = 0): number {
+    if (slot === "longest") {
+      return this.#links
+        .values()
+        .reduce(
+          (max, { connection }) =>
+            Math.max(max, this.backlogMillisAt(connection.slot, sinceMillis)),
+          0,
+        );
+    }
     const entry = this.#bySlot[slot];
     const session =
       entry && entry.connection.lastInMillis >= sinceMillis ? entry.session : undefined;

@@ -12,9 +12,7 @@ import type { BackupRequest } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ApiStream, StreamRestore } from "./api-context.ts";
-
-/** The restore fails if no chunk arrives for this long. */
-const stallMillis = 5000;
+import { afterChunkTimeout } from "./chunk-timeout.ts";
 
 export interface RestoreReceiverDeps {
   readonly accountClient: AccountClient;
@@ -137,7 +135,7 @@ export class RestoreReceiver {
 
   #awaitMore(): void {
     this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#deps.timers.after(stallMillis, () => this.#fail("is stalled", ""));
+    this.#timer = afterChunkTimeout(this.#deps, () => this.#fail("is stalled", ""));
   }
 
   #stop(): void {

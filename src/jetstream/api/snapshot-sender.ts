@@ -7,9 +7,8 @@ import type { Timers } from "../../ports/timers.ts";
 import type { BackupWriter } from "../backup/backup-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { UnreadableError } from "../store/unreadable.ts";
+import { afterChunkTimeout } from "./chunk-timeout.ts";
 
-/** The backup fails if no acknowledgement arrives for this long. */
-const ackTimeoutMillis = 5000;
 /** The backup fails if the downloads from tiered storage for one chunk take this long. */
 const downloadTimeoutMillis = 30_000;
 /** How long the sender waits for the client to subscribe. */
@@ -62,6 +61,9 @@ export class SnapshotSender {
     const { accountClient, ackSubject } = this.#deps;
     this.#acks = accountClient.subscribe(`${ackSubject}.>`, {
       deliver: () => {
+        if (this.#inFlight > 0 && !this.#isChunkLate && !this.#hasEnded) {
+          this.#awaitAck();
+        }
         this.#inFlight = Math.max(0, this.#inFlight - 1);
         this.#pump();
       },
@@ -168,11 +170,15 @@ export class SnapshotSender {
     accountClient.publish(deliverSubject, chunk, {
       reply: `${ackSubject}.${chunk.length}.${this.#sent}`,
     });
+    this.#awaitAck();
+    return true;
+  }
+
+  #awaitAck(): void {
     this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#deps.timers.after(ackTimeoutMillis, () =>
+    this.#timer = afterChunkTimeout(this.#deps, () =>
       this.#end("no flow response", statusHeaders.noFlow),
     );
-    return true;
   }
 
   #end(failure: string | null, headers: string): void {

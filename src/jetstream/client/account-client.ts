@@ -19,8 +19,8 @@ export interface AccountClient {
   readonly linkReads: number;
   /** Changes with each start of the server. */
   readonly serverId: string;
-  /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
-  linkBacklogMillis(origin: PassingMessage["origin"]): number;
+  /** For how long messages have been queued on the link that an earlier message came from, or on any link, while its bytes keep arriving. */
+  linkBacklogMillis(origin: PassingMessage["origin"] | "longest"): number;
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
