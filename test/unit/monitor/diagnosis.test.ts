@@ -97,11 +97,8 @@ test("the certificate of every listener is checked", () => {
 
 test("a follower is lagging if it is behind by a second or by many entries, but not while it keeps up", () => {
   const stage = new Stage();
-  const progress = {
-    hasLeader: true,
-    committed: 0,
-    followers: [{ name: "b", isSilent: false, match: 0 }],
-  };
+  const follower = { name: "b", isSilent: false, lag: 0, lateMillis: 0 };
+  const progress = { hasLeader: true, followers: [follower] };
   const stream = {
     access: { account: "A", name: "S", config: {}, store: { state: {} } },
     offlineReason: "",
@@ -123,17 +120,13 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
     ],
   };
   stage.view.streams = jetStream as unknown as JetStreamView;
-  const after = (millis: number, committed: number, match: number): string => {
-    stage.now += millis;
-    Object.assign(progress, { committed, followers: [{ name: "b", isSilent: false, match }] });
+  const findings = (lag: number, lateMillis: number): string => {
+    Object.assign(follower, { lag, lateMillis });
     return stage.findings().join();
   };
-  expect(after(0, 10, 5)).toBe("");
-  expect(after(1000, 20, 15)).toBe("");
-  expect(after(999, 30, 15)).toBe("");
-  expect(after(1, 30, 15)).toBe("stream 'A > S': its replica on b is 15 entries behind");
-  expect(after(1, 30, 30)).toBe("");
-  expect(after(1, 1030, 30)).toContain("1000 entries behind");
+  expect(findings(15, 1000)).toBe("stream 'A > S': its replica on b is 15 entries behind");
+  expect(findings(999, 999)).toBe("");
+  expect(findings(1000, 0)).toContain("1000 entries behind");
 });
 
 test("a consumer at max_ack_pending is stalled only after ack_wait without progress", () => {

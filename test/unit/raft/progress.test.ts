@@ -38,3 +38,20 @@ test("the rejection of an append from an earlier term changes nothing", () => {
   progress.refused(0, 0);
   expect([progress.match, progress.next, progress.mode]).toEqual([10, 11, "replicating"]);
 });
+
+test.each([1, 15])(
+  "a follower that stays %d ticks behind is reported so at every tick, until it catches up",
+  (ticks) => {
+    const progress = matchedUpTo(0);
+    const seen = Array.from({ length: 100 }, (_, committed) => {
+      progress.timeAgainst(committed, 1);
+      progress.match = Math.max(0, committed - ticks);
+      progress.timeAgainst(committed, 0);
+      return progress.lateTicks;
+    });
+    expect(new Set(seen.slice(20))).toEqual(new Set([ticks]));
+    progress.match = 99;
+    progress.timeAgainst(99, 0);
+    expect(progress.lateTicks).toBe(0);
+  },
+);
