@@ -4,6 +4,8 @@
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
+export type { SnapshotPoint };
+
 export interface CommittedEntry {
   readonly index: number;
   /** Never modified, so the state may keep a reference. */

@@ -3,11 +3,11 @@
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type {
   CommittedEntry,
   ReplicatedState,
+  SnapshotPoint,
   SnapshotSource,
   SnapshotTarget,
 } from "../../replication/replicated-state.ts";

@@ -2,8 +2,7 @@
 // break, and the next transfer continues the same snapshot even if the state has changed since.
 
 import { concatBytes } from "../../base/bytes.ts";
-import type { SnapshotPoint } from "../../raft/entry.ts";
-import type { SnapshotSource } from "../../replication/replicated-state.ts";
+import type { SnapshotPoint, SnapshotSource } from "../../replication/replicated-state.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
 
 const pieceBytes = 64 * 1024;
