@@ -1,35 +1,35 @@
-// Implements HPKE in base mode (RFC 9180) with the X-Wing KEM, HKDF-SHA256 and AES-256-GCM, by combining Bun's built-in primitives.
-// Only Web Crypto, which is asynchronous, offers ML-KEM encapsulation.
+// Provides HPKE in base mode (RFC 9180) with the X-Wing KEM, HKDF-SHA256 and AES-256-GCM, through the `hpke` library. The library
+// cannot create X-Wing private keys on Bun, whose Web Crypto lacks SHAKE256, so the recipient's half of the KEM is implemented here.
 
 import {
-  createCipheriv,
-  createDecipheriv,
   createHash,
-  createHmac,
   createPrivateKey,
   createPublicKey,
   diffieHellman,
   type KeyObject,
   subtle,
 } from "node:crypto";
-import type { HpkeContext, XWing } from "../ports/crypto.ts";
+import type { CipherSuite, KEM, Key } from "hpke";
+import type { XWing } from "../ports/crypto.ts";
 
 const mlKem = "ML-KEM-768";
 const mlKemBytes = { seed: 64, publicKey: 1184, ciphertext: 1088 } as const;
-const tagBytes = 16;
+const exportedBytes = 32;
 
 /** The bytes that precede each raw key in its DER encoding. */
 const derPrefixes = {
   mlKemSeed: "3054020100300b060960864801650304040204428040",
-  mlKemPublic: "308204b2300b0609608648016503040402038204a100",
   x25519Secret: "302e020100300506032b656e04220420",
   x25519Public: "302a300506032b656e032100",
 } as const;
 
-/** "HPKE", followed by the identifiers of the KEM, the KDF and the cipher. */
-const suite: Buffer = Buffer.from("48504b45647a00010002", "hex");
 const combinerLabel: Buffer = Buffer.from("5c2e2f2f5e5c", "hex");
-const empty: Uint8Array = new Uint8Array(0);
+/** Stands for the private key in calls of the library, which only passes it on to `Decap`. */
+const keyHandle: Key = {
+  algorithm: { name: "MLKEM768-X25519" },
+  extractable: false,
+  type: "private",
+};
 
 function der(kind: keyof typeof derPrefixes, key: Uint8Array): Buffer<ArrayBuffer> {
   return Buffer.concat([Buffer.from(derPrefixes[kind], "hex"), key]);
@@ -50,45 +50,22 @@ function exchange(own: KeyObject, peer: Uint8Array): Uint8Array {
   return diffieHellman({ privateKey: own, publicKey });
 }
 
-function extract(salt: Uint8Array, label: string, input: Uint8Array): Uint8Array {
-  const hmac = createHmac("sha256", salt).update("HPKE-v1").update(suite);
-  return hmac.update(label).update(input).digest();
+async function decapsulate(secret: Uint8Array, encapsulated: Uint8Array): Promise<Uint8Array> {
+  const pkcs8 = der("mlKemSeed", secret.subarray(0, mlKemBytes.seed));
+  const key = await subtle.importKey("pkcs8", pkcs8, mlKem, false, ["decapsulateBits"]);
+  const ciphertext = Buffer.from(encapsulated.subarray(0, mlKemBytes.ciphertext));
+  const sharedKey = new Uint8Array(await subtle.decapsulateBits(mlKem, key, ciphertext));
+  const own = privateKey("x25519Secret", secret.subarray(mlKemBytes.seed));
+  const peer = encapsulated.subarray(mlKemBytes.ciphertext);
+  const parts = [sharedKey, exchange(own, peer), peer, rawPublicKey(own, 32), combinerLabel];
+  return new Uint8Array(createHash("sha3-256").update(Buffer.concat(parts)).digest());
 }
 
-/** `length` is at most 32 bytes, which is one HKDF block. */
-function expand(key: Uint8Array, label: string, info: Uint8Array, length: number): Uint8Array {
-  const hmac = createHmac("sha256", key).update(Uint8Array.of(0, length)).update("HPKE-v1");
-  hmac.update(suite).update(label).update(info).update(Uint8Array.of(1));
-  return hmac.digest().subarray(0, length);
-}
-
-/** `parts` are the ML-KEM secret, the X25519 secret, the ephemeral X25519 key and the recipient's X25519 key. */
-function contextOf(parts: readonly Uint8Array[], info: Uint8Array): HpkeContext {
-  const shared = createHash("sha3-256").update(Buffer.concat(parts)).update(combinerLabel).digest();
-  const secret = extract(shared, "secret", empty);
-  const schedule = Buffer.concat([
-    Uint8Array.of(0),
-    extract(empty, "psk_id_hash", empty),
-    extract(empty, "info_hash", info),
-  ]);
-  const key = expand(secret, "key", schedule, 32);
-  const nonce = expand(secret, "base_nonce", schedule, 12);
-  return {
-    exportSecret: (label) => expand(expand(secret, "exp", schedule, 32), "sec", label, 32),
-    seal(associated, bytes) {
-      const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(associated);
-      return Buffer.concat([cipher.update(bytes), cipher.final(), cipher.getAuthTag()]);
-    },
-    open(associated, sealed) {
-      try {
-        const cipher = createDecipheriv("aes-256-gcm", key, nonce, { authTagLength: tagBytes });
-        cipher.setAAD(associated).setAuthTag(sealed.subarray(-tagBytes));
-        return Buffer.concat([cipher.update(sealed.subarray(0, -tagBytes)), cipher.final()]);
-      } catch {
-        return null;
-      }
-    },
-  };
+/** The library is loaded on first use, because few servers need it. */
+async function suiteWith(overrides: Partial<KEM> = {}): Promise<CipherSuite> {
+  const hpke = await import("hpke");
+  const kem = (): KEM => ({ ...hpke.KEM_MLKEM768_X25519(), ...overrides });
+  return new hpke.CipherSuite(kem, hpke.KDF_HKDF_SHA256, hpke.AEAD_AES_256_GCM);
 }
 
 export const bunXWing: XWing = {
@@ -100,17 +77,15 @@ export const bunXWing: XWing = {
     ]);
   },
 
-  async sender(recipient, info, ephemeralSecret) {
+  async sender(recipient, info) {
+    const suite = await suiteWith();
     try {
-      const spki = der("mlKemPublic", recipient.subarray(0, mlKemBytes.publicKey));
-      const key = await subtle.importKey("spki", spki, mlKem, false, ["encapsulateBits"]);
-      const { sharedKey, ciphertext } = await subtle.encapsulateBits(mlKem, key);
-      const own = privateKey("x25519Secret", ephemeralSecret);
-      const ephemeral = rawPublicKey(own, 32);
-      const peer = recipient.subarray(mlKemBytes.publicKey);
+      const key = await suite.DeserializePublicKey(recipient);
+      const { encapsulatedSecret, ctx } = await suite.SetupSender(key, { info });
       return {
-        encapsulated: Buffer.concat([new Uint8Array(ciphertext), ephemeral]),
-        context: contextOf([new Uint8Array(sharedKey), exchange(own, peer), ephemeral, peer], info),
+        encapsulated: encapsulatedSecret,
+        exportSecret: (label) => ctx.Export(label, exportedBytes),
+        seal: (associated, bytes) => ctx.Seal(bytes, associated),
       };
     } catch {
       return null;
@@ -118,14 +93,13 @@ export const bunXWing: XWing = {
   },
 
   async recipient(secret, info, encapsulated) {
+    const suite = await suiteWith({ Decap: (bytes) => decapsulate(secret, bytes) });
     try {
-      const pkcs8 = der("mlKemSeed", secret.subarray(0, mlKemBytes.seed));
-      const key = await subtle.importKey("pkcs8", pkcs8, mlKem, false, ["decapsulateBits"]);
-      const ciphertext = Buffer.from(encapsulated.subarray(0, mlKemBytes.ciphertext));
-      const sharedKey = new Uint8Array(await subtle.decapsulateBits(mlKem, key, ciphertext));
-      const own = privateKey("x25519Secret", secret.subarray(mlKemBytes.seed));
-      const peer = encapsulated.subarray(mlKemBytes.ciphertext);
-      return contextOf([sharedKey, exchange(own, peer), peer, rawPublicKey(own, 32)], info);
+      const context = await suite.SetupRecipient(keyHandle, encapsulated, { info });
+      return {
+        exportSecret: (label) => context.Export(label, exportedBytes),
+        open: (associated, sealed) => context.Open(sealed, associated).catch(() => null),
+      };
     } catch {
       return null;
     }

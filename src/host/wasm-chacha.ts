@@ -13,7 +13,7 @@ const extendedNonceBytes = 24;
 const [keyAt, counterAt, nonceAt] = [16, 48, 52];
 const constants: Uint8Array = utf8Bytes("expand 32-byte k");
 
-interface CipherExports {
+export interface CipherExports {
   stateStart(): number;
   windowStart(): number;
   windowBytes(): number;

@@ -58,25 +58,27 @@ export interface MlDsa {
 /** The keys for a single message. `seal` must be called at most once, because the nonce is fixed. */
 export interface HpkeContext {
   /** Returns 32 bytes that only the two parties know. */
-  exportSecret(label: Uint8Array): Uint8Array;
-  seal(associated: Uint8Array, bytes: Uint8Array): Uint8Array;
-  open(associated: Uint8Array, sealed: Uint8Array): Uint8Array | null;
+  exportSecret(label: Uint8Array): Promise<Uint8Array>;
+}
+
+export interface HpkeSender extends HpkeContext {
+  readonly encapsulated: Uint8Array;
+  seal(associated: Uint8Array, bytes: Uint8Array): Promise<Uint8Array>;
+}
+
+export interface HpkeRecipient extends HpkeContext {
+  open(associated: Uint8Array, sealed: Uint8Array): Promise<Uint8Array | null>;
 }
 
 /** HPKE with X-Wing (ML-KEM-768 and X25519). A secret is 96 random bytes. A malformed key or encapsulation results in null. */
 export interface XWing {
   publicKey(secret: Uint8Array): Uint8Array;
-  /** `ephemeralSecret` is 32 random bytes. */
-  sender(
-    recipient: Uint8Array,
-    info: Uint8Array,
-    ephemeralSecret: Uint8Array,
-  ): Promise<{ readonly encapsulated: Uint8Array; readonly context: HpkeContext } | null>;
+  sender(recipient: Uint8Array, info: Uint8Array): Promise<HpkeSender | null>;
   recipient(
     secret: Uint8Array,
     info: Uint8Array,
     encapsulated: Uint8Array,
-  ): Promise<HpkeContext | null>;
+  ): Promise<HpkeRecipient | null>;
 }
 
 /** NaCl boxes (X25519, XSalsa20-Poly1305). Keys are 32 bytes and nonces 24 bytes. */

@@ -16,7 +16,6 @@ export class XWingBox {
   readonly publicKey: string;
   readonly #crypto: Crypto;
   readonly #xWing: XWing;
-  readonly #random: Pick<Random, "bytes">;
   readonly #secret: Uint8Array;
   readonly #signingSeed: Uint8Array;
   readonly #own: XWingNkey;
@@ -25,7 +24,6 @@ export class XWingBox {
   constructor(crypto: Crypto, xWing: XWing, random: Pick<Random, "bytes">) {
     this.#crypto = crypto;
     this.#xWing = xWing;
-    this.#random = random;
     this.#secret = random.bytes(96);
     this.#signingSeed = random.bytes(32);
     const signingKey = crypto.mlDsa.publicKey(algorithm, this.#signingSeed);
@@ -37,9 +35,7 @@ export class XWingBox {
   /** Resolves to null if the recipient is not a valid X-Wing xkey. */
   async seal(bytes: Uint8Array, recipient: string): Promise<Uint8Array | null> {
     const peer = decodeXWingNkey(recipient);
-    const sender =
-      peer &&
-      (await this.#xWing.sender(peer.kemKey, this.#info(this.#own, peer), this.#random.bytes(32)));
+    const sender = peer && (await this.#xWing.sender(peer.kemKey, this.#info(this.#own, peer)));
     if (sender === null) {
       return null;
     }
@@ -47,10 +43,10 @@ export class XWingBox {
       algorithm,
       this.#signingSeed,
       signatureContext,
-      this.#signedBytes(sender.context, bytes),
+      await this.#signedBytes(sender, bytes),
     );
     const head = concatBytes([versionPrefix, sender.encapsulated]);
-    return concatBytes([head, sender.context.seal(head, concatBytes([signature, bytes]))]);
+    return concatBytes([head, await sender.seal(head, concatBytes([signature, bytes]))]);
   }
 
   /** Resolves to null unless the sender encrypted and signed the message for this key. */
@@ -64,7 +60,7 @@ export class XWingBox {
     const info = this.#info(peer, this.#own);
     const encapsulated = head.subarray(versionPrefix.length);
     const context = await this.#xWing.recipient(this.#secret, info, encapsulated);
-    const inner = context?.open(head, sealed.subarray(headBytes));
+    const inner = await context?.open(head, sealed.subarray(headBytes));
     if (!(context && inner)) {
       return null;
     }
@@ -72,7 +68,7 @@ export class XWingBox {
     const isSigned = await this.#crypto.mlDsa.verifyInContext(
       { algorithm, key: peer.signingKey },
       signatureContext,
-      this.#signedBytes(context, bytes),
+      await this.#signedBytes(context, bytes),
       inner.subarray(0, signatureBytes),
     );
     return isSigned ? bytes : null;
@@ -85,8 +81,8 @@ export class XWingBox {
   }
 
   /** Binds the signature to this encryption, so that the recipient cannot forward it as the sender's. */
-  #signedBytes(context: HpkeContext, bytes: Uint8Array): Uint8Array {
-    const binding = context.exportSecret(utf8Bytes("NATS nkeys xkv2 auth v1"));
+  async #signedBytes(context: HpkeContext, bytes: Uint8Array): Promise<Uint8Array> {
+    const binding = await context.exportSecret(utf8Bytes("NATS nkeys xkv2 auth v1"));
     return concatBytes([binding, this.#crypto.sha256(bytes)]);
   }
 }

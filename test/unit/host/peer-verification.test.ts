@@ -135,6 +135,11 @@ const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>>
   "only its intermediate CA trusted": [peer({ issuer: issuing }), issuing],
   'the usage "any"': [peer(any), root],
   'the usage "any" below an intermediate CA': [peer({ ...any, issuer: issuing }), root],
+  'the usage "any" and an empty subject': [peer({ ...any, subject: null }), root],
+  'the usage "any" and the longest path allowed': [
+    peer({ ...any, issuer: ca({ subject: "below", issuer: ca({ maxPathLength: 1 }) }) }),
+    root,
+  ],
   'a CA with the usage "any"': [peer({ issuer: ca(any) }), root],
 };
 const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, text: string]>> = {
