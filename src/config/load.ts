@@ -36,12 +36,7 @@ export interface LoadedOptions {
   readonly namesClientAddress: boolean;
 }
 
-/** Throws ConfigError with one line per problem, warnings first. */
-export function loadOptions(path: string, ports: ConfigPorts): LoadedOptions {
-  return atOnce(readFile(path, ports));
-}
-
-/** Like `loadOptions`, for a text. Included files are resolved relative to `path`. */
+/** Throws ConfigError with one line per problem, warnings first. Included files are resolved relative to `path`. */
 export function loadOptionsFromText(text: string, path: string, ports: ConfigPorts): LoadedOptions {
   const parsing = parseText({ path, text }, new ConfigSources(ports.disk, ports.environment));
   return atOnce(decoded(path, parsing, ports));

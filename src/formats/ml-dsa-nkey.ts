@@ -82,10 +82,6 @@ export function decodeMlDsaNkey(text: string): MlDsaNkey | null {
   return decode("key", text);
 }
 
-export function encodeMlDsaSeed({ role, algorithm, seed }: MlDsaSeed): string {
-  return encode("seed", role, algorithm, seed);
-}
-
 export function decodeMlDsaSeed(text: string): MlDsaSeed | null {
   const decoded = decode("seed", text);
   return decoded && { role: decoded.role, algorithm: decoded.algorithm, seed: decoded.key };

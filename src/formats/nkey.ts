@@ -58,13 +58,7 @@ export function isPostQuantumNkey(text: string): boolean {
   return /^S?[ACNOUX]PQ[235W][A-Z2-7]{50}/.test(text);
 }
 
-/** The seed's own prefix takes five bits, and its role's prefix the next eight. */
-export function encodeNkeySeed(role: NkeyRole, seed: Uint8Array): string {
-  const prefix = rolePrefixes[role];
-  return encodeNkeyPayload(Uint8Array.of(seedPrefix | (prefix >> 5), (prefix & 31) << 3, ...seed));
-}
-
-/** Returns null if the text is not a seed. */
+/** Returns null if the text is not a seed. The seed's own prefix takes five bits, and its role's prefix the next eight. */
 export function decodeNkeySeed(text: string): NkeySeed | null {
   const raw = decodeNkeyPayload(text);
   const [first = 0, second = 0] = raw ?? [];

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { ConfigError } from "../../src/config/config-error.ts";
-import { loadOptions } from "../../src/config/load.ts";
+import { loadOptionsFromText } from "../../src/config/load.ts";
 import { BunCrypto } from "../../src/host/bun-crypto.ts";
 import { BunDisk } from "../../src/host/bun-disk.ts";
 import { environment, files, texts } from "./config-cases.ts";
@@ -84,7 +84,7 @@ function readHere(): string {
       environment: (variable: string) => environment[variable],
       crypto: new BunCrypto(),
     };
-    const { options, warnings } = loadOptions(name, ports);
+    const { options, warnings } = loadOptionsFromText(ports.disk.readText(name), name, ports);
     return warnings.length > 0 ? sorted(warnings.join("\n")) : `valid (${options.configDigest})`;
   } catch (error) {
     if (error instanceof ConfigError) {

@@ -3,7 +3,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import fc from "fast-check";
 import { ConfigError } from "../../src/config/config-error.ts";
-import { type ConfigPorts, loadOptions } from "../../src/config/load.ts";
+import { type ConfigPorts, loadOptionsFromText } from "../../src/config/load.ts";
 import { checkConfig } from "../../src/config/report/check.ts";
 import { formatConfig } from "../../src/config/report/show.ts";
 import { Cursor } from "../../src/config/syntax/cursor.ts";
@@ -28,7 +28,9 @@ function portsFor(text: string): ConfigPorts {
 
 /** Returns the error message, or null if the configuration was accepted. */
 function outcome(text: string): string | null {
-  return refusalOf(() => validateOptions(loadOptions(fileName, portsFor(text)).options));
+  return refusalOf(() =>
+    validateOptions(loadOptionsFromText(text, fileName, portsFor(text)).options),
+  );
 }
 
 function refusalOf(work: () => unknown): string | null {

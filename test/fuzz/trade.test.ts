@@ -9,7 +9,7 @@ import { readAccountClaims } from "../../src/auth/jwt/account-claims.ts";
 import { definitionAt } from "../../src/auth/jwt/account-definition.ts";
 import { decodeJwt, type Jwt } from "../../src/auth/jwt/jwt.ts";
 import type { AccountOptions } from "../../src/config/options/options.ts";
-import { encodeNkeySeed } from "../../src/formats/nkey.ts";
+import { encodeNkeySeed } from "../support/nkey-seeds.ts";
 import { scaled, seedOr } from "../support/seeds.ts";
 import { signToken } from "../support/tokens.ts";
 import { TestCrypto } from "../unit/auth/test-crypto.ts";

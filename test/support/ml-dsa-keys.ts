@@ -1,16 +1,12 @@
 // Derives ML-DSA nkeys from fixed seeds, and signs nonces and JWTs with them.
 
 import { XWingBox } from "../../src/auth/callout/x-wing-box.ts";
-import {
-  encodeMlDsaNkey,
-  encodeMlDsaSeed,
-  type MlDsaSeed,
-  nkeyIdOf,
-} from "../../src/formats/ml-dsa-nkey.ts";
+import { encodeMlDsaNkey, type MlDsaSeed, nkeyIdOf } from "../../src/formats/ml-dsa-nkey.ts";
 import { BunCrypto } from "../../src/host/bun-crypto.ts";
 import { bunMlDsa } from "../../src/host/bun-ml-dsa.ts";
 import { bunXWing } from "../../src/host/bun-x-wing.ts";
 import type { MlDsaAlgorithm } from "../../src/ports/crypto.ts";
+import { encodeMlDsaSeed } from "./nkey-seeds.ts";
 
 function encoded(bytes: Uint8Array | string): string {
   return Buffer.from(bytes).toString("base64url");

@@ -91,12 +91,8 @@ export class ConnectionRegistry {
   }
 
   /** Oldest first. */
-  get open(): Iterable<OpenConnection> {
+  get open(): ReadonlySet<OpenConnection> {
     return this.#open;
-  }
-
-  get openCount(): number {
-    return this.#open.size;
   }
 
   /** The connections to other servers, oldest first. */

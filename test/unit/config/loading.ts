@@ -7,7 +7,7 @@ import {
   type ConfigPorts,
   configure,
   type LoadedOptions,
-  loadOptions,
+  loadOptionsFromText,
 } from "../../../src/config/load.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { ConfigDisk } from "../../../src/config/syntax/include.ts";
@@ -52,7 +52,7 @@ export function load(
   text: string,
   environment: Readonly<Record<string, string>> = {},
 ): LoadedOptions {
-  return loadOptions(fileName, memoryPorts({ [fileName]: text }, environment));
+  return loadOptionsFromText(text, fileName, memoryPorts({ [fileName]: text }, environment));
 }
 
 export function optionsOf(text: string): Options {

@@ -4,12 +4,12 @@ import fc from "fast-check";
 import {
   decodeNkeySeed,
   decodePublicNkey,
-  encodeNkeySeed,
   encodePublicNkey,
   isPublicNkey,
   type NkeyRole,
 } from "../../../src/formats/nkey.ts";
 import { signatureError } from "../../../src/formats/nonce-signature.ts";
+import { encodeNkeySeed } from "../../support/nkey-seeds.ts";
 import { TestCrypto } from "../auth/test-crypto.ts";
 
 const crypto = new TestCrypto();

@@ -68,13 +68,13 @@ describe("two servers linked by a custom protocol", () => {
     await subscriber.until("PONG\r\n");
     publisher.send("PUB news 5\r\nhello\r\n");
     await subscriber.until("MSG news 1 5\r\nhello\r\n");
-    expect([near, far].map(({ broker }) => broker.connections.openCount)).toEqual([2, 2]);
+    expect([near, far].map(({ broker }) => broker.connections.open.size)).toEqual([2, 2]);
     expect([await connectionsOf(near), await connectionsOf(far)]).toEqual([1, 1]);
     listener.stop();
     near.lameDuck();
     await within("the end of lame duck", near.whenStopped);
-    await waitUntil("the end of the link", () => far.broker.connections.openCount === 1);
+    await waitUntil("the end of the link", () => far.broker.connections.open.size === 1);
     await far.stop();
-    expect(far.broker.connections.openCount).toBe(0);
+    expect(far.broker.connections.open.size).toBe(0);
   }, 20_000);
 });

@@ -72,7 +72,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     const client = judged(rig);
     rig.time.advance(timeoutMillis + 60_000);
     expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
   });
 
   test("has only the rest of the authentication timeout for the check", () => {

@@ -155,7 +155,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     client.say("SUB a q 1\r\nUNSUB 1 5\r\nPUB a 2\r\nhi\r\n");
     client.socket.hangUp();
     rig.time.turn();
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
     expect(rig.fabric.totals().subscriptions).toBe(0);
     const [record] = rig.broker.connections.closed();
     expect(record).toMatchObject({
@@ -206,7 +206,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     client.socket.room = 4;
     expect(client.say("PUB a 5\r\nhello\r\nFOO\r\n")).toBe("MSG ");
     expect(client.socket.isShutDown).toBeFalse();
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
     client.socket.makeRoom(1000);
     expect(client.hear()).toBe("a 1 5\r\nhello\r\n-ERR 'Unknown Protocol Operation'\r\n");
     expect(client.socket.isShutDown).toBeTrue();
@@ -264,7 +264,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
       }
     }
     rig.time.advance(100);
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
     expect(rig.fabric.totals().subscriptions).toBe(0);
     expect(rig.fabric.memoryStatistics().outboxBytes).toBe(0);
   });

@@ -121,7 +121,7 @@ describe.each(fabrics)("a server behind proxies over %s", (_name, makeFabric) =>
     const rig = openRig(makeFabric, { proxyProtocol: true });
     expect(rig.client("in-process").info).toContain('"client_ip":"127.0.0.1"');
     rig.time.advance(10_000);
-    expect(rig.broker.connections.openCount).toBe(1);
+    expect(rig.broker.connections.open.size).toBe(1);
   });
 
   test("accepts clients without a header", () => {
@@ -130,7 +130,7 @@ describe.each(fabrics)("a server behind proxies over %s", (_name, makeFabric) =>
     client.connect();
     expect(client.say("PING\r\n")).toBe("PONG\r\n");
     rig.time.advance(10_000);
-    expect(rig.broker.connections.openCount).toBe(1);
+    expect(rig.broker.connections.open.size).toBe(1);
   });
 
   test("closes clients whose header is invalid or late", () => {
@@ -139,9 +139,9 @@ describe.each(fabrics)("a server behind proxies over %s", (_name, makeFabric) =>
     const silent = new FakeSocket();
     silent.handlers = rig.broker.accept(silent);
     rig.time.advance(4900);
-    expect(rig.broker.connections.openCount).toBe(1);
+    expect(rig.broker.connections.open.size).toBe(1);
     rig.time.advance(200);
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
     expect(rig.broker.connections.closed().map((record) => record.reason)).toEqual([
       "Protocol Violation",
       "Protocol Violation",

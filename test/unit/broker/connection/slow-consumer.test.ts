@@ -64,7 +64,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.publisher.hear()).toBe("PONG\r\n");
     expect(scene.publisher.socket.isPaused).toBeFalse();
     expect(scene.slow.socket.take().length).toBeGreaterThan(held * body.length);
-    expect(scene.rig.broker.connections.openCount).toBe(3);
+    expect(scene.rig.broker.connections.open.size).toBe(3);
   });
 
   test("that reads nothing stalls publishers only briefly", () => {
@@ -179,7 +179,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       scene.rig.time.advance(stuckGraceMillis - 5);
     }
     expect(sent * body.length).toBeLessThan(maxPauseBytes + 2 * body.length);
-    expect(scene.rig.broker.connections.openCount).toBe(3);
+    expect(scene.rig.broker.connections.open.size).toBe(3);
   });
 
   test("is not disconnected for a short pause, however small max_pending is", () => {
@@ -204,7 +204,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       }
     }
     expect(scene.slow.socket.isEnded).toBeFalse();
-    expect(scene.rig.broker.connections.openCount).toBe(3);
+    expect(scene.rig.broker.connections.open.size).toBe(3);
   });
 
   test("that is the only receiver survives a long pause, but does not stall its publisher for longer", () => {
@@ -296,7 +296,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     scene.publisher.socket.hangUp();
     scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
     scene.rig.time.advance(100);
-    expect(scene.rig.broker.connections.openCount).toBe(2);
+    expect(scene.rig.broker.connections.open.size).toBe(2);
     expect(scene.rig.broker.slowConsumers.blockedCount).toBe(0);
   });
 

@@ -276,7 +276,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     client.connect({ user: "h", pass: slowPassword });
     client.socket.hangUp();
     await rig.crypto.finishBcrypt();
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
   });
 
   test("is not needed for the no_auth_user, which may start with any op", () => {

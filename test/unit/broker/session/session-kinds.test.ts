@@ -62,9 +62,9 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
     // The session does not count towards the client limit, so one client can still connect and a lower limit does not close it.
     expect(rig.client().say("PING\r\n")).toBe("PONG\r\n");
     rig.broker.applyLimits({ ...rig.broker.limits, maxConnections: 1 });
-    expect(connections.openCount).toBe(2);
+    expect(connections.open.size).toBe(2);
     peer.socket.hangUp();
-    expect(connections.openCount).toBe(1);
+    expect(connections.open.size).toBe(1);
     expect(connections.closed()).toMatchObject([{ id: 1, name: "lines" }]);
   });
 
@@ -131,7 +131,7 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
     lameDuck.begin();
     rig.time.advance(200);
     expect(peer.socket.endReason).toBe("Server Shutdown");
-    expect(rig.broker.connections.openCount).toBe(0);
+    expect(rig.broker.connections.open.size).toBe(0);
   });
 
   test("ends when its account is removed, at run time or by a reload", () => {

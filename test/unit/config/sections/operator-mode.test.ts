@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator } from "@nats-io/nkeys";
-import { loadOptions } from "../../../../src/config/load.ts";
+import { loadOptionsFromText } from "../../../../src/config/load.ts";
 import type { OperatorModeOptions } from "../../../../src/config/options/operator-mode-options.ts";
 import { errorOf, fileName, load, memoryPorts, optionsOf } from "../loading.ts";
 
@@ -17,7 +17,11 @@ describe("an operator", () => {
       [fileName]: "operators: [ eyJhZ.b.c, op.jwt ]\nresolver: MEM\n",
       "op.jwt": framed,
     };
-    const { operatorMode } = loadOptions(fileName, memoryPorts(files)).options;
+    const { operatorMode } = loadOptionsFromText(
+      files[fileName],
+      fileName,
+      memoryPorts(files),
+    ).options;
     expect(operatorMode?.operators).toEqual(["eyJhZ.b.c", "eyJhY.x-1.y_2"]);
     expect(errorOf("operator: none.jwt")).toMatch(/error parsing operator JWT: open none.jwt/);
   });
