@@ -13,8 +13,8 @@ import type { StreamDeps } from "../../../../src/jetstream/stream/stream-deps.ts
 import type { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { endFollowing, entriesOf } from "../../../support/jetstream/replica-gate.ts";
 import { ConsumerRig, seconds } from "../consumer/consumer-rig.ts";
-import { FeatureRig, type Headers } from "../stream/feature-rig.ts";
 import { OriginTwin } from "../stream/origin-twin.ts";
+import { AccountRig, type Headers } from "../stream/stream-rig.ts";
 
 const origin: StreamSourceConfig = {
   name: "O",
@@ -42,7 +42,7 @@ function replicaOf(former: Stream, deps: StreamDeps, time: SimulatedTime): Strea
 }
 
 /** Stops the stream, and lets one that followed its entries take its place. */
-function takeOver(rig: FeatureRig, former: Stream): Stream {
+function takeOver(rig: AccountRig, former: Stream): Stream {
   const { time } = rig;
   const openOrigins = (): MemoryJournal =>
     new MemoryJournal({
@@ -63,8 +63,8 @@ function takeOver(rig: FeatureRig, former: Stream): Stream {
   return stream;
 }
 
-function sourcing(config: Partial<StreamConfig>): [FeatureRig, OriginTwin, Stream] {
-  const rig = new FeatureRig();
+function sourcing(config: Partial<StreamConfig>): [AccountRig, OriginTwin, Stream] {
+  const rig = new AccountRig();
   const twin = new OriginTwin(rig);
   twin.identity = "one";
   twin.lastSequence = 100;
@@ -123,10 +123,10 @@ test("a mirror of a re-created origin appends after its existing messages", () =
 });
 
 test("a schedule fires once across leader changes", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({ allowSchedules: true, allowMessageTtl: true, allowRollup: true });
   const at = new Date(rig.time.wallMillis() + 10_000).toISOString();
-  rig.publish("s.plan", { "Nats-Schedule": `@at ${at}`, "Nats-Schedule-Target": "s.out" }, "now");
+  rig.repliesTo("s.plan", { "Nats-Schedule": `@at ${at}`, "Nats-Schedule-Target": "s.out" }, "now");
   const next = takeOver(rig, stream);
   rig.time.advance(20_000);
   expect(rig.stored(next).map(({ subject, body }) => [subject, body])).toEqual([["s.out", "now"]]);
@@ -134,7 +134,7 @@ test("a schedule fires once across leader changes", () => {
 });
 
 test("a fast batch resumes after its stored messages, and the publisher is told the position", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({ allowBatched: true });
   const heard: string[] = [];
   const decoder = new TextDecoder();
@@ -158,10 +158,10 @@ test("a fast batch resumes after its stored messages, and the publisher is told 
 });
 
 test("an incomplete atomic batch is discarded, and the publisher gets an error when it continues", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({ allowAtomic: true });
   const send = (sequence: number, more: Headers = {}): readonly string[] =>
-    rig.publish("s.a", { "Nats-Batch-Id": "b", "Nats-Batch-Sequence": `${sequence}`, ...more });
+    rig.repliesTo("s.a", { "Nats-Batch-Id": "b", "Nats-Batch-Sequence": `${sequence}`, ...more });
   send(1);
   send(2);
   const next = takeOver(rig, stream);

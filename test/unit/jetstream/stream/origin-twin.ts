@@ -4,7 +4,7 @@
 import { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { headerBlock, headerValue } from "../../../../src/protocol/headers.ts";
-import type { FeatureRig, Headers } from "./feature-rig.ts";
+import type { AccountRig, Headers } from "./stream-rig.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -46,9 +46,9 @@ export class OriginTwin {
   identity = "";
   lastSequence = 0;
   isSilent = false;
-  readonly #rig: FeatureRig;
+  readonly #rig: AccountRig;
 
-  constructor(rig: FeatureRig, api = "$JS.API") {
+  constructor(rig: AccountRig, api = "$JS.API") {
     this.#rig = rig;
     rig.client.subscribe(`${api}.CONSUMER.>`, {
       deliver: (message) => this.#answer(message.keep()),

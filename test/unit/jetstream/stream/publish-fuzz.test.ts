@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { natsHeaderNames } from "../../../../src/jetstream/stream/publish/nats-headers.ts";
 import { scaled } from "../../../support/seeds.ts";
-import { FeatureRig } from "./feature-rig.ts";
+import { AccountRig } from "./stream-rig.ts";
 
 const rounds = scaled(3000);
 const values = [
@@ -33,7 +33,7 @@ const values = [
 ];
 
 test("a publish with arbitrary headers is answered or stored, and never throws", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   let seed = 99;
   const below = (bound: number): number => {
     seed = (Math.imul(seed, 1_103_515_245) + 12_345) & 0x7fffffff;
@@ -63,7 +63,7 @@ test("a publish with arbitrary headers is answered or stored, and never throws",
     const stream = names[below(names.length)] ?? "";
     const subject = `${stream.toLowerCase()}.${below(3)}`;
     const reply = below(10) === 0 ? `x.id.${below(3)}.ok.${below(3)}.${below(6)}.$FI` : "";
-    answers += rig.send(subject, headers, "x".repeat(below(3)), reply).length;
+    answers += rig.repliesTo(subject, headers, "x".repeat(below(3)), reply).length;
     if (round % 50 === 0) {
       rig.time.advance(below(2000));
     }

@@ -1,5 +1,5 @@
-// Provides a test rig for one stream in one account of the plain fabric, with a client that publishes and collects the responses.
-// The test advances the time and controls when the memory store reports durability.
+// Provides the test rigs for streams: real streams in one account of the plain fabric, with a client that publishes and collects
+// the responses. The test advances the time.
 
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import type { TextBytes } from "../../../../src/base/text-bytes.ts";
@@ -15,13 +15,15 @@ import {
   type StreamBudget,
 } from "../../../../src/jetstream/resources.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
-import type { SubjectTotals } from "../../../../src/jetstream/store/message-store.ts";
+import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
+import type { MessageStore, SubjectTotals } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { UnreadableError } from "../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import {
+  type BatchTotals,
   defaultStreamSettings,
   type StreamDeps,
   type StreamSettings,
@@ -181,36 +183,30 @@ export class BreakableStore extends MemoryStore {
 /** The interval at which interest changes are reported. */
 const turnMillis = 50;
 
-export class StreamRig {
+/** An account in which a test opens streams. Their writes become durable at the end of each turn. */
+export class AccountRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
   readonly accountClient: RoutingClient;
-  readonly store: BreakableStore;
   readonly failures: string[] = [];
-  /** The messages and bytes reported to the budget. */
-  readonly usage: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
-  /** The account has no limits until a test sets them. */
-  readonly account: AccountResources = new AccountResources(
-    new ServerResources({ memory: Infinity, file: Infinity }, silentLog, this.time),
-    noAccountLimits,
-  );
-  readonly budget: StreamBudget;
-  /** While set, nothing becomes durable. */
-  isHolding = false;
-  readonly settings: StreamSettings;
-  stream: Stream;
+  /** The id and reason of each abandoned batch. */
+  readonly abandoned: string[] = [];
+  readonly warnings: string[] = [];
+  readonly batchTotals: BatchTotals = { atomic: 0, fast: 0 };
   readonly interests: InterestFeed;
   readonly #fabric: PlainFabric;
   readonly #router: Router;
+  readonly #stores: MemoryStores = new MemoryStores({
+    wake: () => this.time.endOfTurn(() => this.#stores.commitTurn()),
+  });
   #inbox = 0;
 
-  constructor(config: Partial<StreamConfig> = {}, settings: Partial<StreamSettings> = {}) {
+  constructor() {
     const fabric = new PlainFabric(1);
     this.#fabric = fabric;
     this.#router = new Router(fabric);
     const interests = new InterestFeed(fabric, () => undefined);
     this.interests = interests;
-    this.time.every(turnMillis, () => interests.turnEnded());
     const forwarder = {
       fabric,
       interests,
@@ -223,62 +219,56 @@ export class StreamRig {
     const account = fabric.openAccount();
     this.client = new InternalClient(forwarder, account);
     this.accountClient = new RoutingClient(forwarder, account);
-    const whole = { ...plainConfig, ...config };
-    this.store = new BreakableStore({
-      firstSequence: whole.firstSequence,
-      cost: whole.storage,
-      onWritten: () => this.time.endOfTurn(() => this.#settle()),
-    });
-    this.budget = this.account.budgetFor(whole.storage);
-    this.settings = { ...defaultStreamSettings, ...settings };
-    this.stream = this.open(whole);
   }
 
-  /** Opens a new stream on the same store, as after a restart. */
-  open(config: Partial<StreamConfig>): Stream {
-    this.stream?.stop();
-    const whole = { ...plainConfig, ...config };
-    this.stream = followed(this.deps(whole));
-    this.stream.start();
-    return this.stream;
+  /** Opens and starts a stream. If it was opened before, it recovers its stored messages. */
+  open(config: Partial<StreamConfig>, settings: Partial<StreamSettings> = {}): Stream {
+    return this.openWith(this.deps(config, settings));
   }
 
-  /** Returns the dependencies for a stream on this store. */
-  deps(whole: StreamConfig): StreamDeps {
+  openWith(deps: StreamDeps): Stream {
+    const stream = followed(deps);
+    stream.start();
+    return stream;
+  }
+
+  /** Returns the dependencies for a stream in this rig. */
+  deps(config: Partial<StreamConfig>, settings: Partial<StreamSettings> = {}): StreamDeps {
+    const { name, storage, firstSequence } = { ...plainConfig, ...config };
+    const location = { account: "A", stream: name };
+    const options = { storage, compression: "none", firstSequence, isAsync: false } as const;
+    return {
+      ...this.depsOn(this.#stores.openMessages(location, options), config),
+      settings: { ...defaultStreamSettings, ...settings },
+      openIds: (isWanted) => this.#stores.openIds(location, storage, isWanted),
+      openOrigins: () => this.#stores.openOrigins(location, "file"),
+      hashOf: (text) => `#${text.length}`,
+      batchTotals: this.batchTotals,
+    };
+  }
+
+  protected depsOn(store: MessageStore, config: Partial<StreamConfig>): StreamDeps {
+    const whole = { ...plainConfig, ...config };
+    const warn = (text: string): void => void this.warnings.push(text);
     return {
       location: { account: "A", stream: whole.name },
       config: whole,
       createdNanos: this.time.wallNanos(),
-      store: this.store,
+      store,
       accountClient: this.accountClient,
       clock: this.time,
       timers: this.time,
       longWork: new TurnWork(this.time, (run) => this.time.endOfTurn(run)),
       random: new CountingRandom(),
-      log: silentLog,
-      budget: {
-        mayStore: (...amounts) => this.budget.mayStore(...amounts),
-        room: () => this.budget.room(),
-        changed: (messages, bytes) => {
-          this.budget.changed(messages, bytes);
-          this.usage.messages += messages;
-          this.usage.bytes += bytes;
-        },
-      },
+      log: { ...silentLog, warn, error: warn },
+      budget: { mayStore: () => null, room: () => Number.POSITIVE_INFINITY, changed: () => {} },
       events: {
         onFailed: (reason) => this.failures.push(reason),
-        onBatchAbandoned: () => {},
+        onBatchAbandoned: (id, reason) => this.abandoned.push(`${id} ${reason}`),
       },
-      settings: this.settings,
+      settings: defaultStreamSettings,
       ...unsharedDeps(),
     };
-  }
-
-  /** Makes the writes durable and stops holding them back. */
-  release(): void {
-    this.isHolding = false;
-    this.#settle();
-    this.time.turn();
   }
 
   /** Publishes, ends the turn, and returns the responses. */
@@ -293,12 +283,25 @@ export class StreamRig {
     return this.send(subject, body, headers)[0]?.body ?? "";
   }
 
+  /** Publishes, ends the turn, and returns the bodies of all responses. `reply` replaces the new inbox. */
+  repliesTo(subject: string, headers: Headers, body = "", reply = ""): readonly string[] {
+    const heard: Answer[] = [];
+    using _subscription = this.#request({ subject, body, headers, reply }, heard);
+    this.time.turn();
+    return heard.map((answer) => answer.body);
+  }
+
   /** Publishes and returns a list that fills as responses arrive. */
   ask(subject: string, body = "", headers: Headers = {}): readonly Answer[] {
     const heard: Answer[] = [];
+    this.#request({ subject, body, headers, reply: "" }, heard);
+    return heard;
+  }
+
+  #request({ subject, body, headers = {}, reply }: TogetherPublished, heard: Answer[]): Disposable {
     this.#inbox++;
-    const to = `inbox.${this.#inbox}`;
-    this.client.subscribe(to, {
+    const to = reply || `inbox.${this.#inbox}`;
+    const subscription = this.client.subscribe(to, {
       deliver: (message) => heard.push(answerOf(message.keep())),
     });
     const entries = Object.entries(headers);
@@ -306,7 +309,7 @@ export class StreamRig {
       reply: to,
       ...(entries.length > 0 ? { headers: headerBlock(entries) } : {}),
     });
-    return heard;
+    return subscription;
   }
 
   /** Publishes messages as one chunk from a client. Each reply goes to a separate inbox, and "" requests no reply. */
@@ -333,12 +336,12 @@ export class StreamRig {
   }
 
   /** Returns all messages in the stream. */
-  stored(): readonly StoredMessage[] {
-    const { firstSequence, lastSequence } = this.store.state;
+  stored({ store }: Pick<Stream, "store">): readonly StoredMessage[] {
+    const { firstSequence, lastSequence } = store.state;
     const view = new MessageView();
     const messages: StoredMessage[] = [];
     for (let sequence = firstSequence; sequence <= lastSequence; sequence++) {
-      if (this.store.read(sequence, view)) {
+      if (store.read(sequence, view)) {
         messages.push({
           sequence,
           subject: view.subject,
@@ -348,6 +351,71 @@ export class StreamRig {
       }
     }
     return messages;
+  }
+}
+
+/** One stream with a storage budget, on a store whose durability and failures the test controls. */
+export class StreamRig extends AccountRig {
+  readonly store: BreakableStore;
+  /** The messages and bytes reported to the budget. */
+  readonly usage: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
+  /** The account has no limits until a test sets them. */
+  readonly account: AccountResources = new AccountResources(
+    new ServerResources({ memory: Infinity, file: Infinity }, silentLog, this.time),
+    noAccountLimits,
+  );
+  readonly budget: StreamBudget;
+  /** While set, nothing becomes durable. */
+  isHolding = false;
+  readonly settings: StreamSettings;
+  stream: Stream;
+
+  constructor(config: Partial<StreamConfig> = {}, settings: Partial<StreamSettings> = {}) {
+    super();
+    this.time.every(turnMillis, () => this.interests.turnEnded());
+    const whole = { ...plainConfig, ...config };
+    this.store = new BreakableStore({
+      firstSequence: whole.firstSequence,
+      cost: whole.storage,
+      onWritten: () => this.time.endOfTurn(() => this.#settle()),
+    });
+    this.budget = this.account.budgetFor(whole.storage);
+    this.settings = { ...defaultStreamSettings, ...settings };
+    this.stream = this.open(whole);
+  }
+
+  /** Opens a new stream on the same store, as after a restart. */
+  override open(config: Partial<StreamConfig>): Stream {
+    this.stream?.stop();
+    this.stream = super.open(config);
+    return this.stream;
+  }
+
+  override deps(config: Partial<StreamConfig>): StreamDeps {
+    return {
+      ...this.depsOn(this.store, config),
+      budget: {
+        mayStore: (...amounts) => this.budget.mayStore(...amounts),
+        room: () => this.budget.room(),
+        changed: (messages, bytes) => {
+          this.budget.changed(messages, bytes);
+          this.usage.messages += messages;
+          this.usage.bytes += bytes;
+        },
+      },
+      settings: this.settings,
+    };
+  }
+
+  /** Makes the writes durable and stops holding them back. */
+  release(): void {
+    this.isHolding = false;
+    this.#settle();
+    this.time.turn();
+  }
+
+  override stored(): readonly StoredMessage[] {
+    return super.stored(this);
   }
 
   get sequences(): readonly number[] {

@@ -4,9 +4,9 @@ import { MessageView } from "../../../../../src/jetstream/store/message-view.ts"
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
-import { FeatureRig, type Headers } from "../feature-rig.ts";
+import { AccountRig, type Headers } from "../stream-rig.ts";
 
-class BatchRig extends FeatureRig {
+class BatchRig extends AccountRig {
   readonly stream: Stream;
 
   constructor(config: Partial<StreamConfig> = {}, settings: Partial<StreamSettings> = {}) {
@@ -17,7 +17,7 @@ class BatchRig extends FeatureRig {
   /** Publishes one message of a batch. The response is "" unless it is the last message. */
   add(id: string, sequence: number, more: Headers = {}, subject = "s.a"): readonly string[] {
     const headers = { "Nats-Batch-Id": id, "Nats-Batch-Sequence": String(sequence), ...more };
-    return this.publish(subject, headers, `${id}${sequence}`);
+    return this.repliesTo(subject, headers, `${id}${sequence}`);
   }
 
   commit(id: string, sequence: number, more: Headers = {}, subject = "s.a"): readonly string[] {
@@ -74,7 +74,7 @@ test("single-message batches and interleaved batches are stored", () => {
   const rig = new BatchRig();
   rig.add("b", 1);
   expect(rig.commit("a", 1)).toEqual(['{"stream":"S","seq":1,"batch":"a","count":1}']);
-  rig.publish("s.x", {}, "plain");
+  rig.repliesTo("s.x", {}, "plain");
   expect(rig.commit("b", 2)).toEqual(['{"stream":"S","seq":4,"batch":"b","count":2}']);
   expect(rig.bodies).toEqual(["a1", "plain", "b1", "b2"]);
 });
@@ -106,11 +106,11 @@ test("a batch with a gap or without a first message is rejected as incomplete", 
 
 test("each kind of invalid batch message is rejected with its own error", () => {
   const rig = new BatchRig();
-  const off = new FeatureRig();
+  const off = new AccountRig();
   off.open({});
   const asked = { "Nats-Batch-Id": "b", "Nats-Batch-Sequence": "1" };
-  expect(rig.refusalOf(off.publish("s.a", asked))).toBe(10174);
-  expect(rig.refusalOf(rig.publish("s.a", { "Nats-Batch-Id": "b" }))).toBe(10175);
+  expect(rig.refusalOf(off.repliesTo("s.a", asked))).toBe(10174);
+  expect(rig.refusalOf(rig.repliesTo("s.a", { "Nats-Batch-Id": "b" }))).toBe(10175);
   expect(rig.refusalOf(rig.add("b", Number.NaN))).toBe(10175);
   expect(rig.refusalOf(rig.add("b".repeat(65), 1))).toBe(10179);
   expect(rig.refusalOf(rig.add("b", 1, { "Nats-Batch-Commit": "yes" }))).toBe(10200);
@@ -192,7 +192,7 @@ test("one rejected message rejects the whole batch", () => {
 
 test("a batch does not fill a stream above its limits", () => {
   const rig = new BatchRig({ maxMessages: 2, discard: "new" });
-  rig.publish("s.x", {}, "x");
+  rig.repliesTo("s.x", {}, "x");
   rig.add("b", 1);
   expect(rig.refusalOf(rig.commit("b", 2))).toBe(10077);
   expect(rig.bodies).toEqual(["x"]);
@@ -200,21 +200,21 @@ test("a batch does not fill a stream above its limits", () => {
 
 test("duplicate ids are detected within the batch and against earlier messages", () => {
   const rig = new BatchRig();
-  rig.publish("s.a", { "Nats-Msg-Id": "known" }, "x");
+  rig.repliesTo("s.a", { "Nats-Msg-Id": "known" }, "x");
   rig.add("a", 1, { "Nats-Msg-Id": "one" });
   expect(rig.refusalOf(rig.commit("a", 2, { "Nats-Msg-Id": "one" }))).toBe(10201);
   rig.add("b", 1, { "Nats-Msg-Id": "known" });
   expect(rig.refusalOf(rig.commit("b", 2))).toBe(10201);
   rig.add("c", 1, { "Nats-Msg-Id": "one" });
   expect(rig.refusalOf(rig.commit("c", 2, { "Nats-Msg-Id": "two" }))).toBe(0);
-  expect(rig.publish("s.a", { "Nats-Msg-Id": "two" })).toEqual([
+  expect(rig.repliesTo("s.a", { "Nats-Msg-Id": "two" })).toEqual([
     '{"stream":"S","seq":3,"duplicate": true}',
   ]);
 });
 
 test("only the first message of a batch may expect a last sequence", () => {
   const rig = new BatchRig();
-  rig.publish("s.a", {}, "x");
+  rig.repliesTo("s.a", {}, "x");
   rig.add("a", 1, { "Nats-Expected-Last-Sequence": "1" });
   expect(rig.refusalOf(rig.commit("a", 2))).toBe(0);
   rig.add("b", 1, { "Nats-Expected-Last-Sequence": "1" });
@@ -229,7 +229,7 @@ test("only the first message of a batch may expect a last sequence", () => {
 
 test("an expected subject sequence is rejected for a subject that the batch already wrote", () => {
   const rig = new BatchRig();
-  rig.publish("s.a", {}, "x");
+  rig.repliesTo("s.a", {}, "x");
   const first = { "Nats-Expected-Last-Subject-Sequence": "1" };
   rig.add("a", 1, first);
   expect(rig.refusalOf(rig.commit("a", 2, first))).toBe(10164);
@@ -250,7 +250,7 @@ test("an expected last message id is not allowed in a batch", () => {
 
 test("a rollup is allowed only if it removes no earlier message of the batch", () => {
   const rig = new BatchRig({ allowRollup: true });
-  rig.publish("s.a", {}, "old");
+  rig.repliesTo("s.a", {}, "old");
   rig.add("a", 1);
   expect(rig.commit("a", 2, { "Nats-Rollup": "sub" })[0]).toContain("batch rollup sub invalid");
   rig.add("b", 1, {}, "s.b");
@@ -263,13 +263,13 @@ test("a rollup is allowed only if it removes no earlier message of the batch", (
 test("counters add up within a batch", () => {
   const rig = new BatchRig({ allowCounter: true });
   const add = (id: string, sequence: number, more: Headers): readonly string[] =>
-    rig.publish("s.a", {
+    rig.repliesTo("s.a", {
       "Nats-Batch-Id": id,
       "Nats-Batch-Sequence": String(sequence),
       "Nats-Incr": "5",
       ...more,
     });
-  rig.publish("s.a", { "Nats-Incr": "1" });
+  rig.repliesTo("s.a", { "Nats-Incr": "1" });
   add("a", 1, {});
   add("a", 2, {});
   expect(add("a", 3, { "Nats-Batch-Commit": "1" })).toEqual([

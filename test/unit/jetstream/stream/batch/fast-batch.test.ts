@@ -3,7 +3,7 @@ import { parseFastBatchReply } from "../../../../../src/jetstream/stream/batch/f
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
-import { FeatureRig, type Headers } from "../feature-rig.ts";
+import { AccountRig, type Headers } from "../stream-rig.ts";
 
 const operations = { start: 0, append: 1, commit: 2, endOfBatch: 3, ping: 4 } as const;
 
@@ -14,7 +14,7 @@ interface Sending {
   readonly headers?: Headers;
 }
 
-class FastRig extends FeatureRig {
+class FastRig extends AccountRig {
   readonly stream: Stream;
 
   constructor(config: Partial<StreamConfig> = {}, settings: Partial<StreamSettings> = {}) {
@@ -29,7 +29,7 @@ class FastRig extends FeatureRig {
     { id = "b", flow = 2, gaps = "fail", headers = {} }: Sending = {},
   ): readonly string[] {
     const reply = `inbox.${id}.${flow}.${gaps}.${sequence}.${operations[operation]}.$FI`;
-    return this.publish("s.a", headers, `${id}${sequence}`, reply);
+    return this.repliesTo("s.a", headers, `${id}${sequence}`, reply);
   }
 
   get bodies(): readonly string[] {
@@ -157,12 +157,12 @@ test("a duplicate message counts as stored", () => {
 });
 
 test("each kind of invalid batch message is rejected with its own error", () => {
-  const off = new FeatureRig();
+  const off = new AccountRig();
   off.open({});
   const rig = new FastRig();
   const reply = "inbox.b.1.ok.1.0.$FI";
-  expect(refusalOf(off.publish("s.a", {}, "x", reply))).toBe(10205);
-  expect(refusalOf(rig.publish("s.a", {}, "x", "inbox.b.1.maybe.1.0.$FI"))).toBe(10206);
+  expect(refusalOf(off.repliesTo("s.a", {}, "x", reply))).toBe(10205);
+  expect(refusalOf(rig.repliesTo("s.a", {}, "x", "inbox.b.1.maybe.1.0.$FI"))).toBe(10206);
   expect(refusalOf(rig.sendBatch("start", 1, { id: "b".repeat(65) }))).toBe(10207);
   expect(refusalOf(rig.sendBatch("append", 2))).toBe(10208);
   const level = { headers: { "Nats-Required-Api-Level": "99" } };
@@ -192,7 +192,7 @@ test("concurrent publishers share the in-flight allowance", () => {
 test("through a service import, the publisher's reply subject is taken from the request info header", () => {
   const rig = new FastRig();
   const info = '{"acc":"B","reply":"in.b.2.fail.1.2.$FI"}';
-  const answers = rig.publish("s.a", { "Nats-Request-Info": info }, "x", "_R_.one.two");
+  const answers = rig.repliesTo("s.a", { "Nats-Request-Info": info }, "x", "_R_.one.two");
   expect(answers).toEqual([done(1, 1)]);
   expect(rig.stored(rig.stream)[0]?.headers).toEqual({});
 });

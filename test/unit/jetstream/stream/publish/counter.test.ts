@@ -4,23 +4,27 @@ import {
   sourcesText,
   totalOf,
 } from "../../../../../src/jetstream/stream/publish/counter.ts";
-import { FeatureRig } from "../feature-rig.ts";
+import { AccountRig } from "../stream-rig.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-function counterRig(): FeatureRig {
-  const rig = new FeatureRig();
+function counterRig(): AccountRig {
+  const rig = new AccountRig();
   rig.open({ allowCounter: true });
   return rig;
 }
 
 test("increments add up, and the acknowledgement has the total", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({ allowCounter: true });
-  expect(rig.publish("s.a", { "Nats-Incr": "1" })).toEqual(['{"stream":"S","seq":1,"val":"1"}']);
-  expect(rig.publish("s.a", { "Nats-Incr": "+41" })).toEqual(['{"stream":"S","seq":2,"val":"42"}']);
-  expect(rig.publish("s.a", { "Nats-Incr": "-50" })).toEqual(['{"stream":"S","seq":3,"val":"-8"}']);
-  expect(rig.publish("s.b", { "Nats-Incr": "0" })).toEqual(['{"stream":"S","seq":4,"val":"0"}']);
+  expect(rig.repliesTo("s.a", { "Nats-Incr": "1" })).toEqual(['{"stream":"S","seq":1,"val":"1"}']);
+  expect(rig.repliesTo("s.a", { "Nats-Incr": "+41" })).toEqual([
+    '{"stream":"S","seq":2,"val":"42"}',
+  ]);
+  expect(rig.repliesTo("s.a", { "Nats-Incr": "-50" })).toEqual([
+    '{"stream":"S","seq":3,"val":"-8"}',
+  ]);
+  expect(rig.repliesTo("s.b", { "Nats-Incr": "0" })).toEqual(['{"stream":"S","seq":4,"val":"0"}']);
   expect(rig.stored(stream).map(({ body }) => body)).toEqual([
     '{"val":"1"}',
     '{"val":"42"}',
@@ -32,8 +36,8 @@ test("increments add up, and the acknowledgement has the total", () => {
 
 test("totals are of any size", () => {
   const rig = counterRig();
-  rig.publish("s.a", { "Nats-Incr": "9".repeat(60) });
-  expect(rig.publish("s.a", { "Nats-Incr": "1" })).toEqual([
+  rig.repliesTo("s.a", { "Nats-Incr": "9".repeat(60) });
+  expect(rig.repliesTo("s.a", { "Nats-Incr": "1" })).toEqual([
     `{"stream":"S","seq":2,"val":"1${"0".repeat(60)}"}`,
   ]);
 });
@@ -44,12 +48,12 @@ function errorOf(answers: readonly string[]): number {
 
 test("each kind of invalid increment is rejected with its own error", () => {
   const rig = counterRig();
-  expect(errorOf(rig.publish("s.a", {}))).toBe(10169);
-  expect(errorOf(rig.publish("s.a", { "X-Other": "1" }))).toBe(10169);
-  expect(errorOf(rig.publish("s.a", { "Nats-Incr": "1" }, "body"))).toBe(10170);
+  expect(errorOf(rig.repliesTo("s.a", {}))).toBe(10169);
+  expect(errorOf(rig.repliesTo("s.a", { "X-Other": "1" }))).toBe(10169);
+  expect(errorOf(rig.repliesTo("s.a", { "Nats-Incr": "1" }, "body"))).toBe(10170);
   for (const text of ["", "one", "1.5", "0x10", "1 2", "--1"]) {
     const expected = text === "" ? 10169 : 10171;
-    expect([text, errorOf(rig.publish("s.a", { "Nats-Incr": text }))]).toEqual([text, expected]);
+    expect([text, errorOf(rig.repliesTo("s.a", { "Nats-Incr": text }))]).toEqual([text, expected]);
   }
   for (const header of [
     "Nats-Rollup",
@@ -59,7 +63,7 @@ test("each kind of invalid increment is rejected with its own error", () => {
     "Nats-Expected-Last-Subject-Sequence",
     "Nats-Expected-Last-Subject-Sequence-Subject",
   ]) {
-    expect([header, errorOf(rig.publish("s.a", { "Nats-Incr": "1", [header]: "1" }))]).toEqual([
+    expect([header, errorOf(rig.repliesTo("s.a", { "Nats-Incr": "1", [header]: "1" }))]).toEqual([
       header,
       10171,
     ]);
@@ -67,25 +71,25 @@ test("each kind of invalid increment is rejected with its own error", () => {
 });
 
 test("a stream without counters rejects increments and accepts other messages", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   rig.open({});
-  expect(errorOf(rig.publish("s.a", { "Nats-Incr": "1" }))).toBe(10168);
-  expect(rig.publish("s.a", {}, "x")).toEqual(['{"stream":"S","seq":1}']);
+  expect(errorOf(rig.repliesTo("s.a", { "Nats-Incr": "1" }))).toBe(10168);
+  expect(rig.repliesTo("s.a", {}, "x")).toEqual(['{"stream":"S","seq":1}']);
 });
 
 test("a counter whose stored value is invalid is reported as broken", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const plain = rig.open({});
-  rig.publish("s.a", {}, "hello");
+  rig.repliesTo("s.a", {}, "hello");
   plain.stop();
   rig.open({ allowCounter: true });
-  expect(errorOf(rig.publish("s.a", { "Nats-Incr": "1" }))).toBe(10172);
+  expect(errorOf(rig.repliesTo("s.a", { "Nats-Incr": "1" }))).toBe(10172);
 });
 
 test("a total that would exceed the payload limit is refused", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   rig.open({ allowCounter: true }, { maxPayload: 100 });
-  expect(errorOf(rig.publish("s.a", { "Nats-Incr": "9".repeat(60) }))).toBe(10054);
+  expect(errorOf(rig.repliesTo("s.a", { "Nats-Incr": "9".repeat(60) }))).toBe(10054);
 });
 
 test("totals are read in the forms that JSON allows", () => {

@@ -3,22 +3,22 @@
 import { expect, test } from "bun:test";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { endFollowing } from "../../../../support/jetstream/replica-gate.ts";
-import { FeatureRig } from "../feature-rig.ts";
+import { AccountRig } from "../stream-rig.ts";
 
-const publish = (rig: FeatureRig, id: string): string =>
-  rig.publish("s.a", { "Nats-Msg-Id": id })[0] ?? "";
+const publish = (rig: AccountRig, id: string): string =>
+  rig.repliesTo("s.a", { "Nats-Msg-Id": id })[0] ?? "";
 const stored = (sequence: number): string => `{"stream":"S","seq":${sequence}}`;
 const known = (sequence: number): string => `{"stream":"S","seq":${sequence},"duplicate": true}`;
 
 /** Simulates a crash after this turn, and reopens the stream from its store. */
-function crash(rig: FeatureRig, stream: Stream): Stream {
+function crash(rig: AccountRig, stream: Stream): Stream {
   rig.time.turn();
   stream.stop();
   return rig.open({});
 }
 
 test("an id is known after a crash when its message was removed in the last turn", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({});
   expect(["a", "b", "c"].map((id) => publish(rig, id))).toEqual([stored(1), stored(2), stored(3)]);
   stream.removeMessage(2, false, () => {});
@@ -36,7 +36,7 @@ test("an id is known after a crash when its message was removed in the last turn
 });
 
 test("the ids of purged messages survive a crash one second later, and a clean shutdown", async () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({});
   for (let count = 1; count <= 40; count++) {
     publish(rig, `id ${count}`);
@@ -57,7 +57,7 @@ test("the ids of purged messages survive a crash one second later, and a clean s
 });
 
 test("a removed message's id expires from the window like that of a stored message", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const stream = rig.open({});
   publish(rig, "a");
   stream.removeMessage(1, false, () => {});
@@ -70,7 +70,7 @@ test("a removed message's id expires from the window like that of a stored messa
 });
 
 test("a stream without ids opens no journal for them", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const opened: boolean[] = [];
   const { openIds: _, ...deps } = rig.deps({});
   const stream = rig.openWith({
@@ -80,7 +80,7 @@ test("a stream without ids opens no journal for them", () => {
       return null;
     },
   });
-  rig.publish("s.a", {});
+  rig.repliesTo("s.a", {});
   stream.removeMessage(1, false, () => {});
   stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
   rig.time.advance(5000);

@@ -4,9 +4,9 @@ import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts"
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
-import { FeatureRig, type Headers, type StoredMessage } from "../feature-rig.ts";
+import { AccountRig, type Headers, type StoredMessage } from "../stream-rig.ts";
 
-class ScheduleRig extends FeatureRig {
+class ScheduleRig extends AccountRig {
   stream: Stream;
   readonly #config: Partial<StreamConfig>;
 
@@ -23,7 +23,7 @@ class ScheduleRig extends FeatureRig {
 
   schedule(text: string, more: Headers = {}, body = "tick"): readonly string[] {
     const headers = { "Nats-Schedule": text, "Nats-Schedule-Target": "s.target", ...more };
-    return this.publish("s.schedule", headers, body);
+    return this.repliesTo("s.schedule", headers, body);
   }
 
   /** Formats the time `millis` from now as a schedule header expects it. */
@@ -113,7 +113,7 @@ test("a schedule with a source publishes that subject's last message, including 
   const rig = new ScheduleRig();
   rig.schedule("@every 1s", { "Nats-Schedule-Source": "s.source" }, "own");
   rig.time.advance(1000);
-  rig.publish("s.source", { "X-Source": "1", "Nats-TTL": "1h" }, "lent");
+  rig.repliesTo("s.source", { "X-Source": "1", "Nats-TTL": "1h" }, "lent");
   rig.time.advance(1000);
   expect(rig.fired.map(({ body }) => body)).toEqual(["own", "lent"]);
   expect(rig.fired[1]?.headers["X-Source"]).toBe("1");
@@ -124,7 +124,7 @@ test("another message on the subject ends the schedule, with headers or without"
   for (const headers of [{}, { "X-Other": "1" }] as const) {
     const rig = new ScheduleRig();
     rig.schedule("@every 1s");
-    rig.publish("s.schedule", headers, "other");
+    rig.repliesTo("s.schedule", headers, "other");
     rig.time.advance(5000);
     expect(rig.fired).toEqual([]);
   }
@@ -148,7 +148,7 @@ test("a client can cancel a schedule by its subject", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 1s");
   const ends = { "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.schedule" };
-  expect(refusalOf(rig.publish("s.other", ends))).toBe(0);
+  expect(refusalOf(rig.repliesTo("s.other", ends))).toBe(0);
   expect(rig.waiting).toEqual([]);
   rig.time.advance(5000);
   expect(rig.fired).toEqual([]);
@@ -157,7 +157,7 @@ test("a client can cancel a schedule by its subject", () => {
 test("schedules resume after a restart", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 10s");
-  rig.publish("s.other", {}, "x");
+  rig.repliesTo("s.other", {}, "x");
   rig.time.advance(13_000);
   expect(rig.fired).toHaveLength(1);
   rig.restart();
@@ -170,7 +170,7 @@ test("schedules resume after a restart", () => {
 test("a schedule that came due during downtime fires once", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 2s", {}, "every");
-  rig.publish(
+  rig.repliesTo(
     "s.once",
     { "Nats-Schedule": rig.at(5000), "Nats-Schedule-Target": "s.target" },
     "at",
@@ -213,7 +213,7 @@ test.each([
 ])("error %d is returned for a schedule on %s with %p", (code, subject, more, config) => {
   const rig = new ScheduleRig(config);
   const headers = { "Nats-Schedule": "@every 1s", "Nats-Schedule-Target": "s.target", ...more };
-  expect(refusalOf(rig.publish(subject, headers))).toBe(code);
+  expect(refusalOf(rig.repliesTo(subject, headers))).toBe(code);
   expect(rig.stored(rig.stream)).toEqual([]);
 });
 
@@ -226,14 +226,14 @@ test.each([
   [{ "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.plain" }],
 ])("a client's publish with the scheduler headers %p is rejected", (headers) => {
   const rig = new ScheduleRig();
-  rig.publish("s.plain", {}, "no schedule");
-  expect(refusalOf(rig.publish("s.x", headers))).toBe(10212);
+  rig.repliesTo("s.plain", {}, "no schedule");
+  expect(refusalOf(rig.repliesTo("s.x", headers))).toBe(10212);
 });
 
 test("schedules in a batch take effect at its commit", () => {
   const rig = new ScheduleRig({ allowAtomic: true });
   const add = (sequence: number, more: Headers): readonly string[] =>
-    rig.publish(`s.${sequence}`, {
+    rig.repliesTo(`s.${sequence}`, {
       "Nats-Batch-Id": "b",
       "Nats-Batch-Sequence": String(sequence),
       "Nats-Schedule": "@every 1s",
@@ -252,7 +252,7 @@ test("very many schedules that were purged are forgotten over several turns", ()
   const rig = new ScheduleRig();
   const headers = { "Nats-Schedule": rig.at(60_000), "Nats-Schedule-Target": "s.target" };
   for (let at = 0; at < 2500; at++) {
-    rig.publish(`s.later.${at}`, headers);
+    rig.repliesTo(`s.later.${at}`, headers);
   }
   const left = (): number => rig.stream.schedules?.times.size ?? 0;
   expect(left()).toBe(2500);

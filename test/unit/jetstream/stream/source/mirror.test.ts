@@ -3,8 +3,8 @@ import { MessageView } from "../../../../../src/jetstream/store/message-view.ts"
 import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { headerEntries } from "../../../../../src/protocol/headers.ts";
-import { FeatureRig, type plainConfig } from "../feature-rig.ts";
 import { OriginTwin } from "../origin-twin.ts";
+import { AccountRig, type plainConfig } from "../stream-rig.ts";
 
 const origin: StreamSourceConfig = {
   name: "O",
@@ -16,7 +16,7 @@ const origin: StreamSourceConfig = {
   consumer: null,
 };
 
-class MirrorRig extends FeatureRig {
+class MirrorRig extends AccountRig {
   readonly origin: OriginTwin;
   stream: Stream;
 
@@ -318,7 +318,7 @@ test("filters are sent to the origin, and subject transforms are applied locally
 });
 
 test("an origin in another account is reached through the external prefixes", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const twin = new OriginTwin(rig, "there.API");
   rig.open({
     name: "M",
@@ -351,7 +351,7 @@ test("a promoted mirror stops following its origin and accepts publishes", () =>
   rig.stream.update({ ...rig.stream.config, mirror: null, subjects: ["o.>"] });
   rig.time.turn();
   expect(rig.origin.last.subject).toBe(`$JS.API.CONSUMER.DELETE.O.${consumerName}`);
-  expect(rig.publish("o.a", {}, "own")).toEqual(['{"stream":"M","seq":5}']);
+  expect(rig.repliesTo("o.a", {}, "own")).toEqual(['{"stream":"M","seq":5}']);
   expect(rig.status).toBeNull();
 });
 
@@ -366,7 +366,7 @@ test("a stopped mirror leaves no timers and no subscriptions", () => {
 });
 
 test("a nearly caught-up mirror answers direct gets for its origin", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const twin = new OriginTwin(rig);
   twin.pending = 30;
   const config = { name: "M", subjects: [], mirror: origin, mirrorDirect: true };
@@ -374,7 +374,7 @@ test("a nearly caught-up mirror answers direct gets for its origin", () => {
   rig.time.advance(200);
   const get = (): readonly string[] => {
     twin.requests.length = 1;
-    return rig.publish("$JS.API.DIRECT.GET.O", {}, '{"seq":5}');
+    return rig.repliesTo("$JS.API.DIRECT.GET.O", {}, '{"seq":5}');
   };
   twin.deliver({ streamSequence: 5, consumerSequence: 1, pending: 10 });
   expect(get()).toEqual([]);
@@ -385,7 +385,7 @@ test("a nearly caught-up mirror answers direct gets for its origin", () => {
 });
 
 test("a mirror whose sequences differ from its origin's does not answer direct gets for it", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const twin = new OriginTwin(rig);
   const config = { name: "M", subjects: [], mirror: origin, mirrorDirect: true };
   const open = (): Stream => {
@@ -401,5 +401,5 @@ test("a mirror whose sequences differ from its origin's does not answer direct g
   twin.identity = "two";
   open();
   twin.deliver({ streamSequence: 5, consumerSequence: 1 });
-  expect(rig.publish("$JS.API.DIRECT.GET.O", {}, '{"seq":5}')).toEqual([]);
+  expect(rig.repliesTo("$JS.API.DIRECT.GET.O", {}, '{"seq":5}')).toEqual([]);
 });

@@ -12,8 +12,8 @@ import {
   sourceIndexName,
 } from "../../../../../src/jetstream/stream/source/source-header.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
-import { FeatureRig } from "../feature-rig.ts";
 import { OriginTwin } from "../origin-twin.ts";
+import { AccountRig } from "../stream-rig.ts";
 
 const origin: StreamSourceConfig = {
   name: "O",
@@ -27,7 +27,7 @@ const origin: StreamSourceConfig = {
 
 const hashOf = (name: string): string => `#${name.length}`;
 
-class SourceRig extends FeatureRig {
+class SourceRig extends AccountRig {
   readonly origin: OriginTwin = new OriginTwin(this);
   stream: Stream;
   readonly #config: Partial<StreamConfig>;
@@ -186,7 +186,7 @@ test("a re-created origin is also detected through an existing consumer", () => 
 });
 
 test("legacy source headers are sufficient when nothing else is stored", () => {
-  const rig = new FeatureRig();
+  const rig = new AccountRig();
   const twin = new OriginTwin(rig);
   // A mirror stores headers unchanged.
   const mirror = rig.open({ subjects: [], mirror: origin });
@@ -306,7 +306,7 @@ test("counters of several origins add up, each origin's total once", () => {
     headers: { "Nats-Incr": "1" },
   });
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, ...total(5) });
-  rig.publish("o.a", { "Nats-Incr": "100" });
+  rig.repliesTo("o.a", { "Nats-Incr": "100" });
   // The intermediate totals were lost at the origin.
   rig.origin.deliver({ streamSequence: 4, consumerSequence: 2, ...total(8) });
   const last = rig.stored(rig.stream).at(-1);
