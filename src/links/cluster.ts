@@ -15,18 +15,17 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
-import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
-import type { ServerTls } from "../tls/server-tls.ts";
-import type { SlotOptions } from "../wasm/fabric.ts";
-import { LinkCompression } from "./compression/link-compression.ts";
 import {
   emptyLinkInfo,
   type JetStreamInfo,
   type LinkInfo,
   linkProtocol,
   meshVersion,
-  subjectListsJson,
-} from "./link-info.ts";
+} from "../protocol/server-info.ts";
+import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { SlotOptions } from "../wasm/fabric.ts";
+import { LinkCompression } from "./compression/link-compression.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
 import { MissingLinkLog } from "./missing-links.ts";
@@ -36,6 +35,7 @@ import { RouteDials } from "./route/route-dials.ts";
 import { RouteMesh } from "./route/route-mesh.ts";
 import { RouteSession } from "./route/route-session.ts";
 import type { RouteDialTarget } from "./route/route-target.ts";
+import { subjectListsJson } from "./subject-lists.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";
 
 export interface ClusterDeps {

@@ -13,6 +13,12 @@ import { addressOf } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
+import {
+  emptyLinkInfo,
+  type JetStreamInfo,
+  type LinkInfo,
+  linkProtocol,
+} from "../protocol/server-info.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
@@ -21,7 +27,6 @@ import { dialTlsOf, GatewayMesh, gatewayHash } from "./gateway/gateway-mesh.ts";
 import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-session.ts";
 import type { RemoteCluster } from "./gateway/remote-cluster.ts";
 import { SystemGateway } from "./gateway/system-gateway.ts";
-import { emptyLinkInfo, type JetStreamInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";

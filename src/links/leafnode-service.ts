@@ -31,6 +31,7 @@ import { addressOf, hostAndPort } from "../formats/address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
+import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../protocol/server-info.ts";
 import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
 import { DialSecurity } from "../tls/dial-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
@@ -48,7 +49,6 @@ import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
 import type { LeafnodeDeps, LeafnodeSession } from "./leafnode/leafnode-session.ts";
 import { Leafnodes } from "./leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
-import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
 import { LinkListener } from "./link-listener.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 

@@ -19,6 +19,7 @@ import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
+import { type LinkInfo, linkInfoLine, readLinkInfo } from "../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import {
   type AccountIndex,
@@ -32,7 +33,6 @@ import {
 import { AwaitedPongs, type OnPong } from "./awaited-pongs.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
-import { type LinkInfo, linkInfoLine, readLinkInfo } from "./link-info.ts";
 import { PeerLiveness } from "./peer-liveness.ts";
 
 /** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */

@@ -2,7 +2,7 @@
 // that they do not already belong to different meta groups.
 
 import { goQuote } from "../formats/go-quote.ts";
-import type { LinkInfo } from "./link-info.ts";
+import type { LinkInfo } from "../protocol/server-info.ts";
 
 /**
  * Whether both have JetStream without being able to replicate. If linked, both would answer the same requests and store the same

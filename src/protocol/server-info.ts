@@ -1,7 +1,10 @@
-// Encodes the INFO message. The field order and the omission of empty fields match nats-server byte for byte, because clients and
-// their tests depend on them.
+// Encodes and decodes INFO, for clients and between servers. The field order and the omission of empty fields match nats-server
+// byte for byte, because clients and their tests depend on them.
 
-import { emptyRecord, type WireTable, writeRecord } from "./wire-record.ts";
+import { utf8Bytes } from "../base/bytes.ts";
+import type { Result } from "../base/result.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** Fields that are null, false, 0, "" or empty are omitted, except those in `alwaysSent`. */
 export interface ServerInfo {
@@ -40,14 +43,74 @@ export interface ServerInfo {
   readonly xkey: string;
 }
 
-/** The fields that the INFO between servers has too. */
-export type SharedInfo = Omit<ServerInfo, "tlsAvailable" | "clientIp" | "xkey">;
+/** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */
+export const linkProtocol = 3;
 
-const table: WireTable<ServerInfo> = {
+/** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
+export const meshVersion = 2;
+/** From this version on, a server knows the standby queue groups of stopping servers. */
+export const standbyMeshVersion = 2;
+
+/** The INFO of routes, gateways and leaf node links. */
+export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" | "xkey"> {
+  /** Midge only: the server can replicate streams with other servers that also set this. */
+  readonly hasReplicas: boolean;
+  /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
+  readonly peer: string;
+  readonly streamGroup: string;
+  /** Midge only: the server holds messages for streams without a leader, and understands the frames of held messages. */
+  readonly holdsMessages: boolean;
+  /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
+  readonly ip: string;
+  /** Subject lists of the form { allow, deny }. */
+  readonly import: JsonObject | null;
+  readonly export: JsonObject | null;
+  /** Midge only: the response permission (count and milliseconds) that lets a leaf node reply regardless of `export`. */
+  readonly responses: JsonObject | null;
+  /** Whether the server understands LS+, LS- with an origin cluster, and the origin cluster "_", respectively. */
+  readonly takesLeafOrigin: boolean;
+  readonly takesLeafOriginBack: boolean;
+  readonly takesNoLeafCluster: boolean;
+  readonly routePoolSize: number;
+  readonly routePoolIndex: number;
+  readonly routeAccount: string;
+  readonly routeAccountRequestId: string;
+  /** 0: gossip this server; 1: do not; 2: gossip it even if it was itself discovered by gossip. */
+  readonly gossipMode: number;
+  /** Midge only: the route protocol extensions that the server supports. See `meshVersion`. */
+  readonly meshVersion: number;
+  /** Midge only: this INFO carries nothing but `peers`. */
+  readonly isPeerList: boolean;
+  /** The servers that the sender has routes to. See route/gossip.ts. */
+  readonly peers: readonly string[];
+  readonly gatewayUrl: string;
+  readonly leafnodeUrls: readonly string[];
+  readonly gateway: string;
+  readonly gatewayUrls: readonly string[];
+  readonly gatewayCommand: number;
+  /** In base64. */
+  readonly gatewayCommandPayload: string;
+  readonly gatewayNewReply: boolean;
+  readonly gatewayInterestOnly: boolean;
+  /** Midge only: the server accepts a second gateway connection for the system account. */
+  readonly takesSystemGateway: boolean;
+  /** The hub confirms a leaf node's CONNECT with an INFO. */
+  readonly infoOnConnect: boolean;
+  /** A Midge hub that understands `IMPORT` lines and import groups. */
+  readonly negotiatesImports: boolean;
+}
+
+/** The fields of INFO that describe JetStream on the sending server. */
+export type JetStreamInfo = Pick<
+  LinkInfo,
+  "jetstream" | "hasReplicas" | "peer" | "streamGroup" | "holdsMessages"
+>;
+
+const table: WireTable<ServerInfo & LinkInfo> = {
   serverId: ["server_id", ""],
   serverName: ["server_name", ""],
   version: ["version", ""],
-  protocol: ["proto", 1],
+  protocol: ["proto", 0],
   gitCommit: ["git_commit", ""],
   go: ["go", ""],
   host: ["host", ""],
@@ -59,6 +122,10 @@ const table: WireTable<ServerInfo> = {
   tlsAvailable: ["tls_available", false],
   maxPayload: ["max_payload", 0],
   jetstream: ["jetstream", false],
+  hasReplicas: ["midge_replicas", false],
+  peer: ["midge_peer", ""],
+  streamGroup: ["midge_group", ""],
+  holdsMessages: ["midge_holds", false],
   ip: ["ip", ""],
   clientId: ["client_id", 0],
   clientIp: ["client_ip", ""],
@@ -70,6 +137,31 @@ const table: WireTable<ServerInfo> = {
   websocketConnectUrls: ["ws_connect_urls", []],
   lameDuckMode: ["ldm", false],
   compression: ["compression", ""],
+  import: ["import", null],
+  export: ["export", null],
+  responses: ["midge_responses", null],
+  takesLeafOrigin: ["lnoc", false],
+  takesLeafOriginBack: ["lnocu", false],
+  takesNoLeafCluster: ["ln", false],
+  routePoolSize: ["route_pool_size", 0],
+  routePoolIndex: ["route_pool_idx", 0],
+  routeAccount: ["route_account", ""],
+  routeAccountRequestId: ["route_acc_add_reqid", ""],
+  gossipMode: ["gossip_mode", 0],
+  meshVersion: ["midge_mesh", 0],
+  isPeerList: ["midge_peer_list", false],
+  peers: ["midge_peers", []],
+  gatewayUrl: ["gateway_url", ""],
+  leafnodeUrls: ["leafnode_urls", []],
+  gateway: ["gateway", ""],
+  gatewayUrls: ["gateway_urls", []],
+  gatewayCommand: ["gateway_cmd", 0],
+  gatewayCommandPayload: ["gateway_cmd_payload", ""],
+  gatewayNewReply: ["gateway_nrp", false],
+  gatewayInterestOnly: ["gateway_iom", false],
+  takesSystemGateway: ["midge_system_gateway", false],
+  infoOnConnect: ["info_on_connect", false],
+  negotiatesImports: ["midge_imports", false],
   connectInfo: ["connect_info", false],
   remoteAccount: ["remote_account", ""],
   isSystemAccount: ["acc_is_sys", false],
@@ -77,11 +169,15 @@ const table: WireTable<ServerInfo> = {
   xkey: ["xkey", ""],
 };
 
+/** The fields that only clients use are not read from other servers, and so are never passed on by gossip. */
+const { tlsAvailable: _tlsAvailable, clientIp: _clientIp, xkey: _xkey, ...linkTable } = table;
+
 /** Default values, to be spread before the fields that the caller sets. */
-export const emptyServerInfo: ServerInfo = emptyRecord(table);
+export const emptyServerInfo: ServerInfo = { ...emptyRecord(table), protocol: 1 };
+export const emptyLinkInfo: LinkInfo = emptyRecord<LinkInfo>(linkTable);
 
 /** The fields of every INFO, also between servers, that are sent even if they are empty. */
-export const alwaysSent: ReadonlySet<keyof SharedInfo> = new Set([
+const alwaysSent: ReadonlySet<keyof ServerInfo & keyof LinkInfo> = new Set([
   "serverId",
   "serverName",
   "version",
@@ -94,7 +190,16 @@ export const alwaysSent: ReadonlySet<keyof SharedInfo> = new Set([
 ] as const);
 
 export function infoJson(info: ServerInfo): string {
-  return escapedForHtml(writeRecord(table, info, alwaysSent));
+  return escapedForHtml(writeRecord<ServerInfo>(table, info, alwaysSent));
+}
+
+export function linkInfoLine(info: LinkInfo): Uint8Array {
+  return utf8Bytes(`INFO ${writeRecord<LinkInfo>(linkTable, info, alwaysSent)}\r\n`);
+}
+
+/** An error message quotes at most a field name. */
+export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
+  return readRecord<LinkInfo>(linkTable, json);
 }
 
 /** Escapes the five characters that nats-server's JSON encoder escapes for HTML safety. */

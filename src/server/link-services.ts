@@ -7,7 +7,7 @@ import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";
-import type { JetStreamInfo } from "../links/link-info.ts";
+import type { JetStreamInfo } from "../protocol/server-info.ts";
 import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";

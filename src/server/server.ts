@@ -20,11 +20,11 @@ import { inspectForJetStream } from "../jetstream/permissions/indirect-writes.ts
 import type { Cluster } from "../links/cluster.ts";
 import { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import type { JetStreamInfo } from "../links/link-info.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
+import type { JetStreamInfo } from "../protocol/server-info.ts";
 import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
 import { CertificateWatch } from "../tls/certificate-watch.ts";
 import { ServerTls } from "../tls/server-tls.ts";

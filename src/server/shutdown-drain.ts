@@ -4,8 +4,8 @@
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
 import type { Cluster } from "../links/cluster.ts";
-import { standbyMeshVersion } from "../links/link-info.ts";
 import { LinkSession } from "../links/link-session.ts";
+import { standbyMeshVersion } from "../protocol/server-info.ts";
 import type { HoldingService } from "./holding-service.ts";
 import type { Pending, ServerParts } from "./service.ts";
 

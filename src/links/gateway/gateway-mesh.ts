@@ -12,10 +12,10 @@ import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
-import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
 import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
@@ -126,7 +126,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
 
   // --- authentication
 
-  greeting(): LinkInfo {
+  greetingFor(): LinkInfo {
     return this.#deps.ownInfo();
   }
 
@@ -146,29 +146,12 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
 
   introduced(gateway: GatewaySession, connect: LinkConnect): void {
     const welcome = this.#deps.isWelcome(gateway, connect);
-    if (typeof welcome === "boolean") {
-      this.#authenticate(gateway, connect, welcome);
-      return;
-    }
-    gateway.connection.hold();
-    const decide = (isWelcome: boolean): void => {
-      if (!gateway.connection.isClosed) {
-        this.#authenticate(gateway, connect, isWelcome);
-        gateway.connection.resumeInput();
-      }
-    };
-    welcome.then(decide, () => decide(false));
+    gateway.whenAuthenticated(welcome, () => this.#checkConnect(gateway, connect));
   }
 
-  #authenticate(gateway: GatewaySession, { gateway: name }: LinkConnect, isWelcome: boolean): void {
-    if (!isWelcome) {
-      gateway.refuse();
-    } else if (name === "") {
-      gateway.reject(
-        violation.gatewayPort.text,
-        violation.gatewayPort.text,
-        closedReason.wrongPort,
-      );
+  #checkConnect(gateway: GatewaySession, { gateway: name }: LinkConnect): void {
+    if (name === "") {
+      gateway.reject(violation.gatewayPort.text, closedReason.wrongPort);
     } else if (this.#isUnknownCluster(name)) {
       this.#turnAway(gateway, name);
     }
@@ -177,7 +160,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   #turnAway(gateway: GatewaySession, name: string): void {
     const advertised = `Connection to gateway ${goQuote(this.#deps.options().name)} rejected`;
     const text = `Rejecting connection from gateway ${goQuote(name)}`;
-    gateway.reject(text, advertised, closedReason.wrongGateway);
+    gateway.reject(text, closedReason.wrongGateway, advertised);
   }
 
   #isUnknownCluster(name: string): boolean {
@@ -198,7 +181,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       gateway.connection.closeFor(closedReason.duplicateServerName);
     } else if (conflict !== null) {
       gateway.isIncompatible = true;
-      gateway.reject(conflict, conflict, closedReason.protocolViolation);
+      gateway.reject(conflict);
     } else if (dialTarget === null) {
       this.#receive(gateway, info);
     } else if (gateway.isSystemGateway) {
@@ -236,13 +219,13 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     const wanted = gateway.cluster;
     if (info.gateway === "") {
       const text = `Attempt to connect to gateway ${goQuote(wanted)} using wrong port`;
-      gateway.reject(text, text, closedReason.wrongPort);
+      gateway.reject(text, closedReason.wrongPort);
     } else if (info.gateway !== wanted) {
       const { name } = this.#deps.options();
       gateway.reject(
         `Failing connection to gateway ${goQuote(wanted)}, remote gateway name is ${goQuote(info.gateway)}`,
-        `Connection from ${goQuote(name)} rejected, wanted to connect to ${goQuote(wanted)}, this is ${goQuote(info.gateway)}`,
         closedReason.wrongGateway,
+        `Connection from ${goQuote(name)} rejected, wanted to connect to ${goQuote(wanted)}, this is ${goQuote(info.gateway)}`,
       );
     }
     return info.gateway === wanted;

@@ -5,27 +5,16 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import { violation } from "../../protocol/violation.ts";
+import { closedReason } from "../../protocol/closed-reason.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { linkKind } from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
-import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
-import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
+import type { LinkDeps, LinkTiming } from "../link-session.ts";
+import { type MeshManager, MeshSession } from "../mesh-session.ts";
 import type { PeerLiveness } from "../peer-liveness.ts";
 
 /** Manages the gateways of this server. */
-export interface GatewayManager {
-  /** The INFO that this server sends. */
-  greeting(): LinkInfo;
-  /** Handles the CONNECT of an inbound connection. May close the connection. */
-  introduced(gateway: GatewaySession, connect: LinkConnect): void;
-  /** Handles the first INFO by registering or closing the connection. */
-  join(gateway: GatewaySession, info: LinkInfo): void;
-  /** Handles every later INFO. */
-  onInfo(gateway: GatewaySession, info: LinkInfo): void;
-  /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
-  interest(gateway: GatewaySession, line: string): boolean;
-  left(gateway: GatewaySession, reason: ClosedReason): void;
+export interface GatewayManager extends MeshManager<GatewaySession> {
   /** Called when the round-trip time to the other cluster has been measured. */
   measured(): void;
 }
@@ -40,19 +29,13 @@ export interface GatewayDialTarget {
   readonly isSystemGateway?: boolean;
 }
 
-export class GatewaySession extends LinkSession {
+export class GatewaySession extends MeshSession {
   readonly kind = "gateway" as const;
   /** Always null: gateways are not pooled, and every line names its account. */
   readonly poolSlot: null = null;
   /** Null for an inbound connection. */
   readonly dialTarget: GatewayDialTarget | null;
-  /** The other server's first INFO. */
-  info: LinkInfo = emptyLinkInfo;
-  /** The two sides cannot be linked as configured, so redialling soon is pointless. */
-  isIncompatible = false;
-  /** The CONNECT of an accepted connection, kept to authenticate it again after a reload. */
-  connect: LinkConnect | null = null;
-  readonly #manager: GatewayManager;
+  protected readonly manager: GatewayManager;
   /** The other of the two connections of a gateway: see system-gateway.ts. */
   #partner: GatewaySession | null = null;
   #liveness: PeerLiveness | null = null;
@@ -65,12 +48,8 @@ export class GatewaySession extends LinkSession {
     timing: LinkTiming,
   ) {
     super(deps, connection, dialTarget !== null, timing);
-    this.#manager = manager;
+    this.manager = manager;
     this.dialTarget = dialTarget;
-  }
-
-  get #isIntroduced(): boolean {
-    return this.dialTarget !== null || this.connect !== null;
   }
 
   /** The other cluster's name, "" while it is not known. */
@@ -135,7 +114,7 @@ export class GatewaySession extends LinkSession {
     this.#open();
     if (this.dialTarget === null) {
       this.log("notice", "Processing inbound gateway connection");
-      this.sendInfo(this.#manager.greeting());
+      this.sendGreeting();
     } else {
       this.log(
         "notice",
@@ -148,7 +127,7 @@ export class GatewaySession extends LinkSession {
   enter(info: LinkInfo, connect: LinkConnect): void {
     this.connection.write(linkConnectLine(connect, false));
     this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
-    this.sendInfo(this.#manager.greeting());
+    this.sendGreeting();
     this.#admit(info);
     this.log(
       "notice",
@@ -169,43 +148,10 @@ export class GatewaySession extends LinkSession {
   }
 
   #admit(info: LinkInfo): void {
-    this.info = info;
-    this.remoteName = info.serverName;
-    this.remoteProtocol = info.protocol;
+    this.identify(info);
     this.#open();
     // Only the accepting side may send interest, so interest on an inbound connection goes to `onLine` to be rejected.
     this.register(null, { headers: info.headers, decidesSubscriptions: !this.isDialled });
-  }
-
-  protected onConnect(connect: LinkConnect): void {
-    if (this.#isIntroduced) {
-      this.end(violation.unknownOperation);
-      return;
-    }
-    this.connect = connect;
-    this.#manager.introduced(this, connect);
-  }
-
-  protected onInfo(info: LinkInfo): void {
-    if (!this.#isIntroduced) {
-      this.refuse();
-    } else if (this.isRegistered) {
-      this.#manager.onInfo(this, info);
-    } else {
-      this.#manager.join(this, info);
-    }
-  }
-
-  /** Closes the connection with an authentication error. */
-  refuse(): void {
-    this.log("error", "authentication error");
-    this.end(violation.authorization);
-  }
-
-  /** Logs `text`, sends `advertised` to the other server, and closes. */
-  reject(text: string, advertised: string, reason: ClosedReason): void {
-    this.log("error", text);
-    this.endWith(advertised, reason);
   }
 
   protected onLine(line: string): boolean {
@@ -223,26 +169,16 @@ export class GatewaySession extends LinkSession {
       this.connection.closeFor(closedReason.protocolViolation);
       return true;
     }
-    return this.#manager.interest(this, line);
-  }
-
-  protected onError(text: string): void {
-    this.log("error", `Gateway Error '${text}'`);
-    this.connection.closeFor(closedReason.parseError);
+    return this.manager.interest(this, line);
   }
 
   protected override onRoundTrip(): void {
     const { connection, deps } = this;
     const microseconds = Math.max(0, Math.round(connection.roundTripMillis * 1000));
     deps.broker.fabric.links.setDistance(connection.slot, microseconds);
-    this.#manager.measured();
+    this.manager.measured();
   }
 
-  onClosed(reason: ClosedReason): void {
-    this.#manager.left(this, reason);
-  }
-
-  /** Public so that the manager can use it. */
   override log(level: "error" | "warn" | "notice" | "debug", text: string): void {
     super.log(level === "notice" && this.isSystemGateway ? "debug" : level, text);
   }

@@ -4,10 +4,10 @@
 import type { Broker } from "../../broker/broker.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type AccountIndex, noSlot } from "../../wasm/fabric.ts";
 import { Dialler, type DiallerDeps, type DialUrl, slowRetryMillis } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
-import type { LinkInfo } from "../link-info.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 10_000;

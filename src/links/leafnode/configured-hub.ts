@@ -15,6 +15,7 @@ import { type SignedNonce, signNonce } from "../../formats/nonce-signature.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type DialSecurity, securedDialling } from "../../tls/dial-security.ts";
 import type { LinkCompression } from "../compression/link-compression.ts";
 import {
@@ -25,7 +26,6 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
-import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { SilentFailover } from "../silent-failover.ts";

@@ -6,11 +6,11 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";
 import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
-import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import {
   allowsIncoming,

@@ -11,7 +11,7 @@ import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
 import { parseQueuePattern } from "../../subjects/subscribe-rules.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";
-import { subjectListsJson } from "../link-info.ts";
+import { subjectListsJson } from "../subject-lists.ts";
 
 export interface LeafnodePermissions {
   /** The subjects that the peer may send, and on which interest may be advertised to it. */

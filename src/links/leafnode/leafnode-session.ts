@@ -18,6 +18,7 @@ import { goQuote } from "../../formats/go-quote.ts";
 import { type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { calloutSubjects, mqttRetainedPrefix } from "../../subjects/reserved.ts";
@@ -29,7 +30,6 @@ import {
   type PermissionsRef,
   type SlotOptions,
 } from "../../wasm/fabric.ts";
-import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import {
   areShared,

@@ -1,7 +1,7 @@
 // Decides whether a leaf node extends the JetStream of its hub. If it does, the hub's meta group manages its streams, and clients
 // on both sides see all streams. The leaf node decides, because it knows both sides, and announces the result in CONNECT.
 
-import type { LinkInfo } from "../link-info.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 
 /** "unknown": no INFO from the hub yet. "coming": the hub does not know its meta group yet. */
 export type Extension = "unknown" | "coming" | "extended" | "apart";

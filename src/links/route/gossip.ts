@@ -4,7 +4,7 @@
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort, isAnyAddress } from "../../formats/address.ts";
-import type { LinkInfo } from "../link-info.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import type { AnnouncedServer } from "./route-dials.ts";
 import type { RouteSession } from "./route-session.ts";
 import type { RoutedServer } from "./routed-server.ts";

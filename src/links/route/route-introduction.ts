@@ -4,9 +4,9 @@
 import { goQuote } from "../../formats/go-quote.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
-import type { LinkInfo } from "../link-info.ts";
 import type { ClusterName } from "./cluster-name.ts";
 import type { RouteSession } from "./route-session.ts";
 import type { RouteDialTarget } from "./route-target.ts";
@@ -57,25 +57,12 @@ export class RouteIntroduction {
 
   authenticate(route: RouteSession, connect: LinkConnect): void {
     const welcome = this.#deps.isWelcome(connect, route.connection.tls?.peerCertificate ?? null);
-    if (typeof welcome === "boolean") {
-      this.#decide(route, connect, welcome);
-      return;
-    }
-    route.connection.hold();
-    const decide = (isWelcome: boolean): void => {
-      if (!route.connection.isClosed) {
-        this.#decide(route, connect, isWelcome);
-        route.connection.resumeInput();
-      }
-    };
-    welcome.then(decide, () => decide(false));
+    route.whenAuthenticated(welcome, () => this.#checkConnect(route, connect));
   }
 
-  #decide(route: RouteSession, connect: LinkConnect, isWelcome: boolean): void {
+  #checkConnect(route: RouteSession, connect: LinkConnect): void {
     const { lang, gateway, cluster, clusterDynamic, name } = connect;
-    if (!isWelcome) {
-      route.refuse();
-    } else if (lang !== "") {
+    if (lang !== "") {
       route.reject(violation.routePort.text, closedReason.wrongPort);
     } else if (gateway !== "") {
       const text = `Rejecting connection from gateway ${goQuote(gateway)} on the Route port`;

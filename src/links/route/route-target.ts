@@ -7,6 +7,7 @@ import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import {
   Dialler,
   type DiallerDeps,
@@ -16,7 +17,6 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
-import type { LinkInfo } from "../link-info.ts";
 
 const dialTimeoutMillis = 1000;
 /** A load balancer is dialled until this many consecutive connections have found no new server. */

@@ -2,7 +2,7 @@
 // account that has its own.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import type { LinkInfo } from "../link-info.ts";
+import type { LinkInfo } from "../../protocol/server-info.ts";
 import type { AnnouncedServer } from "./route-dials.ts";
 import type { RouteSession } from "./route-session.ts";
 

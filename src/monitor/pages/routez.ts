@@ -2,7 +2,7 @@
 
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
-import { subjectListsJson } from "../../links/link-info.ts";
+import { subjectListsJson } from "../../links/subject-lists.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 

@@ -4,12 +4,17 @@ import {
   linkConnectLine,
   readLinkConnect,
 } from "../../../src/links/link-connect.ts";
-import { emptyLinkInfo, linkInfoLine, readLinkInfo } from "../../../src/links/link-info.ts";
+import { emptyLinkInfo, linkInfoLine, readLinkInfo } from "../../../src/protocol/server-info.ts";
 
 const bytes = (from: string): Uint8Array => new TextEncoder().encode(from);
 const text = (line: Uint8Array): string => new TextDecoder().decode(line);
 
 describe("INFO between servers", () => {
+  test("does not pass on the fields that only clients use", () => {
+    const read = readLinkInfo(bytes('{"xkey":"X","client_ip":1,"tls_available":true}'));
+    expect(read.ok && linkInfoLine(read.value)).toEqual(linkInfoLine(emptyLinkInfo));
+  });
+
   test("includes non-empty and mandatory fields", () => {
     const info = { ...emptyLinkInfo, serverId: "N1", cluster: "c", routePoolSize: 3 };
     expect(text(linkInfoLine(info))).toBe(

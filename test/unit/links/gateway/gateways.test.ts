@@ -5,7 +5,7 @@ import {
   defaultGatewayOptions,
   type GatewayOptions,
 } from "../../../../src/config/options/gateway-options.ts";
-import type { LinkInfo } from "../../../../src/links/link-info.ts";
+import type { LinkInfo } from "../../../../src/protocol/server-info.ts";
 import { PlayedPeer } from "../route/played-peer.ts";
 import { peerUrl, RouteRig } from "../route/route-rig.ts";
 

@@ -1,7 +1,7 @@
 // What a leaf node sends to a hub, and accepts from it, before the TLS handshake; and what link ports log of bad input.
 
 import { describe, expect, spyOn, test } from "bun:test";
-import { emptyLinkInfo, linkInfoLine } from "../../../../src/links/link-info.ts";
+import { emptyLinkInfo, linkInfoLine } from "../../../../src/protocol/server-info.ts";
 import { LeafnodeRig, remoteAt } from "./leafnode-rig.ts";
 
 const hubHost = "10.0.0.9";

@@ -5,8 +5,12 @@ import {
   type LinkConnect,
   linkConnectLine,
 } from "../../../../src/links/link-connect.ts";
-import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../../../../src/links/link-info.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
+import {
+  emptyLinkInfo,
+  type LinkInfo,
+  linkInfoLine,
+} from "../../../../src/protocol/server-info.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("latin1");

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { defaultOptions } from "../../../../src/config/options/options.ts";
-import { emptyLinkInfo } from "../../../../src/links/link-info.ts";
 import { RouteDials } from "../../../../src/links/route/route-dials.ts";
+import { emptyLinkInfo } from "../../../../src/protocol/server-info.ts";
 import { PlayedPeer } from "./played-peer.ts";
 import { peerUrl, RouteRig } from "./route-rig.ts";
 
