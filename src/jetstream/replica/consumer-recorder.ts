@@ -12,14 +12,14 @@ import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 /** Calls `onDone` once all entries written so far are committed. */
 export type WhenCommitted = (onDone: () => void) => void;
 
-/** Adds a consumer's ledger changes to an entry that other changes share. Returns false if they need their own entry. */
-export type ShareEntry = (name: string, ledger: Uint8Array) => boolean;
+/** Logs a consumer's ledger changes, which are valid only during the call. */
+export type KeepLedger = (name: string, ledger: Uint8Array) => void;
 
 export class ConsumerRecorder implements ConsumerLog {
   readonly #writer: VarintWriter = new VarintWriter();
   readonly #keep: (entry: Uint8Array) => void;
   readonly #whenCommitted: WhenCommitted;
-  readonly #share: ShareEntry;
+  readonly #keepLedger: KeepLedger;
   readonly #changes: Map<string, ChangeWriter> = new Map();
   /** The consumers that may have buffered changes, so that a flush does not visit the idle ones. */
   readonly #changed: Set<string> = new Set();
@@ -27,10 +27,10 @@ export class ConsumerRecorder implements ConsumerLog {
 
   constructor(
     keep: (entry: Uint8Array) => void,
+    keepLedger: KeepLedger,
     whenCommitted: WhenCommitted = (onDone): void => onDone(),
-    share: ShareEntry = (): boolean => false,
   ) {
-    this.#share = share;
+    this.#keepLedger = keepLedger;
     this.#keep = keep;
     this.#whenCommitted = whenCommitted;
   }
@@ -144,10 +144,7 @@ export class ConsumerRecorder implements ConsumerLog {
     changes?.settle();
     this.#changed.delete(name);
     if (changes?.isEmpty === false) {
-      const ledger = changes.take();
-      if (!this.#share(name, ledger)) {
-        this.#write(name, consumerChange.ledger, ledger);
-      }
+      this.#keepLedger(name, changes.take());
     }
   }
 
@@ -180,7 +177,11 @@ export function beginConsumerEntry(writer: VarintWriter, name: string, change: n
 /** Returns the log entries that recreate these consumers, with their current state, on another server. */
 export function entriesOf(consumers: Iterable<LoggedConsumer>): readonly Uint8Array[] {
   const entries: Uint8Array[] = [];
-  const recorder = new ConsumerRecorder((entry) => entries.push(entry));
+  // No ledger is connected to this recorder, so there are no ledger changes.
+  const recorder = new ConsumerRecorder(
+    (entry) => entries.push(entry),
+    () => undefined,
+  );
   for (const consumer of consumers) {
     recorder.began(consumer);
   }

@@ -14,6 +14,7 @@ import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
+import { olderLedgerEntry } from "./older-replicas.ts";
 import { ProposedView } from "./proposed-view.ts";
 
 export interface ReplicatedLog {
@@ -23,7 +24,7 @@ export interface ReplicatedLog {
   commitTogether(first: number, last: number): void;
   /** Requests a call to `LogCommitter.appendChanges` at the end of the turn. */
   wantAppend(): void;
-  /** Whether every replica can read entries of kind `changes`. */
+  /** Whether every replica can read entries of kind `changes`. If not, see older-replicas.ts. */
   readonly takesChanges: boolean;
   /** Whether every replica can read the entries of tiered storage. */
   readonly takesTier?: boolean;
@@ -79,8 +80,11 @@ export class LogCommitter implements Committer {
     this.#view = new ProposedView(target, () => this.#changes.bytes);
     this.consumers = new ConsumerRecorder(
       (entry) => this.#appendAlone(entry, null),
+      (name, ledger) =>
+        log.takesChanges
+          ? this.#addLedger(name, ledger)
+          : this.#appendAlone(olderLedgerEntry(name, ledger), null),
       (onDone) => this.#whenCommitted(onDone),
-      (name, ledger) => this.#addLedger(name, ledger),
     );
   }
 
@@ -242,14 +246,10 @@ export class LogCommitter implements Committer {
     }
   }
 
-  #addLedger(consumer: string, ledger: Uint8Array): boolean {
-    if (!this.#log.takesChanges) {
-      return false;
-    }
+  #addLedger(consumer: string, ledger: Uint8Array): void {
     this.#beforeChange(ledger);
     this.#changes.addLedger(consumer, ledger);
     this.#last++;
-    return true;
   }
 
   #beforeChange(change: FrequentChange | Uint8Array): void {

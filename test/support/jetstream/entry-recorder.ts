@@ -3,6 +3,7 @@
 import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
 import { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
 import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
+import { olderLedgerEntry } from "../../../src/jetstream/replica/older-replicas.ts";
 import type { EntryLog } from "../../../src/jetstream/stream/committer.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 
@@ -16,7 +17,9 @@ export class EntryRecorder implements EntryLog {
   constructor(createdNanos: bigint, keep: (entry: Uint8Array) => void) {
     this.#writer = new EntryWriter(createdNanos);
     this.#keep = keep;
-    this.consumers = new ConsumerRecorder(keep);
+    this.consumers = new ConsumerRecorder(keep, (name, ledger) =>
+      keep(olderLedgerEntry(name, ledger)),
+    );
   }
 
   add(entry: StreamEntry): void {

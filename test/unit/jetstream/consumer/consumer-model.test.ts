@@ -13,6 +13,7 @@ import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
+import { olderLedgerEntry } from "../../../../src/jetstream/replica/older-replicas.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { consumerDifference } from "../../../support/jetstream/consumer-difference.ts";
@@ -102,7 +103,10 @@ class Life {
   /** The reply subjects of the deliveries. */
   readonly #replies: string[] = [];
   readonly done: string[] = [];
-  readonly #entries: ConsumerRecorder = new ConsumerRecorder((entry) => this.#follow(entry));
+  readonly #entries: ConsumerRecorder = new ConsumerRecorder(
+    (entry) => this.#follow(entry),
+    (name, ledger) => this.#follow(olderLedgerEntry(name, ledger)),
+  );
   readonly #replica: ConsumerReplica;
   readonly #clock: StateClock;
   #journal: MemoryJournal;

@@ -4,10 +4,14 @@ import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consume
 import { ChangeWriter } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
+import { olderLedgerEntry } from "../../../../src/jetstream/replica/older-replicas.ts";
 
 test("a flush visits only the consumers that have changed", () => {
   const entries: Uint8Array[] = [];
-  const recorder = new ConsumerRecorder((entry) => entries.push(entry));
+  const recorder = new ConsumerRecorder(
+    (entry) => entries.push(entry),
+    (name, ledger) => entries.push(olderLedgerEntry(name, ledger)),
+  );
   const ledgers = Array.from({ length: 200 }, (_, at) => {
     const ledger = new ConsumerLedger();
     const clock = { now: 1, wallMillis: 1 };
