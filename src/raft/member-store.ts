@@ -107,6 +107,11 @@ export class MemberStore {
     return this.#storedIndex;
   }
 
+  /** True while a change that was handed out is not durable yet. */
+  get isSyncing(): boolean {
+    return this.#unstored.length > 0;
+  }
+
   /** The number of the change that must be durable for all modifications so far to be durable. */
   get wantedChange(): number {
     return this.#change + (this.#isStateNew || this.#writes.length > 0 ? 1 : 0);

@@ -29,6 +29,9 @@ const electionJitterTicks = 10;
 /** After this many terms without a leader, each further one doubles the timeout, because a slow disk may delay every vote beyond it. */
 const termsBeforeBackoff = 2;
 const maxBackoff = 8;
+/** A vote whose sync takes longer than this extends the timeout, up to the limit, because the other members must sync theirs too. */
+const slowSyncTicks = 3;
+const maxExtendedTicks = 100;
 /** The delay between the campaigns of successive voters, in addition to two round trips. */
 const minTurnTicks = 2;
 
@@ -48,6 +51,8 @@ export class RaftNode {
   /** The terms that this member has entered since it last knew a leader, and the last of them. */
   #leaderlessTerms = 0;
   #countedTerm = 0;
+  /** For how long this member has been waiting for its disk during an election. */
+  #syncTicks = 0;
   /** At most the commit index and the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
@@ -199,8 +204,11 @@ export class RaftNode {
     }
     this.#leadership?.tick();
     if (this.#leader === noMember) {
-      this.#electionTimeout--;
-      if (this.#electionTimeout <= 0) {
+      const isSyncing = this.#store.isSyncing && this.log.lastTerm < this.term;
+      this.#syncTicks = isSyncing ? this.#syncTicks + 1 : 0;
+      if (this.#syncTicks > slowSyncTicks) {
+        this.#electionTimeout += this.#electionTimeout < maxExtendedTicks ? 3 : 0;
+      } else if (--this.#electionTimeout <= 0) {
         this.campaign();
       }
     }
@@ -551,6 +559,7 @@ export class RaftNode {
     this.#leadership = null;
     this.#election.end();
     this.#leader = leader;
+    this.#syncTicks = 0;
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
   }
 

@@ -4,6 +4,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { assert } from "../../../src/base/assert.ts";
 import { MemoryBudget } from "../../../src/base/memory-budget.ts";
+import { Election } from "../../../src/raft/election.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
 import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -144,3 +145,24 @@ test("a stream elects a leader although every sync takes as long as an election 
     expect(reply?.body).toContain('"seq":2');
   });
 });
+
+test.each([1, 2, 3])(
+  "a leadership transfer on slow disks takes one term (seed %d)",
+  async (seed) => {
+    const cluster = new StreamCluster(seed);
+    await cluster.play(async () => {
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.A", { name: "A", num_replicas: 3 }, succeeded);
+      await cluster.ask(0, "A", "first", succeeded);
+      for (const at of cluster.alive) {
+        cluster.machine(at).disk.extraSyncMillis = 1500;
+      }
+      using elections = spyOn(Election.prototype, "startElection");
+      await cluster.client(0).request("$JS.API.STREAM.LEADER.STEPDOWN.A", "", "", 10_000);
+      await cluster.pause(20_000);
+      expect(elections).toHaveBeenCalledTimes(1);
+      expect((await cluster.client(0).request("A", "second", "", 10_000))?.body).toContain(
+        '"seq":2',
+      );
+    });
+  },
+);
