@@ -59,7 +59,7 @@ jobs:
           tar -xzf dist/release/midge-*-"$TARGET".tar.gz -C dist --strip-components=1
           bun="bun@$(jq -r .dependencies.bun package.json)"
           npx -y "$bun" run setup
-          npx -y "$bun" .ci/smoke.ts
+          npx -y "$bun" scripts/smoke.ts
 
   publish:
     needs: [test, smoke]

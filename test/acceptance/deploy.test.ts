@@ -35,7 +35,7 @@ test("the image is built with the project's Bun version, from all the files that
   expect(read("deploy", "Dockerfile")).toContain(` oven/bun:${dependencies["bun"]} `);
   const copied = read("deploy", "Dockerfile.dockerignore").match(/(?<=^!).+/gm) ?? [];
   expect(readdirSync(root)).toEqual(expect.arrayContaining(copied));
-  expect(copied).toEqual(expect.arrayContaining([".ci", "src", "wasm", "web", "bun.lock"]));
+  expect(copied).toEqual(expect.arrayContaining(["scripts", "src", "wasm", "web", "bun.lock"]));
 });
 
 test("the systemd unit leaves the store directory to the configuration file", () => {
@@ -47,7 +47,9 @@ test("the systemd unit leaves the store directory to the configuration file", ()
 });
 
 test("the build rejects an unknown target instead of building for this machine", () => {
-  const done = Bun.spawnSync([process.execPath, ".ci/compile.ts", "--target=plan9"], { cwd: root });
+  const done = Bun.spawnSync([process.execPath, "scripts/compile.ts", "--target=plan9"], {
+    cwd: root,
+  });
   expect(done.stderr.toString()).toContain('unknown target "plan9"');
   expect(done.exitCode).toBe(1);
 });

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { isPageCurrent } from "../../.ci/browser-page.ts";
+import { isPageCurrent } from "../../scripts/frontend-bundle.ts";
 import { root } from "./source-files.ts";
 
 const maxBytes = 200_000;

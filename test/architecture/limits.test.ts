@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { limitsPage, withCurrentValues } from "../../.ci/limits.ts";
+import { limitsPage, withCurrentValues } from "../../scripts/limits.ts";
 
-test("the limits page is current; `bun .ci/limits.ts` updates it", () => {
+test("the limits page is current; `bun scripts/limits.ts` updates it", () => {
   const page = readFileSync(limitsPage, "utf8");
   expect(page).toBe(withCurrentValues(page));
 });

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { areModulesCurrent } from "../../.ci/modules.ts";
+import { areModulesCurrent } from "../../scripts/modules.ts";
 import { root } from "./source-files.ts";
 
 let directory = "";
@@ -16,7 +16,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
 function copyOfProject(name: string): string {
   const copy = join(directory, name);
   mkdirSync(copy);
-  for (const part of [".ci", "assembly", "wasm", "asconfig.json", "package.json", "bun.lock"]) {
+  for (const part of ["scripts", "assembly", "wasm", "asconfig.json", "package.json", "bun.lock"]) {
     cpSync(join(root, part), join(copy, part), { recursive: true });
   }
   symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
@@ -24,7 +24,7 @@ function copyOfProject(name: string): string {
 }
 
 function setUp(copy: string): { readonly code: number; readonly said: string } {
-  const done = Bun.spawnSync([process.execPath, ".ci/setup.ts"], { cwd: copy, stderr: "pipe" });
+  const done = Bun.spawnSync([process.execPath, "scripts/setup.ts"], { cwd: copy, stderr: "pipe" });
   return { code: done.exitCode, said: done.stderr.toString() };
 }
 

@@ -12,7 +12,7 @@ const everything: readonly SourceFile[] = [
   ...filesBelow("assembly", ".ts"),
   ...filesBelow("test", ".ts"),
   ...filesBelow("bench", ".ts"),
-  ...filesBelow(".ci", ".ts"),
+  ...filesBelow("scripts", ".ts"),
 ];
 
 /** Biome bans the plain global names. These patterns match the forms that it cannot detect. */
@@ -141,7 +141,7 @@ describe("tidiness", () => {
         .map((name) => ({ path: name, text: readFileSync(join(root, name), "utf8") })),
       ...filesBelow("docs", ".md"),
     ];
-    const named = /(?<![\w/.-])(?:src|test|assembly|bench|docs|wasm|\.ci)\/[\w./-]*\w/g;
+    const named = /(?<![\w/.-])(?:src|test|assembly|bench|docs|wasm|scripts|\.ci)\/[\w./-]*\w/g;
     const faults = documents.flatMap((document) =>
       [...document.text.matchAll(named)]
         .map((match) => match[0])

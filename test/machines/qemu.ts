@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join, resolve } from "node:path";
-import { compile } from "../../.ci/compile.ts";
+import { compile } from "../../scripts/compile.ts";
 import { DebianPackages, outputOf } from "./debian-packages.ts";
 
 interface Machine {

@@ -1,4 +1,4 @@
-// Runs one tier of the tests: bun .ci/test.ts fast|full|rest [arguments of bun test]. If the arguments select tests by path or
+// Runs one tier of the tests: bun scripts/test.ts fast|full|rest [arguments of bun test]. If the arguments select tests by path or
 // by name, it runs those tests instead, in one process and with all of their seeds.
 
 import { writeFileSync } from "node:fs";

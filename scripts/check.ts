@@ -15,7 +15,7 @@ const bin = (...parts: string[]): string => join("node_modules", ...parts);
 
 const steps: readonly Step[] = [
   // Compiles assembly/ and verifies that the committed modules match the result.
-  { name: "asc", command: [bun, ".ci/build.ts", "--check"] },
+  { name: "asc", command: [bun, "scripts/build.ts", "--check"] },
   { name: "tsc", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "."] },
   // Browser code is checked separately because it has different globals.
   { name: "browser", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "browser"] },

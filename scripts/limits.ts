@@ -1,4 +1,4 @@
-// Updates the values in docs/internals/limits.md from the constants in the source: bun .ci/limits.ts. Each table row
+// Updates the values in docs/internals/limits.md from the constants in the source: bun scripts/limits.ts. Each table row
 // names a constant and its file. A test checks that the page is current.
 
 import { readFileSync, writeFileSync } from "node:fs";

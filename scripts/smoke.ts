@@ -86,7 +86,7 @@ async function talk(connection: NatsConnection): Promise<void> {
     }
   });
   await check("a request is answered", async () => {
-    connection.subscribe("echo", { callback: (_, message) => message.respond(message.data) });
+    connection.subscribe("echo", { callback: (_, message) => void message.respond(message.data) });
     demand((await connection.request("echo", "ping")).string() === "ping", "another answer");
   });
   await check("a request that nobody serves is told so at once", async () => {

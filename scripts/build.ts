@@ -1,7 +1,7 @@
 // Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and the dashboard in web/. With
 // --check, it changes nothing, and exits with code 1 if a committed artefact differs from a fresh build.
 
-import { isPageCurrent, makePage } from "./browser-page.ts";
+import { isPageCurrent, makePage } from "./frontend-bundle.ts";
 import { makeModules, modulesThatDiffer } from "./modules.ts";
 import { installDependencies } from "./setup.ts";
 

@@ -10,5 +10,5 @@ else
   unset npm_config_dry_run npm_config_json
   set -- npx -y "bun@$version"
 fi
-"$@" .ci/setup.ts
-"$@" .ci/bundle.ts
+"$@" scripts/setup.ts
+"$@" scripts/bundle.ts
