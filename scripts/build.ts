@@ -1,4 +1,4 @@
-// Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and the dashboard in web/. With
+// Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and the dashboard in frontend-bundle/. With
 // --check, it changes nothing, and exits with code 1 if a committed artefact differs from a fresh build.
 
 import { isPageCurrent, makePage } from "./frontend-bundle.ts";
@@ -12,7 +12,9 @@ async function check(): Promise<void> {
   }
   const isCurrent = await isPageCurrent();
   if (!isCurrent) {
-    process.stdout.write('build: web/ is not what browser/ gives: run "bun run build"\n');
+    process.stdout.write(
+      'build: frontend-bundle/ is not what frontend/ gives: run "bun run build"\n',
+    );
   }
   process.exitCode = different.length === 0 && isCurrent ? 0 : 1;
 }
@@ -20,7 +22,9 @@ async function check(): Promise<void> {
 async function make(): Promise<void> {
   const text = makeModules() ? "made wasm/ from assembly/: commit both" : "wasm/ is up to date";
   process.stdout.write(`build: ${text}\n`);
-  const page = (await makePage()) ? "made web/ from browser/: commit both" : "web/ is up to date";
+  const page = (await makePage())
+    ? "made frontend-bundle/ from frontend/: commit both"
+    : "frontend-bundle/ is up to date";
   process.stdout.write(`build: ${page}\n`);
 }
 

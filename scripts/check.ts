@@ -18,7 +18,10 @@ const steps: readonly Step[] = [
   { name: "asc", command: [bun, "scripts/build.ts", "--check"] },
   { name: "tsc", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "."] },
   // Browser code is checked separately because it has different globals.
-  { name: "browser", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "browser"] },
+  {
+    name: "browser",
+    command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "frontend"],
+  },
   {
     name: "biome",
     command: [bun, bin("@biomejs", "biome", "bin", "biome"), "check", "--error-on-warnings", "."],

@@ -1,11 +1,11 @@
-// Builds the dashboard from browser/ into one HTML page with inline script and styles. Like the WASM modules, the result is
-// committed, in web/, so that the server needs no build step.
+// Builds the dashboard from frontend/ into one HTML page with inline script and styles. Like the WASM modules, the result is
+// committed, in frontend-bundle/, so that the server needs no build step.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
-const target: string = join(root, "web", "dashboard.txt");
+const target: string = join(root, "frontend-bundle", "dashboard.txt");
 
 function read(...path: readonly string[]): string {
   return readFileSync(join(root, ...path), "utf8");
@@ -13,7 +13,7 @@ function read(...path: readonly string[]): string {
 
 async function bundled(entry: string): Promise<string> {
   const { outputs } = await Bun.build({
-    entrypoints: [join(root, "browser", entry)],
+    entrypoints: [join(root, "frontend", entry)],
     target: "browser",
     minify: true,
     define: { "process.env.NODE_ENV": '"production"' },
@@ -26,7 +26,7 @@ async function bundled(entry: string): Promise<string> {
 /** Rejects when the sources cannot be built. */
 export async function browserPage(): Promise<string> {
   const [script, style] = await Promise.all([bundled("main.tsx"), bundled("style.css")]);
-  return read("browser", "page.html")
+  return read("frontend", "page.html")
     .replace("<!-- style -->", () => `<style>${style}</style>`)
     .replace("<!-- script -->", () => `<script type="module">${script}</script>`);
 }
@@ -41,7 +41,7 @@ export async function makePage(): Promise<boolean> {
   if (existsSync(target) && readFileSync(target, "utf8") === page) {
     return false;
   }
-  mkdirSync(join(root, "web"), { recursive: true });
+  mkdirSync(join(root, "frontend-bundle"), { recursive: true });
   const aside = `${target}.${process.pid}`;
   writeFileSync(aside, page);
   renameSync(aside, target);

@@ -1,6 +1,6 @@
 // Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null for any other request.
 
-import builtPage from "../../web/dashboard.txt" with { type: "text" };
+import builtPage from "../../frontend-bundle/dashboard.txt" with { type: "text" };
 import { FirstInOrder } from "../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../base/gradual.ts";
 import type { Joined } from "../client/client-connection.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { createUser } from "@nats-io/nkeys";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { signedLogin } from "../../browser/session/nkey-login.ts";
+import { signedLogin } from "../../frontend/session/nkey-login.ts";
 import { createServer, type EmbeddedServer } from "../../src/index.ts";
 import { blockKey, tenantsConfig } from "../support/blocked-tenants.ts";
 import { certificateFiles } from "../support/certificate-files.ts";

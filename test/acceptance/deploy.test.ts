@@ -35,7 +35,9 @@ test("the image is built with the project's Bun version, from all the files that
   expect(read("deploy", "Dockerfile")).toContain(` oven/bun:${dependencies["bun"]} `);
   const copied = read("deploy", "Dockerfile.dockerignore").match(/(?<=^!).+/gm) ?? [];
   expect(readdirSync(root)).toEqual(expect.arrayContaining(copied));
-  expect(copied).toEqual(expect.arrayContaining(["scripts", "src", "wasm", "web", "bun.lock"]));
+  expect(copied).toEqual(
+    expect.arrayContaining(["scripts", "src", "wasm", "frontend-bundle", "bun.lock"]),
+  );
 });
 
 test("the systemd unit leaves the store directory to the configuration file", () => {

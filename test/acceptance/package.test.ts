@@ -76,7 +76,7 @@ describe("the package", () => {
         "src",
         "types",
         "wasm",
-        "web",
+        "frontend-bundle",
       ].sort(),
     );
   });

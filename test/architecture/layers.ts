@@ -301,7 +301,7 @@ export const layers: readonly Layer[] = [
 
 /** Files outside src/ that a module may import. */
 export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
-  dashboard: ["web/dashboard.txt"],
+  dashboard: ["frontend-bundle/dashboard.txt"],
   host: ["checksum", "cipher", "compression", "fabric"].flatMap((name) => [
     `wasm/${name}.wasm`,
     `wasm/${name}.scalar.wasm`,

@@ -141,7 +141,8 @@ describe("tidiness", () => {
         .map((name) => ({ path: name, text: readFileSync(join(root, name), "utf8") })),
       ...filesBelow("docs", ".md"),
     ];
-    const named = /(?<![\w/.-])(?:src|test|assembly|bench|docs|wasm|scripts|\.ci)\/[\w./-]*\w/g;
+    const named =
+      /(?<![\w/.-])(?:src|test|assembly|bench|docs|wasm|frontend|frontend-bundle|scripts|\.ci)\/[\w./-]*\w/g;
     const faults = documents.flatMap((document) =>
       [...document.text.matchAll(named)]
         .map((match) => match[0])

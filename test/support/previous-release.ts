@@ -15,11 +15,13 @@ export interface PreviousRelease extends Disposable {
   readonly command: readonly string[];
 }
 
+function hasPath(commit: string, path: string): boolean {
+  return Bun.spawnSync(["git", "cat-file", "-e", `${commit}:${path}`], { cwd: root }).success;
+}
+
 /** Why the release cannot be run, or null if it can. */
 export function previousReleaseProblem(release: string): string | null {
-  const isInHistory = (): boolean =>
-    Bun.which("git") !== null &&
-    Bun.spawnSync(["git", "cat-file", "-e", `${release}:src`], { cwd: root }).success;
+  const isInHistory = (): boolean => Bun.which("git") !== null && hasPath(release, "src");
   return release === executable || isInHistory()
     ? null
     : `commit ${release} is not in the git history`;
@@ -30,7 +32,9 @@ export async function openPreviousRelease(release: string): Promise<PreviousRele
   if (release === executable) {
     return { command: [resolve(executable)], [Symbol.dispose]: () => undefined };
   }
-  const paths = ["src", "wasm", "web", "package.json"];
+  // Older releases have the dashboard's bundle in web/.
+  const bundle = hasPath(release, "web") ? "web" : "frontend-bundle";
+  const paths = ["src", "wasm", bundle, "package.json"];
   const archive = Bun.spawnSync(["git", "archive", release, ...paths], { cwd: root });
   if (!archive.success) {
     throw new Error(`git archive ${release} failed: ${archive.stderr.toString()}`);

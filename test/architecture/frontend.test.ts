@@ -1,4 +1,4 @@
-// Tests that the dashboard page matches the sources in browser/, is small, and loads nothing from other hosts.
+// Tests that the dashboard page matches the sources in frontend/, is small, and loads nothing from other hosts.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -7,10 +7,10 @@ import { isPageCurrent } from "../../scripts/frontend-bundle.ts";
 import { root } from "./source-files.ts";
 
 const maxBytes = 200_000;
-const page: string = readFileSync(join(root, "web", "dashboard.txt"), "utf8");
+const page: string = readFileSync(join(root, "frontend-bundle", "dashboard.txt"), "utf8");
 
 describe("the dashboard's page", () => {
-  test("is built from the current contents of browser/", async () => {
+  test("is built from the current contents of frontend/", async () => {
     expect(await isPageCurrent()).toBe(true);
   });
 
