@@ -15,8 +15,8 @@ import {
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
-import { loneClient } from "../host/lone-client.ts";
-import { writeToStandardError } from "../host/pipe-writer.ts";
+import { loneClient } from "../host/disk/lone-client.ts";
+import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";

@@ -14,7 +14,7 @@ import type { RateLimit } from "../config/options/rate-limit-options.ts";
 import { allPermissions, type SubjectLists } from "../config/options/user-options.ts";
 import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { SilentLog } from "../host/silent-log.ts";
+import { SilentLog } from "../host/logging/silent-log.ts";
 import type { Host } from "../ports/host.ts";
 import {
   type Command,

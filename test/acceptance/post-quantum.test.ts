@@ -12,7 +12,7 @@ import {
 } from "@nats-io/transport-node";
 import { decodeJwtOf } from "../../src/auth/jwt/jwt.ts";
 import { utf8Bytes, utf8Text } from "../../src/base/bytes.ts";
-import { BunCrypto } from "../../src/host/bun-crypto.ts";
+import { BunCrypto } from "../../src/host/crypto/bun-crypto.ts";
 import { startLeafnodePair, untilLinked } from "../support/leafnode-pair.ts";
 import { MlDsaKeys, xWingBoxOf } from "../support/ml-dsa-keys.ts";
 import { ServerProcess } from "../support/server-process.ts";

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { AccountRegistry } from "../../src/accounts/account-registry.ts";
 import { configure } from "../../src/config/load.ts";
-import { BunRandom } from "../../src/host/bun-random.ts";
+import { BunRandom } from "../../src/host/crypto/bun-random.ts";
 import { foundNode, node } from "../support/find-node.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";

@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { ConfigError } from "../../src/config/config-error.ts";
 import { loadOptionsFromText } from "../../src/config/load.ts";
-import { BunCrypto } from "../../src/host/bun-crypto.ts";
-import { BunDisk } from "../../src/host/bun-disk.ts";
+import { BunCrypto } from "../../src/host/crypto/bun-crypto.ts";
+import { BunDisk } from "../../src/host/disk/bun-disk.ts";
 import { environment, files, texts } from "./config-cases.ts";
 
 const name = "t.conf";

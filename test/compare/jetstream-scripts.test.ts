@@ -2,7 +2,7 @@
 
 import { describe, test } from "bun:test";
 import { BunTimers } from "../../src/host/bun-clock.ts";
-import { BunNetwork } from "../../src/host/bun-network.ts";
+import { BunNetwork } from "../../src/host/network/bun-network.ts";
 import { type ApiScript, ScriptGenerator } from "../simulation/api/api-script.ts";
 import { accountConfig } from "../simulation/api/script-account.ts";
 import {

@@ -57,7 +57,9 @@ describe.skipIf(process.platform !== "linux")("a restricted server", () => {
   );
 
   test("finds the machine's addresses without netlink sockets", () => {
-    const file = JSON.stringify(join(import.meta.dir, "../../src/host/interface-addresses.ts"));
+    const file = JSON.stringify(
+      join(import.meta.dir, "../../src/host/network/interface-addresses.ts"),
+    );
     const program = `console.log((await import(${file})).interfaceAddresses().join(" "))`;
     const { stdout } = Bun.spawnSync([
       ...restricted("only-ip-sockets"),

@@ -2,9 +2,9 @@
 
 import { XWingBox } from "../../src/auth/callout/x-wing-box.ts";
 import { encodeMlDsaNkey, type MlDsaSeed, nkeyIdOf } from "../../src/formats/ml-dsa-nkey.ts";
-import { BunCrypto } from "../../src/host/bun-crypto.ts";
-import { bunMlDsa } from "../../src/host/bun-ml-dsa.ts";
-import { bunXWing } from "../../src/host/bun-x-wing.ts";
+import { BunCrypto } from "../../src/host/crypto/bun-crypto.ts";
+import { bunMlDsa } from "../../src/host/crypto/bun-ml-dsa.ts";
+import { bunXWing } from "../../src/host/crypto/bun-x-wing.ts";
 import type { MlDsaAlgorithm } from "../../src/ports/crypto.ts";
 import { encodeMlDsaSeed } from "./nkey-seeds.ts";
 

@@ -1,7 +1,7 @@
 // A preload script for a server that runs from source. While its working directory has a file named `slow`, each sync takes a second.
 
 import { existsSync } from "node:fs";
-import { BunDiskFile } from "../../src/host/bun-disk-file.ts";
+import { BunDiskFile } from "../../src/host/disk/bun-disk-file.ts";
 
 const delayMillis = 1000;
 const { sync } = BunDiskFile.prototype;

@@ -4,7 +4,7 @@
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { ObjectFailure } from "../../ports/object-store.ts";
-import { defaultTls, fetchFailure, fetchSession } from "../bun-http-client.ts";
+import { defaultTls, fetchFailure, fetchSession } from "../network/bun-http-client.ts";
 
 export interface HttpRequest {
   readonly method: string;

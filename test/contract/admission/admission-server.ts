@@ -11,7 +11,7 @@ import { loadOptionsFromText } from "../../../src/config/load.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import { Server } from "../../../src/server/server.ts";
 import { certificateFiles } from "../../support/certificate-files.ts";

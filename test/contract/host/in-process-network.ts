@@ -1,7 +1,7 @@
 // Presents in-process pipes as a Network, so that the network contract can be run against them.
 
 import { NetworkError } from "../../../src/base/server-error.ts";
-import { openPipe } from "../../../src/host/in-process-network.ts";
+import { openPipe } from "../../../src/host/network/in-process-network.ts";
 import type {
   DialAddress,
   ListenAddress,

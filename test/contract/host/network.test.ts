@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { BunTimers } from "../../../src/host/bun-clock.ts";
-import { BunNetwork } from "../../../src/host/bun-network.ts";
+import { BunNetwork } from "../../../src/host/network/bun-network.ts";
 import { InProcessNetwork } from "./in-process-network.ts";
 import { networkContract } from "./network-contract.ts";
 

@@ -3,10 +3,10 @@
 
 import { userOfCertificate } from "../../../src/auth/certificate-user.ts";
 import { subjectText } from "../../../src/formats/distinguished-name.ts";
-import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { placeholderHandlers } from "../../../src/host/bun-socket.ts";
-import { BunTls } from "../../../src/host/bun-tls.ts";
-import { HeadReader } from "../../../src/host/bun-websocket.ts";
+import { BunNetwork } from "../../../src/host/network/bun-network.ts";
+import { placeholderHandlers } from "../../../src/host/network/bun-socket.ts";
+import { HeadReader } from "../../../src/host/network/bun-websocket.ts";
+import { BunTls } from "../../../src/host/tls/bun-tls.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Handshake, TlsSettings } from "../../../src/ports/tls.ts";
 import type { TlsSession } from "../../../src/ports/tls-session.ts";

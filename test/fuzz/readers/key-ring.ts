@@ -1,7 +1,7 @@
 // Nkeys drawn from a seed, and JWTs signed with them. It can sign any text as claims, including text that is not valid JSON.
 
 import { encodePublicNkey, type NkeyRole } from "../../../src/formats/nkey.ts";
-import { BunCrypto } from "../../../src/host/bun-crypto.ts";
+import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 import type { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 
 const crypto = new BunCrypto();

@@ -1,7 +1,7 @@
 // Provides a log for tests that records the lines that need an operator's attention.
 
 import { markFatal } from "../../../src/base/input-guard.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 
 let areAssertionsExpected = false;
 

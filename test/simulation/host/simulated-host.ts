@@ -3,11 +3,11 @@
 
 import { refused } from "../../../src/base/result.ts";
 import { NetworkError } from "../../../src/base/server-error.ts";
-import { BunBoxes, BunCiphers } from "../../../src/host/bun-ciphers.ts";
-import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { BunCompression } from "../../../src/host/bun-host.ts";
-import { openPipe } from "../../../src/host/in-process-network.ts";
-import { openJwkSet } from "../../../src/host/jose-keys.ts";
+import { BunBoxes, BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
+import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
+import { openJwkSet } from "../../../src/host/crypto/jose-keys.ts";
+import { openPipe } from "../../../src/host/network/in-process-network.ts";
 import { checksumModule, fabricModule } from "../../../src/host/wasm-modules.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Host, ProcessInfo } from "../../../src/ports/host.ts";

@@ -6,7 +6,7 @@ import {
   dialTimeout,
   listenFailure,
   lookupFailure,
-} from "../../../src/host/network-failure.ts";
+} from "../../../src/host/network/network-failure.ts";
 import type { DialAddress, ListenAddress, Listener, Network } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { type LineConditions, SimulatedLine } from "./simulated-line.ts";

@@ -2,7 +2,7 @@
 // ones must be applied completely or not at all.
 
 import { expect, test } from "bun:test";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
 import { seeds } from "../../support/seeds.ts";

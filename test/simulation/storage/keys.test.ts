@@ -1,7 +1,7 @@
 // Tests re-encrypting the assets' keys with a new server key during power losses.
 
 import { expect, test } from "bun:test";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";

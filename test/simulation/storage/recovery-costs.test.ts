@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../src/base/gradual.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import type { Log } from "../../../src/ports/log.ts";

@@ -6,7 +6,7 @@ import { copyBytes, utf8Bytes } from "../../../src/base/bytes.ts";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { defaultTieredStorageOptions } from "../../../src/config/options/tiered-storage-options.ts";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { checksumModule } from "../../../src/host/wasm-modules.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import {

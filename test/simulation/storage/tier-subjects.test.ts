@@ -1,7 +1,7 @@
 // Tests the index files of a tiered store with many subjects: their size, their common subjects file, and what crashes and damage do.
 
 import { expect, test } from "bun:test";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
 import { framed } from "../../../src/storage/file/atomic-file.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";

@@ -1,7 +1,7 @@
 // Tests the local side of tiered storage: retention, the cost of recovery, erasures, and damage to each kind of file.
 
 import { describe, expect, test } from "bun:test";
-import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { readMessage, readNext } from "../../../src/jetstream/store/message-reads.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { KnownUsers } from "../../../src/auth/realm.ts";
-import { BunCrypto } from "../../../src/host/bun-crypto.ts";
+import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 import { optionsOf } from "../config/loading.ts";
 
 test("users are indexed incrementally, and then looked up directly", () => {

@@ -8,7 +8,7 @@ import {
   sign,
   verify,
 } from "node:crypto";
-import { bunMlDsa } from "../../../src/host/bun-ml-dsa.ts";
+import { bunMlDsa } from "../../../src/host/crypto/bun-ml-dsa.ts";
 import type { Crypto, MlDsa } from "../../../src/ports/crypto.ts";
 
 const privatePrefix = Buffer.from("302e020100300506032b657004220420", "hex");

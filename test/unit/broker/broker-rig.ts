@@ -9,7 +9,7 @@ import { Broker } from "../../../src/broker/broker.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
 import { brokerLimitsOf } from "../../../src/broker/session/session-deps.ts";
 import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
-import { bunMlDsa } from "../../../src/host/bun-ml-dsa.ts";
+import { bunMlDsa } from "../../../src/host/crypto/bun-ml-dsa.ts";
 import type { Crypto, MlDsa } from "../../../src/ports/crypto.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { DashboardPage, prefersHtml } from "../../../src/dashboard/page.ts";
-import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { BunCompression } from "../../../src/host/bun-host.ts";
+import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 
 const built =
   '<html data-root="{{root}}"><style>a{}</style><script type="module">run()</script></html>';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { BunCrypto } from "../../../src/host/bun-crypto.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
 import { JwtUpdates, type PushTarget } from "../../../src/resolver/jwt-updates.ts";
 import { FullResolver } from "../../../src/resolver/resolvers.ts";

@@ -4,7 +4,7 @@ import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/trans
 import { loadOptionsFromText } from "../../../src/config/load.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import { OperatorMode } from "../../../src/resolver/operator-mode.ts";
 import { Server } from "../../../src/server/server.ts";

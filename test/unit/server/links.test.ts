@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { defaultOptions } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import type { Listener } from "../../../src/ports/network.ts";
 import { Server } from "../../../src/server/server.ts";

@@ -3,7 +3,7 @@ import type { Gradual } from "../../../src/base/gradual.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import { reloadBudgetMillis } from "../../../src/server/reload.ts";
 import { Server } from "../../../src/server/server.ts";

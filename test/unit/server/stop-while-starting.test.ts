@@ -6,7 +6,7 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { defaultOptions } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import { Server } from "../../../src/server/server.ts";
 import { within } from "../../support/wait-until.ts";

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
 import type { MessageContent } from "../../../src/storage/log/record.ts";
 import { makeStorage } from "../../../src/storage/make-storage.ts";

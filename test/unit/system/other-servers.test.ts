@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { SilentLog } from "../../../src/host/silent-log.ts";
+import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { OtherServers } from "../../../src/system/other-servers.ts";
 import type { SlotIndex } from "../../../src/wasm/fabric.ts";
 import { SystemRig } from "./system-rig.ts";

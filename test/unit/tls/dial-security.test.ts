@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { createPublicKey } from "node:crypto";
 import type { NetworkError } from "../../../src/base/server-error.ts";
-import { BunNetwork } from "../../../src/host/bun-network.ts";
-import { BunTls } from "../../../src/host/bun-tls.ts";
+import { BunNetwork } from "../../../src/host/network/bun-network.ts";
+import { BunTls } from "../../../src/host/tls/bun-tls.ts";
 import type { Listener, SocketHandlers } from "../../../src/ports/network.ts";
 import type { TlsSettings } from "../../../src/ports/tls.ts";
 import {

@@ -6,7 +6,7 @@ import {
 import { decodeJwtOf } from "../../../../src/auth/jwt/jwt.ts";
 import { makeServerIdentity } from "../../../../src/auth/server-identity.ts";
 import type { TransportInfo } from "../../../../src/auth/transport-info.ts";
-import { BunBoxes } from "../../../../src/host/bun-ciphers.ts";
+import { BunBoxes } from "../../../../src/host/crypto/bun-ciphers.ts";
 import { connectDefaults } from "../../../../src/protocol/connect-options.ts";
 import { seededRandom } from "../../accounts/account-options.ts";
 import { TestCrypto } from "../test-crypto.ts";

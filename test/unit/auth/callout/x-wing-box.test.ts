@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import { decodeXWingNkey, encodeXWingNkey } from "../../../../src/formats/ml-dsa-nkey.ts";
-import { BunCrypto } from "../../../../src/host/bun-crypto.ts";
+import { BunCrypto } from "../../../../src/host/crypto/bun-crypto.ts";
 import { xWingBoxOf } from "../../../support/ml-dsa-keys.ts";
 
 const fromGo = await Bun.file(`${import.meta.dir}/x-wing-message.json`).json();

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
 import { decodeJwt } from "../../../../src/auth/jwt/jwt.ts";
 import { isContainedError } from "../../../../src/base/input-guard.ts";
-import { BunCrypto } from "../../../../src/host/bun-crypto.ts";
+import { BunCrypto } from "../../../../src/host/crypto/bun-crypto.ts";
 import { TestOperator } from "../../../support/tokens.ts";
 
 const crypto = new BunCrypto();

@@ -4,7 +4,7 @@
 /** `keys` as in a probe, the test file without "test/" and ".test.ts", and the beginning of the test's name. */
 export type Pointer = readonly [keys: string, file: string, name: string];
 
-const log = "unit/host/console-log";
+const log = "unit/host/logging/console-log";
 const tls = "acceptance/tls";
 const websocket = "acceptance/websocket";
 const callout = "acceptance/auth-callout";

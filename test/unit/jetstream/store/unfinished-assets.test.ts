@@ -14,9 +14,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BunClock, BunTimers } from "../../../../src/host/bun-clock.ts";
-import { BunDisk } from "../../../../src/host/bun-disk.ts";
-import { BunRandom } from "../../../../src/host/bun-random.ts";
-import { SilentLog } from "../../../../src/host/silent-log.ts";
+import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
+import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
+import { SilentLog } from "../../../../src/host/logging/silent-log.ts";
 import { openFileStores } from "../../../../src/jetstream/store/file-stores.ts";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
 import type { Stores } from "../../../../src/jetstream/store/stores.ts";

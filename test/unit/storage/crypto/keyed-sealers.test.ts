@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { BunCiphers } from "../../../../src/host/bun-ciphers.ts";
-import { BunRandom } from "../../../../src/host/bun-random.ts";
+import { BunCiphers } from "../../../../src/host/crypto/bun-ciphers.ts";
+import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
 import type { CipherName } from "../../../../src/ports/crypto.ts";
 import { KeyedSealers } from "../../../../src/storage/crypto/keyed-sealers.ts";
 import { SealError, type Sealer } from "../../../../src/storage/crypto/sealing.ts";

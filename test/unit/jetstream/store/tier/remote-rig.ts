@@ -3,7 +3,7 @@
 import { copyBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { TextBytes } from "../../../../../src/base/text-bytes.ts";
 import { defaultTieredStorageOptions } from "../../../../../src/config/options/tiered-storage-options.ts";
-import { BunCiphers } from "../../../../../src/host/bun-ciphers.ts";
+import { BunCiphers } from "../../../../../src/host/crypto/bun-ciphers.ts";
 import { checksumModule } from "../../../../../src/host/wasm-modules.ts";
 import { emptyMessage } from "../../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";

@@ -1,0 +1,400 @@
+// Implements the disk port with node:fs, mostly with its synchronous calls.
+
+import { FFIType } from "bun:ffi";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
+import { constants } from "node:os";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import type { DiskError } from "../../base/server-error.ts";
+import { decodeText } from "../../formats/decode-text.ts";
+import type {
+  AppendFile,
+  Disk,
+  DiskFile,
+  DiskSpace,
+  FileAccess,
+  FileLock,
+  OnSynced,
+} from "../../ports/disk.ts";
+import { cFunctions, errnoReader } from "../c-library.ts";
+import { exitingOnError } from "../fatal-errors.ts";
+import { hasReader, PipeWriter } from "../logging/pipe-writer.ts";
+import { OpenLimit } from "../open-limit.ts";
+import { BunDiskFile } from "./bun-disk-file.ts";
+import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
+import { FileRemoval, removeInBackground } from "./file-removal.ts";
+
+/** Log files are readable by the owner and the group. */
+const appendMode = 0o640;
+
+type Begin = (onSynced: OnSynced) => void;
+
+interface Sync {
+  readonly begin: Begin;
+  readonly callbacks: OnSynced[];
+}
+
+/** Returns 0 on success, or the errno value. */
+type Flock = (descriptor: number, operation: number) => number;
+
+/** LOCK_EX | LOCK_NB, the same on Linux and macOS. */
+const exclusiveNonBlocking = 6;
+const fileMode = 0o600;
+
+const { errno } = constants;
+/** The errors returned by a file system that does not support locks or whose lock server is unavailable, and by a sandbox. */
+const unknown: ReadonlySet<number> = new Set([
+  errno.ENOSYS,
+  errno.ENOTSUP,
+  errno.EOPNOTSUPP,
+  errno.EINVAL,
+  errno.ENOLCK,
+  errno.EPERM,
+]);
+
+let cachedFlock: Flock | null | undefined;
+
+class BunAppendFile implements AppendFile {
+  readonly #path: string;
+  readonly #descriptor: number;
+  /** Set if the path is a pipe or a terminal, as /dev/stdout may be. Its size stays zero, so it is never rotated. */
+  readonly #pipe: PipeWriter | null;
+  #size: number;
+  #open = true;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#descriptor = attempt("open", path, () => openSync(path, "a", appendMode));
+    this.#size = fstatSync(this.#descriptor).size;
+    this.#pipe = hasReader(this.#descriptor) ? new PipeWriter(this.#descriptor) : null;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  write(text: string): void {
+    if (this.#pipe !== null) {
+      this.#pipe.write(text);
+      return;
+    }
+    const bytes = Buffer.from(text);
+    let written = 0;
+    while (written < bytes.length) {
+      const rest = bytes.length - written;
+      written += attempt("write", this.#path, () =>
+        writeSync(this.#descriptor, bytes, written, rest),
+      );
+    }
+    this.#size += bytes.length;
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#open) {
+      this.#open = false;
+      this.#pipe?.[Symbol.dispose]();
+      closeSync(this.#descriptor);
+    }
+  }
+}
+
+export class BunDisk implements Disk {
+  /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
+  readonly syncsReachDisk: boolean = process.platform !== "darwin";
+  readonly #limit: OpenLimit = new OpenLimit();
+  readonly #directorySyncs: SharedSyncs = new SharedSyncs();
+  readonly #removal: FileRemoval = new FileRemoval(this.#limit.max);
+
+  get maxOpenFiles(): number {
+    return this.#limit.max;
+  }
+
+  shareFiles(kept: number, giveUp: () => boolean): Disposable {
+    return this.#limit.share(kept, giveUp);
+  }
+
+  readText(path: string): string {
+    return decodeText(this.#open(path, () => readFileSync(path)));
+  }
+
+  readBytes(path: string): Uint8Array {
+    return this.#open(path, () => new Uint8Array(readFileSync(path)));
+  }
+
+  writeText(path: string, text: string, mode = 0o644): void {
+    this.#open(path, () => writeFileSync(path, text, { mode }));
+  }
+
+  append(path: string): AppendFile {
+    return this.#limit.within(() => new BunAppendFile(path));
+  }
+
+  remove(path: string): void {
+    attempt("remove", path, () => this.#removal.remove(path));
+  }
+
+  rename(from: string, to: string): void {
+    attempt("rename", from, () => this.#removal.rename(from, to));
+  }
+
+  exists(path: string): boolean {
+    return existsSync(path);
+  }
+
+  isDirectory(path: string): boolean {
+    const found = attempt("stat", path, () => statSync(path, { throwIfNoEntry: false }));
+    return found?.isDirectory() ?? false;
+  }
+
+  size(path: string): number {
+    return attempt("stat", path, () => statSync(path).size);
+  }
+
+  list(path: string): readonly string[] {
+    return this.#open(path, () => readdirSync(path).sort());
+  }
+
+  makeDirectory(path: string): void {
+    attempt("mkdir", path, () => mkdirSync(path, { recursive: true }));
+  }
+
+  resolveFrom(first: string, second: string): string {
+    return isAbsolute(second) ? second : join(dirname(first), second);
+  }
+
+  absolute(path: string): string {
+    return resolve(path);
+  }
+
+  openFile(path: string, access: FileAccess): DiskFile {
+    return this.#limit.within(() => new BunDiskFile(path, access, this.#limit));
+  }
+
+  syncDirectory(path: string, onDone: OnSynced): void {
+    const descriptor = this.#open(path, () => openSync(path, "r"));
+    // The path alone does not identify the directory, which may have been replaced. Nor does the inode number, which some FUSE file
+    // systems do not report. On overlayfs and CephFS it needs all 64 bits.
+    const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor, { bigint: true }));
+    const begin = (onSynced: OnSynced): void =>
+      fsync(descriptor, (cause) => {
+        this.#close(descriptor);
+        onSynced(isSyncDone(cause) ? null : failureOf("sync", path, cause));
+      });
+    if (!this.#directorySyncs.join(`${dev} ${ino} ${path}`, begin, onDone)) {
+      this.#close(descriptor);
+    }
+  }
+
+  syncDirectoryNow(path: string): void {
+    const descriptor = this.#open(path, () => openSync(path, "r"));
+    try {
+      fsyncSync(descriptor);
+    } catch (cause) {
+      if (!isSyncDone(cause)) {
+        throw failureOf("sync", path, cause);
+      }
+    } finally {
+      this.#close(descriptor);
+    }
+  }
+
+  syncVolumeNow(path: string): void {
+    this.#limit.within(() => syncVolume(path));
+  }
+
+  removeDirectory(path: string): void {
+    this.#limit.within(() =>
+      attempt("remove", path, () => rmSync(path, { recursive: true, force: true })),
+    );
+  }
+
+  removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void {
+    const done = (failure: DiskError | null): void => exitingOnError(() => onDone(failure));
+    removeInBackground(path).then(
+      () => done(null),
+      (cause: unknown) => done(failureOf("remove", path, cause)),
+    );
+  }
+
+  lock(path: string): FileLock {
+    return this.#limit.within(() => new BunFileLock(path));
+  }
+
+  space(path: string): DiskSpace {
+    try {
+      return spaceOf(statfsSync(path));
+    } catch (cause) {
+      const failure = failureOf("statfs", path, cause);
+      if (failure.code !== "ENOSYS") {
+        throw failure;
+      }
+      return unknownSpace;
+    }
+  }
+
+  volumeOf(path: string): number {
+    return attempt("stat", path, () => statSync(path).dev);
+  }
+
+  #close(descriptor: number): void {
+    closeSync(descriptor);
+    this.#limit.closed();
+  }
+
+  #open<T>(path: string, work: () => T): T {
+    return this.#limit.within(() => attempt("open", path, work));
+  }
+}
+
+/** The space that is assumed for a file system that reports no size, as ramfs and many FUSE file systems do. */
+const unknownSpace: DiskSpace = { free: 2 ** 40, total: 2 ** 40 };
+
+/** Blocks are counted in units of `frsize`. On virtiofs, `bsize` is up to 256 times as large. */
+export function spaceOf(volume: {
+  readonly bavail: number;
+  readonly blocks: number;
+  readonly bsize: number;
+  readonly frsize?: number;
+}): DiskSpace {
+  const unit = volume.frsize || volume.bsize;
+  return volume.blocks === 0
+    ? unknownSpace
+    : { free: volume.bavail * unit, total: volume.blocks * unit };
+}
+
+/** The errors of file systems that cannot sync a directory. */
+const noDirectorySync: ReadonlySet<unknown> = new Set([
+  "EINVAL",
+  "ENOTSUP",
+  "EOPNOTSUPP",
+  "ENOSYS",
+  "EBADF",
+]);
+
+/** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
+function isSyncDone(cause: unknown): boolean {
+  const code = cause instanceof Error && "code" in cause ? cause.code : null;
+  return cause === null || cause === undefined || noDirectorySync.has(code);
+}
+
+/** Syncs a whole volume with syncfs. Where that is missing or forbidden, syncs all volumes. */
+function syncVolume(path: string): void {
+  const descriptor = attempt("open", path, () => openSync(path, "r"));
+  try {
+    const lastError = errnoReader();
+    const library = cFunctions({ syncfs: { args: [FFIType.i32], returns: FFIType.i32 } });
+    if (library?.syncfs(descriptor) === 0) {
+      return;
+    }
+    const code = (library && lastError?.()) ?? errno.ENOSYS;
+    if (code !== errno.ENOSYS && code !== errno.EPERM) {
+      throw diskFailure("sync", path, errnoName(code));
+    }
+    syncAllVolumes(path);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function syncAllVolumes(path: string): void {
+  const library = cFunctions({ sync: { args: [], returns: FFIType.void } });
+  if (library !== null) {
+    library.sync();
+  } else if (!attempt("sync", path, () => Bun.spawnSync(["sync"]).success)) {
+    throw diskFailure("sync", path, "EIO");
+  }
+}
+
+/** Coalesces syncs of the same object. Requests that arrive while a sync is running all share the next sync. */
+export class SharedSyncs {
+  /** Has a key for each running sync. The value is the next sync for that key, or null if none is queued. */
+  readonly #running: Map<string, Sync | null> = new Map();
+
+  /**
+   * Requests a sync. Returns false if the request joined a sync that is already queued, in which case `begin` is never called.
+   */
+  join(key: string, begin: Begin, onDone: OnSynced): boolean {
+    const next = this.#running.get(key);
+    if (next === undefined) {
+      this.#start(key, { begin, callbacks: [onDone] });
+    } else if (next === null) {
+      this.#running.set(key, { begin, callbacks: [onDone] });
+    } else {
+      next.callbacks.push(onDone);
+    }
+    return next === undefined || next === null;
+  }
+
+  #start(key: string, { begin, callbacks }: Sync): void {
+    this.#running.set(key, null);
+    begin((failure: DiskError | null) => {
+      const next = this.#running.get(key) ?? null;
+      if (next === null) {
+        this.#running.delete(key);
+      } else {
+        this.#start(key, next);
+      }
+      for (const onDone of callbacks) {
+        onDone(failure);
+      }
+    });
+  }
+}
+
+function systemFlock(): Flock | null {
+  cachedFlock ??= findFlock();
+  return cachedFlock;
+}
+
+/** Null where the system has no flock. */
+function findFlock(): Flock | null {
+  const { i32 } = FFIType;
+  const lastError = errnoReader();
+  const library = cFunctions({ flock: { args: [i32, i32], returns: i32 } });
+  return (
+    library &&
+    lastError &&
+    ((descriptor, operation) => (library.flock(descriptor, operation) === 0 ? 0 : lastError()))
+  );
+}
+
+/** Locks a file with flock. The operating system releases the lock when the process exits, even after a crash. */
+export class BunFileLock implements FileLock {
+  readonly isExclusive: boolean;
+  readonly #descriptor: number;
+  #held = true;
+
+  constructor(path: string, flock: Flock | null = systemFlock()) {
+    this.#descriptor = attempt("open", path, () => openSync(path, "a", fileMode));
+    let code = flock === null ? errno.ENOSYS : errno.EINTR;
+    while (flock !== null && code === errno.EINTR) {
+      code = flock(this.#descriptor, exclusiveNonBlocking);
+    }
+    this.isExclusive = code === 0;
+    if (code !== 0 && !unknown.has(code)) {
+      closeSync(this.#descriptor);
+      throw diskFailure("lock", path, errnoName(code));
+    }
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#held) {
+      this.#held = false;
+      closeSync(this.#descriptor);
+    }
+  }
+}

@@ -1,0 +1,100 @@
+// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit, and reuses a
+// connection only for requests with the TLS settings that verified it.
+
+import { X509Certificate } from "node:crypto";
+import type { PeerCertificate } from "node:tls";
+import { loggable } from "../../base/loggable.ts";
+import { NetworkError } from "../../base/server-error.ts";
+import type {
+  HttpClient,
+  HttpClientResponse,
+  HttpRequestOptions,
+} from "../../ports/http-client.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
+import { tlsOptions, tlsVersions } from "../tls/bun-tls-context.ts";
+import { hostNameError } from "../tls/certificate-names.ts";
+
+export const defaultTls: TlsSettings = {
+  certificate: null,
+  key: null,
+  authorities: null,
+  verifiesPeer: true,
+  minVersion: "1.2",
+};
+
+/** S3 closes a connection after about 20 idle seconds, and a NAT gateway may forget one without notice. */
+const idleSeconds = 10;
+
+export class BunHttpClient implements HttpClient {
+  readonly #sessions: WeakMap<TlsSettings, Bun.FetchSession> = new WeakMap();
+
+  async get(
+    url: string,
+    { timeoutMillis, maxBytes, tls, returnsRedirects, isDirect }: HttpRequestOptions,
+  ): Promise<HttpClientResponse> {
+    const signal = AbortSignal.timeout(timeoutMillis);
+    try {
+      const response = await fetch(url, {
+        signal,
+        // Also for an http:// URL, which may redirect to an https:// one.
+        session: this.#sessionFor(tls ?? defaultTls),
+        redirect: returnsRedirects ? "manual" : "follow",
+        ...(isDirect && { proxy: false }),
+      });
+      const location = response.headers.get("location");
+      const body = await textWithin(response, maxBytes);
+      return { status: response.status, body, ...(location !== null && { location }) };
+    } catch (cause) {
+      // Do not use fetch's own message, which may include the URL and its password.
+      const reason = signal.aborted ? "the request timed out" : fetchFailure(cause);
+      throw new Error(reason, { cause });
+    }
+  }
+
+  #sessionFor(settings: TlsSettings): Bun.FetchSession {
+    const session = this.#sessions.get(settings) ?? fetchSession(settings);
+    this.#sessions.set(settings, session);
+    return session;
+  }
+}
+
+/**
+ * Creates a pool of connections that are verified with these settings. Bun shares no connection between sessions, and calls
+ * `checkServerIdentity` for each new one. A request that has this function in its own options would never reuse a connection.
+ */
+export function fetchSession(settings: TlsSettings): Bun.FetchSession {
+  const tls = {
+    ...tlsOptions(settings),
+    minVersion: tlsVersions[settings.minVersion],
+    rejectUnauthorized: settings.verifiesPeer,
+    ...(settings.verifiesPeer ? { checkServerIdentity } : {}),
+  };
+  return new Bun.FetchSession({ tls, keepAlive: { idleTimeout: idleSeconds } });
+}
+
+function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {
+  const error = hostNameError(new X509Certificate(raw), host);
+  return error === null ? undefined : new NetworkError("EPROTO", `x509: ${loggable(error)}`);
+}
+
+async function textWithin(response: Response, maxBytes: number): Promise<string> {
+  const decoder = new TextDecoder();
+  let text = "";
+  let length = 0;
+  for await (const chunk of response.body ?? []) {
+    length += chunk.length;
+    if (length > maxBytes) {
+      throw new RangeError(`the response exceeds ${maxBytes} bytes`);
+    }
+    text += decoder.decode(chunk, { stream: true });
+  }
+  return text + decoder.decode();
+}
+
+/** Describes why `fetch` failed, without its own message. */
+export function fetchFailure(cause: unknown): string {
+  if (cause instanceof RangeError || cause instanceof NetworkError) {
+    return cause.message;
+  }
+  return cause instanceof Error && "code" in cause ? String(cause.code) : "the request failed";
+}

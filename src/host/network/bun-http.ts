@@ -1,0 +1,236 @@
+// Implements the HTTP server port with Bun.serve. A request is handled in the turn in which it arrives, unless the handler
+// returns a promise. A long response is produced over several turns.
+
+import { concatBytes } from "../../base/bytes.ts";
+import type {
+  Http,
+  HttpAddress,
+  HttpListener,
+  HttpReply,
+  HttpRequest,
+  HttpResponse,
+} from "../../ports/http.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
+import { loneClient } from "../disk/lone-client.ts";
+import { rethrowFatal } from "../fatal-errors.ts";
+import { loopTurns } from "../loop-turns.ts";
+import { tlsVersions } from "../tls/bun-tls-context.ts";
+import { listenOn } from "./listening.ts";
+import { plainAddress } from "./network-failure.ts";
+
+type RequestHandler = (request: HttpRequest) => HttpReply;
+
+/** The number of characters collected before they are sent as one chunk. */
+const partLength = 64 * 1024;
+
+const { work } = loopTurns;
+
+interface RequestTarget {
+  /** Not percent-decoded. */
+  readonly path: string;
+  /** The text after the question mark, or "" if there is none. */
+  readonly query: string;
+}
+
+const origin = /^[a-z][a-z\d+.-]*:\/\/[^/?#]*/i;
+const parts = /^([^?#]*)(?:\?([^#]*))?/s;
+
+/** A path with invalid percent escapes is returned unchanged. */
+function decodedPath(path: string): string {
+  try {
+    return decodeURIComponent(path);
+  } catch {
+    return path;
+  }
+}
+
+function responseTo(
+  request: Request,
+  remoteAddress: string,
+  handler: RequestHandler,
+): Response | Promise<Response> {
+  const { path, query } = targetOf(request.url);
+  const answered = handler({
+    method: request.method,
+    path: decodedPath(path),
+    query,
+    remoteAddress,
+    header: (name) => request.headers.get(name) ?? "",
+    body: (maxBytes) => bytesWithin(request, maxBytes),
+  });
+  return answered instanceof Promise ? answered.then(sent) : sent(answered);
+}
+
+function sent({ status, contentType, headers, body }: HttpResponse): Response {
+  const content = body instanceof Uint8Array ? new Uint8Array(body) : bodyOf(body);
+  return new Response(content, { status, headers: { "content-type": contentType, ...headers } });
+}
+
+/** Returns null if the body exceeds `maxBytes` or the client disconnects before sending all of it. */
+async function bytesWithin(request: Request, maxBytes: number): Promise<Uint8Array | null> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  try {
+    for await (const chunk of request.body ?? []) {
+      length += chunk.length;
+      if (length > maxBytes) {
+        return null;
+      }
+      chunks.push(chunk);
+    }
+  } catch {
+    return null;
+  }
+  return concatBytes(chunks);
+}
+
+function webTls({ certificate, key, minVersion, ciphers = [] }: TlsSettings): object {
+  return {
+    cert: certificate,
+    key,
+    minVersion: tlsVersions[minVersion],
+    ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
+  };
+}
+
+function serveOn(
+  hostname: string,
+  port: number,
+  tls: TlsSettings | null,
+  handler: RequestHandler,
+): Bun.Server<undefined> {
+  return Bun.serve({
+    hostname,
+    port,
+    ...(tls === null ? {} : { tls: webTls(tls) }),
+    development: false,
+    // Outside development mode Bun enables port reuse by default, and a second server would take half of the requests.
+    reusePort: false,
+    fetch: (request, server) => {
+      loneClient.onRead(server, 0);
+      return responseTo(request, plainAddress(server.requestIP(request)?.address), handler);
+    },
+    error: (error) => {
+      // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
+      setImmediate(rethrowFatal, error);
+      return new Response("internal error", { status: 500 });
+    },
+  });
+}
+
+class BunHttpListener implements HttpListener {
+  readonly host: string;
+  readonly port: number;
+  readonly #handler: RequestHandler;
+  #server: Bun.Server<undefined>;
+
+  constructor({ host, port, tls }: HttpAddress, handler: RequestHandler) {
+    this.host = host;
+    this.#handler = handler;
+    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, handler));
+    this.port = this.#server.port ?? port;
+  }
+
+  /** Bun cannot replace a server's certificates, so a new server takes over the port while the old one finishes its requests. */
+  renewTls(settings: TlsSettings): void {
+    void this.#server.stop();
+    this.#server = listenOn(this.host, this.port, (hostname) =>
+      serveOn(hostname, this.port, settings, this.#handler),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    void this.#server.stop(true);
+  }
+}
+
+export class BunHttp implements Http {
+  serve(address: HttpAddress, handler: RequestHandler): HttpListener {
+    return new BunHttpListener(address, handler);
+  }
+}
+
+/**
+ * Streams an HTTP response body that is generated lazily, a few pieces per turn and no faster than the client reads. Returns a
+ * plain string if the text fits in one part and the current turn, and a stream otherwise.
+ */
+function bodyOf(text: string | Iterable<string>): string | ReadableStream<Uint8Array> {
+  if (typeof text === "string") {
+    return text;
+  }
+  const pieces = text[Symbol.iterator]();
+  const first = new Part();
+  while (!first.isFull && !work.isSpent) {
+    if (!first.take(pieces)) {
+      return first.text;
+    }
+  }
+  return streamOf(pieces, first);
+}
+
+class Part {
+  text = "";
+
+  get isFull(): boolean {
+    return this.text.length >= partLength;
+  }
+
+  /** Appends the next piece. Returns false if there are no more. */
+  take(pieces: Iterator<string>): boolean {
+    const piece = pieces.next();
+    if (piece.done !== true) {
+      this.text += piece.value;
+    }
+    return piece.done !== true;
+  }
+}
+
+function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Array> {
+  const encoder = new TextEncoder();
+  let part = first;
+  let isRead = true;
+  /** Fills and sends the current part. Returns true if it needs another turn. */
+  const sendPart = (controller: ReadableStreamDefaultController<Uint8Array>): boolean => {
+    let isOver = !isRead;
+    while (!part.isFull && !isOver && !work.isSpent) {
+      isOver = !part.take(pieces);
+    }
+    if (!part.isFull && !isOver) {
+      return true;
+    }
+    if (isRead && part.text !== "") {
+      controller.enqueue(encoder.encode(part.text));
+    }
+    part = new Part();
+    if (isRead && isOver) {
+      controller.close();
+    }
+    return false;
+  };
+  return new ReadableStream<Uint8Array>({
+    pull: (controller): Promise<void> =>
+      new Promise((resolve) => {
+        work.add(() => {
+          const needsMore = sendPart(controller);
+          if (!needsMore) {
+            resolve();
+          }
+          return needsMore;
+        });
+      }),
+    // The client has disconnected.
+    cancel: (): void => {
+      isRead = false;
+      pieces.return?.();
+    },
+  });
+}
+
+/**
+ * Splits an HTTP request target into path and query. Bun supplies a full URL only if the request has a usable Host header;
+ * otherwise it supplies the raw target, which the URL class cannot parse.
+ */
+export function targetOf(url: string): RequestTarget {
+  const found = parts.exec(url.replace(origin, ""));
+  return { path: found?.[1] || "/", query: found?.[2] ?? "" };
+}

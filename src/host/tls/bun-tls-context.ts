@@ -1,0 +1,90 @@
+// Turns TLS settings into the options and contexts that Bun takes. A context is built once for all connections that share
+// the settings.
+
+import { constants, X509Certificate } from "node:crypto";
+import { createSecureContext, getCACertificates } from "node:tls";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import type { CertificateInfo, TlsSettings } from "../../ports/tls.ts";
+import { codeOf } from "../network/bun-socket.ts";
+import { isForHost } from "./certificate-names.ts";
+
+/** The version numbers on the wire. */
+export const tlsVersions: Readonly<Record<TlsSettings["minVersion"], number>> = {
+  "1.2": 0x0303,
+  "1.3": 0x0304,
+};
+
+const contexts: WeakMap<TlsSettings, unknown> = new WeakMap();
+let systemPem: string | undefined;
+const invalidCa = "failed to parse root ca certificate";
+
+/** The messages that nats-server gives for the same mistakes. */
+const errors: Readonly<Record<string, string>> = {
+  ERR_OSSL_X509_KEY_VALUES_MISMATCH: "tls: private key does not match public key",
+  ERR_OSSL_X509_KEY_TYPE_MISMATCH: "tls: private key type does not match public key type",
+  ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
+};
+
+/** The configured CAs, or else the system's. Bun's bundled list is used only on a system that has no CAs at all. */
+export function trustedPem({ authorities }: TlsSettings): string {
+  if (authorities !== null) {
+    return authorities;
+  }
+  if (systemPem === undefined) {
+    const system = getCACertificates("system");
+    const roots = system.length > 0 ? system : getCACertificates("bundled");
+    systemPem = [...new Set([...roots, ...getCACertificates("extra")])].join("\n");
+  }
+  return systemPem;
+}
+
+/** The options that contexts and `fetch` have in common. */
+export function tlsOptions(settings: TlsSettings): object {
+  const { certificate, key, authorities, verifiesPeer, ciphers = [], curves = [] } = settings;
+  return {
+    ...(certificate === null ? {} : { cert: certificate }),
+    ...(key === null ? {} : { key }),
+    // Reading the system's CAs takes tens of milliseconds, so it is skipped where no peer is verified.
+    ...(authorities === null && !verifiesPeer ? {} : { ca: trustedPem(settings) }),
+    ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
+    ...(curves.length === 0 ? {} : { ecdhCurve: curves.join(":") }),
+    // Every certificate in the CA file is a trust anchor, not only the self-signed ones.
+    allowPartialTrustChain: true,
+    // A resumed session skips verification, and would outlive the peer's certificate. Bun resumes by tickets only.
+    secureOptions: verifiesPeer ? constants.SSL_OP_NO_TICKET : 0,
+  };
+}
+
+/** Throws if the settings are unusable; `examineSettings` finds that out beforehand. */
+export function secureContext(settings: TlsSettings): unknown {
+  let context = contexts.get(settings);
+  if (context === undefined) {
+    const minVersion = `TLSv${settings.minVersion}` as const;
+    context = createSecureContext({ ...tlsOptions(settings), minVersion }).context;
+    contexts.set(settings, context);
+  }
+  return context;
+}
+
+export function examineSettings(settings: TlsSettings): Result<CertificateInfo | null, string> {
+  // Bun would take an empty CA file for none, and trust its bundled CAs.
+  if (settings.authorities?.includes("-----BEGIN ") === false) {
+    return refused(invalidCa);
+  }
+  try {
+    secureContext(settings);
+    if (settings.certificate === null) {
+      return accepted(null);
+    }
+    const certificate = new X509Certificate(settings.certificate);
+    return accepted({
+      expiresAtMillis: Date.parse(certificate.validTo),
+      isFor: (hostName: string): boolean => isForHost(certificate, hostName),
+    });
+  } catch (failure) {
+    const error = failure instanceof Error ? failure : new Error(String(failure));
+    return refused(
+      error.message === "Invalid CA" ? invalidCa : (errors[codeOf(error)] ?? error.message),
+    );
+  }
+}

@@ -1,0 +1,99 @@
+// Decides whether a peer's certificate is accepted, by the rules of nats-server. The TLS library has verified the chain
+// by then; this file applies the rules in which the two differ, and chooses the alert and the error message.
+
+import { createHash, type X509Certificate } from "node:crypto";
+import { loggable } from "../../base/loggable.ts";
+import { NetworkError } from "../../base/server-error.ts";
+import { subjectText } from "../../formats/distinguished-name.ts";
+import type { Handshake } from "../../ports/tls.ts";
+import type { PeerCertificate } from "../../ports/tls-session.ts";
+import { codeOf } from "../network/bun-socket.ts";
+import { chainToTrusted, isValidWithAnyUsage } from "./certificate-chain.ts";
+import { hostNameError } from "./certificate-names.ts";
+import { alert } from "./tls-alert.ts";
+
+export interface Rejection {
+  readonly alert: number;
+  readonly error: NetworkError;
+}
+
+export interface PeerEvidence {
+  /** Null if the peer sent none. */
+  readonly certificate: X509Certificate | null;
+  /** Everything that the peer sent. Reading it is slow, and rarely needed. */
+  readonly presented: () => readonly X509Certificate[];
+  /** What the TLS library found wrong with the certificate. */
+  readonly error: Error | null;
+}
+
+const wrongHostCode = "ERR_TLS_CERT_ALTNAME_INVALID";
+const wrongUsageCode = "INVALID_PURPOSE";
+const unknownAuthority = [alert.unknownCa, "certificate signed by unknown authority"] as const;
+const outOfDate = [
+  alert.certificateExpired,
+  "certificate has expired or is not yet valid",
+] as const;
+
+const chainErrors: ReadonlyMap<string, readonly [alert: number, text: string]> = new Map<
+  string,
+  readonly [number, string]
+>([
+  ["CERT_HAS_EXPIRED", outOfDate],
+  ["CERT_NOT_YET_VALID", outOfDate],
+  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", unknownAuthority],
+  ["UNABLE_TO_GET_ISSUER_CERT", unknownAuthority],
+  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", unknownAuthority],
+  ["DEPTH_ZERO_SELF_SIGNED_CERT", unknownAuthority],
+  ["SELF_SIGNED_CERT_IN_CHAIN", unknownAuthority],
+  ["CERT_SIGNATURE_FAILURE", unknownAuthority],
+  [wrongUsageCode, [alert.badCertificate, "certificate specifies an incompatible key usage"]],
+]);
+
+/** Null if the peer is accepted. */
+export function verifyPeer(handshake: Handshake, peer: PeerEvidence): Rejection | null {
+  const { side, settings, serverName } = handshake;
+  const { certificate, error } = peer;
+  if (certificate === null && side === "server" && settings.isCertificateOptional === true) {
+    return null;
+  }
+  if (certificate === null) {
+    const absent = `tls: ${side === "server" ? "client" : "server"} didn't provide a certificate`;
+    return { alert: alert.certificateRequired, error: new NetworkError("EPROTO", absent) };
+  }
+  const rejection = (errorCode: string, toClient: number, reason: string): Rejection => {
+    const which = `${loggable(subjectText(subjectOf(certificate)))} SHA-256: ${sha256(certificate.raw)}`;
+    const message = `tls: failed to verify certificate: x509: ${loggable(reason)} (${which})`;
+    return { alert: toClient, error: new NetworkError(errorCode, message, error ?? undefined) };
+  };
+  const nameError = side === "client" ? hostNameError(certificate, serverName ?? "") : null;
+  const code = error === null ? "" : codeOf(error);
+  const usage = side === "server" ? "clientAuth" : "serverAuth";
+  const isChainValid =
+    error === null ||
+    (code === wrongUsageCode &&
+      isValidWithAnyUsage(chainToTrusted(peer.presented(), settings), usage));
+  if (nameError !== null && (isChainValid || code === wrongHostCode)) {
+    return rejection(wrongHostCode, alert.badCertificate, nameError);
+  }
+  const [toSend, text] = chainErrors.get(code) ?? [alert.badCertificate, error?.message ?? ""];
+  return isChainValid ? null : rejection(code, toSend, text);
+}
+
+export function describeCertificate(certificate: X509Certificate): PeerCertificate {
+  return {
+    der: new Uint8Array(certificate.raw),
+    digest: sha256(certificate.raw),
+    publicKeyDigest: sha256(certificate.publicKey.export({ type: "spki", format: "der" })),
+    subject: subjectOf(certificate),
+    alternativeNames: certificate.subjectAltName ?? "",
+  };
+}
+
+/** An empty subject is valid (RFC 5280, 4.1.2.6). node:crypto then gives undefined, although its types say otherwise. */
+function subjectOf({ subject }: { readonly subject: string | undefined }): readonly string[] {
+  return subject ? subject.split("\n") : [];
+}
+
+function sha256(bytes: Uint8Array): string {
+  return createHash("sha256").update(bytes).digest("hex");
+}

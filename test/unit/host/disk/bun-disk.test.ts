@@ -1,0 +1,118 @@
+import { afterAll, describe, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { constants, tmpdir } from "node:os";
+import { join } from "node:path";
+import { DiskError } from "../../../../src/base/server-error.ts";
+import { BunDisk, BunFileLock, SharedSyncs, spaceOf } from "../../../../src/host/disk/bun-disk.ts";
+import type { OnSynced } from "../../../../src/ports/disk.ts";
+
+interface Stage {
+  /** Requests a sync of `key` under a name. Returns whether a separate sync was started. */
+  readonly want: (key: string, name: string) => boolean;
+  /** The syncs in progress, by the name of the request that started them. */
+  readonly running: Map<string, OnSynced>;
+  readonly told: string[];
+}
+
+function stage(): Stage {
+  const syncs = new SharedSyncs();
+  const running = new Map<string, OnSynced>();
+  const told: string[] = [];
+  const want = (key: string, name: string): boolean =>
+    syncs.join(
+      key,
+      (onSynced) => running.set(name, onSynced),
+      (failure) => told.push(failure === null ? name : `${name}: ${failure.message}`),
+    );
+  return { want, running, told };
+}
+
+function end(running: Map<string, OnSynced>, name: string, failure: DiskError | null = null): void {
+  const onSynced = running.get(name);
+  running.delete(name);
+  onSynced?.(failure);
+}
+
+describe("a shared sync", () => {
+  test("starts immediately if none is running for its key", () => {
+    const { want, running } = stage();
+    expect([want("a", "one"), want("b", "two")]).toEqual([true, true]);
+    expect([...running.keys()]).toEqual(["one", "two"]);
+  });
+
+  test("is not satisfied by a sync that started before it was requested", () => {
+    const { want, running, told } = stage();
+    want("a", "one");
+    expect([want("a", "two"), want("a", "three"), want("a", "four")]).toEqual([true, false, false]);
+    expect([...running.keys()]).toEqual(["one"]);
+    end(running, "one");
+    expect(told).toEqual(["one"]);
+    expect([...running.keys()]).toEqual(["two"]);
+    want("a", "five");
+    end(running, "two");
+    expect(told).toEqual(["one", "two", "three", "four"]);
+    end(running, "five");
+    expect(told.at(-1)).toBe("five");
+    expect(want("a", "six")).toBe(true);
+    expect([...running.keys()]).toEqual(["six"]);
+  });
+
+  test("reports its failure only to the callers that waited for it", () => {
+    const { want, running, told } = stage();
+    for (const name of ["one", "two", "three"]) {
+      want("a", name);
+    }
+    end(running, "one");
+    want("a", "four");
+    end(running, "two", new DiskError("sync", "gone"));
+    end(running, "four");
+    expect(told).toEqual([
+      "one",
+      expect.stringMatching(/^two: /),
+      expect.stringMatching(/^three: /),
+      "four",
+    ]);
+  });
+});
+
+const directory = mkdtempSync(join(tmpdir(), "midge-lock-"));
+const path = join(directory, ".lock");
+const { errno } = constants;
+afterAll(() => rmSync(directory, { recursive: true }));
+
+test("a lock that another owner holds is reported as held", () => {
+  using first = new BunFileLock(path);
+  expect(first.isExclusive).toBe(true);
+  expect(() => new BunFileLock(path)).toThrow("held by another process");
+});
+
+test("a file system without locks blocks no one, and that is reported", () => {
+  for (const code of [errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS]) {
+    using lock = new BunFileLock(path, () => code);
+    expect(lock.isExclusive).toBe(false);
+  }
+});
+
+test("an interrupted call is retried, and other failures are reported unchanged", () => {
+  const codes = [errno.EINTR, 0];
+  using lock = new BunFileLock(path, () => codes.shift() ?? 0);
+  expect(lock.isExclusive).toBe(true);
+  expect(() => new BunFileLock(path, () => errno.EIO)).toThrow("input/output error");
+});
+
+test.skipIf(process.platform !== "linux")(
+  "a directory that the file system cannot sync counts as synced",
+  async () => {
+    const disk = new BunDisk();
+    disk.syncDirectoryNow("/proc");
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    disk.syncDirectory("/proc", resolve);
+    expect(await promise).toBeNull();
+  },
+);
+
+test("free space is counted in fragments, and a file system that reports no size is not full", () => {
+  const virtiofs = { bavail: 10, blocks: 20, bsize: 2 ** 20, frsize: 4096 };
+  expect(spaceOf(virtiofs)).toEqual({ free: 40_960, total: 81_920 });
+  expect(spaceOf({ bavail: 0, blocks: 0, bsize: 4096 }).free).toBe(2 ** 40);
+});

@@ -1,0 +1,289 @@
+// Certificate rules, checked with real handshakes on both sides of a connection and with both TLS versions.
+
+import { afterEach, describe, expect, test } from "bun:test";
+import { createHash, X509Certificate } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer as createTcpServer, connect as dialTcp } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type ConnectionOptions, connect, createServer } from "node:tls";
+import { NetworkError } from "../../../../src/base/server-error.ts";
+import { BunHttpClient } from "../../../../src/host/network/bun-http-client.ts";
+import { BunNetwork } from "../../../../src/host/network/bun-network.ts";
+import { placeholderHandlers } from "../../../../src/host/network/bun-socket.ts";
+import { BunTls } from "../../../../src/host/tls/bun-tls.ts";
+import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
+import type { Handshake, TlsSettings } from "../../../../src/ports/tls.ts";
+import type { TlsSession } from "../../../../src/ports/tls-session.ts";
+import {
+  type CertificateRequest,
+  der,
+  extension,
+  type Issued,
+  issueCertificate,
+  localNames,
+  sequence,
+} from "../../../support/certificate-authority.ts";
+
+type Version = "TLSv1.2" | "TLSv1.3";
+type Outcome = TlsSession | NetworkError;
+
+const network = new BunNetwork();
+const root = issueCertificate({ subject: "root", isCa: true });
+const ca = (request: Partial<CertificateRequest> = {}): Issued =>
+  issueCertificate({ issuer: root, subject: "issuing", isCa: true, ...request });
+const peer = (request: Partial<CertificateRequest> = {}): Issued =>
+  issueCertificate({ issuer: root, subject: "peer", names: localNames, ...request });
+const issuing = ca();
+const own = peer();
+const cleanups: (() => void)[] = [];
+
+afterEach(() => {
+  for (const cleanup of cleanups.splice(0)) {
+    cleanup();
+  }
+});
+
+function trusting(trusted: Issued): TlsSettings {
+  const { certificate, key } = own;
+  return { certificate, key, authorities: trusted.alone, verifiesPeer: true, minVersion: "1.2" };
+}
+
+function secure(
+  socket: Socket,
+  handshake: Pick<Handshake, "side" | "settings" | "serverName">,
+  done: (outcome: Outcome) => void,
+): SocketHandlers {
+  const open = (secured: Socket, session: TlsSession): SocketHandlers => {
+    secured.write(Buffer.from("hello"), 0, 5);
+    cleanups.push(() => secured.terminate());
+    done(session);
+    return placeholderHandlers;
+  };
+  new BunTls().secure(socket, { ...handshake, received: null, timeoutMillis: 15_000 }, open, done);
+  return placeholderHandlers;
+}
+
+/** A client with these options connects to a port that verifies certificates. */
+async function accepting(settings: TlsSettings, options: ConnectionOptions) {
+  const outcome = Promise.withResolvers<Outcome>();
+  let plain: Socket | undefined;
+  const listener = network.listen({ host: "127.0.0.1", port: 0 }, (socket) => {
+    plain = socket;
+    return secure(socket, { side: "server", settings, serverName: null }, outcome.resolve);
+  });
+  cleanups.push(() => listener.stop());
+  const client = connect(listener.port, "127.0.0.1", { rejectUnauthorized: false, ...options });
+  cleanups.push(() => client.destroy());
+  let session: Buffer | undefined;
+  client.on("session", (ticket) => {
+    session = ticket;
+  });
+  const received = await new Promise<string>((resolve) => {
+    client.on("data", (bytes) => resolve(String(bytes)));
+    client.on("error", ({ message }) => resolve(message));
+    client.on("close", () => resolve("closed"));
+  });
+  return { outcome: await outcome.promise, received, session, peerPort: plain?.remotePort };
+}
+
+/** Dials a server that presents `shown`, through a relay that may change the server's first flight. */
+async function dialling(
+  settings: TlsSettings,
+  shown: Issued,
+  maxVersion: Version,
+  { serverName = "localhost", change = (flight: Buffer): Buffer => flight } = {},
+) {
+  const seen = Promise.withResolvers<string>();
+  const server = createServer({ cert: shown.certificate, key: shown.key, maxVersion }, (socket) => {
+    socket.on("error", () => undefined).resume();
+    seen.resolve("connected");
+  }).on("tlsClientError", ({ message }) => seen.resolve(message));
+  const relay = createTcpServer((near) => {
+    const far = dialTcp((server.address() as AddressInfo).port, "127.0.0.1");
+    near.on("error", () => far.end()).pipe(far);
+    far
+      .on("error", () => near.end())
+      .once("data", (flight: Buffer) => {
+        near.write(change(flight));
+        far.pipe(near);
+      });
+  });
+  for (const listener of [server, relay]) {
+    await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
+    cleanups.push(() => listener.close());
+  }
+  const outcome = await new Promise<Outcome>((resolve) => {
+    const { port } = relay.address() as AddressInfo;
+    network.dial(
+      { host: "127.0.0.1", port, timeoutMillis: 15_000 },
+      (socket) => secure(socket, { side: "client", settings, serverName }, resolve),
+      resolve,
+    );
+  });
+  return { outcome, seen: seen.promise };
+}
+
+function errorIn(outcome: Outcome): string {
+  return outcome instanceof NetworkError ? outcome.message : "accepted";
+}
+
+const any = { usages: ["any"] } as const;
+const onlyExample = sequence(der(0xa0, sequence(der(0x82, Buffer.from("example.com")))));
+const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>> = {
+  "an empty subject": [peer({ subject: null }), root],
+  "only its intermediate CA trusted": [peer({ issuer: issuing }), issuing],
+  'the usage "any"': [peer(any), root],
+  'the usage "any" below an intermediate CA': [peer({ ...any, issuer: issuing }), root],
+  'the usage "any" and an empty subject': [peer({ ...any, subject: null }), root],
+  'the usage "any" and the longest path allowed': [
+    peer({ ...any, issuer: ca({ subject: "below", issuer: ca({ maxPathLength: 1 }) }) }),
+    root,
+  ],
+  'a CA with the usage "any"': [peer({ issuer: ca(any) }), root],
+};
+const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, text: string]>> = {
+  expired: [peer({ validForMillis: -60_000 }), "CERTIFICATE_EXPIRED", "has expired"],
+  "of an unknown CA": [
+    peer({ issuer: issueCertificate({ subject: "other", isCa: true }) }),
+    "UNKNOWN_CA",
+    "unknown authority",
+  ],
+  "for another usage": [peer({ usages: ["codeSigning"] }), "BAD_CERTIFICATE", "key usage"],
+};
+/** The usage "any" must not hide any of these errors. */
+const invalidWithAnyUsage: Readonly<Record<string, Partial<CertificateRequest>>> = {
+  expired: { validForMillis: -60_000 },
+  "an unknown CA": { issuer: issueCertificate({ subject: "other", isCa: true }) },
+  "a forged CA": { issuer: issueCertificate({ subject: "root", isCa: true }) },
+  "an expired CA": { issuer: ca({ validForMillis: -60_000 }) },
+  "an issuer that is no CA": { issuer: peer({ subject: "user" }) },
+  "a CA for another usage": { issuer: ca({ usages: ["codeSigning"] }) },
+  "too long a path": { issuer: ca({ subject: "below", issuer: ca({ maxPathLength: 0 }) }) },
+  "an unknown critical extension": { extensions: [extension("2a0304", sequence(), true)] },
+  "a name outside the CA's constraints": {
+    issuer: ca({ extensions: [extension("551d1e", onlyExample)] }),
+  },
+};
+
+describe.each<Version>(["TLSv1.2", "TLSv1.3"])("%s", (maxVersion) => {
+  const presenting = ({ certificate, key }: Issued) => ({ cert: certificate, key, maxVersion });
+
+  test.each(Object.entries(valid))("a certificate with %s is accepted", async (_, row) => {
+    const [shown, trusted] = row;
+    const { outcome, received } = await accepting(trusting(trusted), presenting(shown));
+    expect([errorIn(outcome), received]).toEqual(["accepted", "hello"]);
+    const dialled = await dialling(trusting(trusted), shown, maxVersion);
+    expect(errorIn(dialled.outcome)).toBe("accepted");
+  });
+
+  test.each(Object.entries(invalid))("a certificate %s gets an alert", async (_, row) => {
+    const [shown, alert, text] = row;
+    const { outcome, received, peerPort } = await accepting(trusting(root), presenting(shown));
+    const digest = createHash("sha256").update(new X509Certificate(shown.alone).raw).digest("hex");
+    expect(received).toContain(`ALERT_${alert}`);
+    expect(peerPort).toBeGreaterThan(0);
+    const dialled = await dialling(trusting(root), shown, maxVersion);
+    for (const error of [outcome, dialled.outcome].map(errorIn)) {
+      expect(error).toContain(text);
+      expect(error).toEndWith(`(CN=peer SHA-256: ${digest})`);
+    }
+    if (maxVersion === "TLSv1.3") {
+      // So the rejected server has not received this side's certificate.
+      expect(await dialled.seen).not.toBe("connected");
+    }
+  });
+
+  test.each(Object.entries(invalidWithAnyUsage))('"any" does not excuse %s', async (_, request) => {
+    const shown = peer({ ...any, ...request });
+    const { outcome, received } = await accepting(trusting(root), presenting(shown));
+    expect(errorIn(outcome)).toContain("failed to verify certificate");
+    expect(received).toContain("ALERT_");
+    const dialled = await dialling(trusting(root), shown, maxVersion);
+    expect(errorIn(dialled.outcome)).toContain("failed to verify certificate");
+  });
+
+  test('"any" does not excuse a handshake that breaks after the certificate', async () => {
+    // Within the signature of TLS 1.2, and within the last record of TLS 1.3.
+    const change = (flight: Buffer): Buffer =>
+      Buffer.from(flight.map((byte, at) => (at === flight.length - 20 ? byte ^ 1 : byte)));
+    const { outcome } = await dialling(trusting(root), peer(any), maxVersion, { change });
+    expect(outcome).toBeInstanceOf(NetworkError);
+  });
+
+  test("a client without a certificate gets an alert", async () => {
+    const { outcome, received } = await accepting(trusting(root), { maxVersion });
+    expect(errorIn(outcome)).toBe("tls: client didn't provide a certificate");
+    expect(received).toMatch(/ALERT_(?:CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE)/);
+  });
+
+  test("only a port that verifies no certificates offers to resume sessions", async () => {
+    const open = { ...trusting(root), verifiesPeer: false };
+    expect((await accepting(open, { maxVersion })).session).toBeDefined();
+    const settings = trusting(root);
+    const { session } = await accepting(settings, presenting(own));
+    // A resumed session would get in without presenting the certificate again.
+    const again = await accepting(settings, { maxVersion, session });
+    expect(errorIn(again.outcome)).toBe("tls: client didn't provide a certificate");
+  });
+
+  test("a dialled server is identified by its alternative names, never by its common name", async () => {
+    const errorFor = async (request: Partial<CertificateRequest>, serverName = "localhost") => {
+      const shown = peer({ subject: serverName, ...request });
+      return errorIn((await dialling(trusting(root), shown, maxVersion, { serverName })).outcome);
+    };
+    const needsSan = "needs a subject alternative name (SAN)";
+    expect(await errorFor({ names: [] })).toContain(needsSan);
+    expect(await errorFor({ names: ["email:ann@example.com"] })).toContain(needsSan);
+    expect(await errorFor({ ...any, names: [] })).toContain(needsSan);
+    expect(await errorFor({ names: ["DNS:localhost"] }, "127.0.0.1")).toContain(needsSan);
+    expect(await errorFor({ names: ["DNS:a.test"] })).toContain("valid for a.test, not localhost");
+    expect(await errorFor({}, "127.0.0.1")).toBe("accepted");
+    expect(await errorFor({ names: ["DNS:*.nats.test"] }, "A.nats.test")).toBe("accepted");
+    expect(await errorFor({ names: ["DNS:*.nats.test"] }, "a.b.nats.test")).toContain("valid for");
+  });
+});
+
+test("the verified chain includes the intermediate CAs that the client sent", async () => {
+  const { certificate: cert, key } = peer({ issuer: issuing });
+  const { outcome } = await accepting(trusting(root), { cert, key });
+  const chain = outcome instanceof NetworkError ? [] : outcome.verifiedChain();
+  const subjects = chain.map((bytes) => new X509Certificate(bytes).subject);
+  expect(subjects).toEqual(["CN=peer", "CN=issuing", "CN=root"]);
+});
+
+test("a subject cannot forge a log line", async () => {
+  const { certificate: cert, key } = peer({ subject: "a\n[ERR] b", validForMillis: -60_000 });
+  const { outcome } = await accepting(trusting(root), { cert, key });
+  expect(errorIn(outcome)).toContain("(CN=a\\x0a[ERR] b SHA-256");
+});
+
+test("an empty CA file is an error", () => {
+  expect(new BunTls().examine({ ...trusting(root), authorities: "" }).ok).toBe(false);
+});
+
+test("HTTPS requests accept an intermediate CA and an empty subject, but no common name", async () => {
+  const get = async (request: Partial<CertificateRequest>): Promise<string> => {
+    const { certificate: cert, key } = peer({ issuer: issuing, ...request });
+    const fetch = (): Response => new Response("here");
+    await using stub = Bun.serve({ hostname: "127.0.0.1", port: 0, tls: { cert, key }, fetch });
+    const options = { timeoutMillis: 15_000, maxBytes: 100, tls: trusting(issuing) };
+    return await new BunHttpClient().get(`https://localhost:${stub.port}/`, options).then(
+      ({ body }) => body,
+      ({ message }) => message,
+    );
+  };
+  expect(await get({ subject: null })).toBe("here");
+  expect(await get({ subject: "localhost", names: [] })).toContain("(SAN)");
+});
+
+test("without a CA file, the system's CAs are trusted", async () => {
+  const source = new URL("../../../../src/host/tls/bun-tls-context.ts", import.meta.url).pathname;
+  const script = `console.log((await import(${JSON.stringify(source)})).trustedPem({ authorities: null }))`;
+  const directory = mkdtempSync(join(tmpdir(), "midge-ca-"));
+  cleanups.push(() => rmSync(directory, { recursive: true }));
+  await Bun.write(`${directory}/ca.pem`, root.alone);
+  const env = { SSL_CERT_FILE: `${directory}/ca.pem`, SSL_CERT_DIR: directory };
+  const { stdout } = Bun.spawn([process.execPath, "-e", script], { env });
+  expect(await stdout.text()).toContain(root.alone.trim());
+});
