@@ -46,7 +46,7 @@ export class Election {
   poll(): void {
     const term = this.#store.state.term + 1;
     for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
-      this.#outbox.sendStored(id, { kind: "askPreVote", term, ...this.#logEnd });
+      this.#outbox.sendStored(id, { kind: "requestPreVote", term, ...this.#logEnd });
     }
   }
 
@@ -86,16 +86,20 @@ export class Election {
   /** Starts a pre-vote, which changes no persistent state. */
   ask(): void {
     this.#candidacy = { isPre: true, agreeing: new Set(), change: 0 };
-    this.#askVoters({ kind: "askPreVote", term: this.#store.state.term + 1, ...this.#logEnd });
+    this.#sendToVoters({
+      kind: "requestPreVote",
+      term: this.#store.state.term + 1,
+      ...this.#logEnd,
+    });
     this.agreed(this.#self, true);
   }
 
-  /** Starts an election in a new term. `isWanted` means that the leader requested it to transfer leadership. */
-  startElection(isWanted: boolean): void {
+  /** Starts an election in a new term. `isTransfer` means that the leader requested it to transfer leadership. */
+  startElection(isTransfer: boolean): void {
     const term = this.#store.state.term + 1;
     this.#store.save({ term, vote: this.#self });
     this.#candidacy = { isPre: false, agreeing: new Set(), change: this.#store.wantedChange };
-    this.#askVoters({ kind: "askVote", term, isWanted, ...this.#logEnd });
+    this.#sendToVoters({ kind: "requestVote", term, isTransfer, ...this.#logEnd });
   }
 
   /** Counts the candidate's own vote once it is durable. Returns true if that wins the election. */
@@ -179,7 +183,7 @@ export class Election {
     return { lastIndex, lastTerm };
   }
 
-  #askVoters(message: PreVoteRequest | VoteRequest): void {
+  #sendToVoters(message: PreVoteRequest | VoteRequest): void {
     const { voters, leaving } = this.#store.log.members;
     for (const id of new Set([...voters, ...leaving])) {
       if (id !== this.#self) {

@@ -281,7 +281,7 @@ export class Leadership {
       committed === log.lastIndex && this.#progressOf(this.#transferee)?.match === committed;
     if (isTransfereeReady && !this.#hasAskedTransferee) {
       this.#hasAskedTransferee = true;
-      this.#outbox.sendStored(this.#transferee, { kind: "takeOver", term: this.term });
+      this.#outbox.sendStored(this.#transferee, { kind: "timeoutNow", term: this.term });
     }
   }
 
@@ -341,10 +341,10 @@ export class Leadership {
     const previousTerm = log.termAt(previousIndex);
     if (previousTerm < 0) {
       assert(
-        previousIndex < log.marker.index,
+        previousIndex < log.snapshotPoint.index,
         "a snapshot is sent for an entry that is not compacted",
       );
-      this.#outbox.send(to, { kind: "installSnapshot", term, marker: log.marker });
+      this.#outbox.send(to, { kind: "installSnapshot", term, snapshotPoint: log.snapshotPoint });
       progress.snapshotSent();
       return 0;
     }
@@ -392,7 +392,7 @@ export class Leadership {
       return;
     }
     let common = Math.min(message.hintIndex, log.lastIndex);
-    while (common > log.marker.index && log.termAt(common) > message.hintTerm) {
+    while (common > log.snapshotPoint.index && log.termAt(common) > message.hintTerm) {
       common--;
     }
     progress.refused(message.index, common);
@@ -421,7 +421,7 @@ export class Leadership {
     if (leaving.length > 0) {
       this.#appendMembers({ voters, leaving: [], learners });
     } else if (!voters.includes(this.#self) && !this.isOver) {
-      this.#outbox.sendStored(this.#bestTransferee(), { kind: "takeOver", term: this.term });
+      this.#outbox.sendStored(this.#bestTransferee(), { kind: "timeoutNow", term: this.term });
       this.isOver = true;
     }
   }
@@ -499,7 +499,9 @@ export class Leadership {
     const { log, committed } = this.#store;
     const match = this.matchOf(id);
     const maxBytes = Math.max(maxLagBytes, 2 * this.#paths.windowBytes(id));
-    return match >= log.marker.index && match + log.from(match + 1, maxBytes).length >= committed;
+    return (
+      match >= log.snapshotPoint.index && match + log.from(match + 1, maxBytes).length >= committed
+    );
   }
 
   #isUnfinished(progress: Progress): boolean {

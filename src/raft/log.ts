@@ -13,10 +13,10 @@ interface Membership {
   readonly members: Members;
 }
 
-export const noMarker: SnapshotPoint = { index: 0, term: 0, members: noMembers };
+export const noSnapshotPoint: SnapshotPoint = { index: 0, term: 0, members: noMembers };
 
 export class RaftLog {
-  #marker: SnapshotPoint;
+  #snapshotPoint: SnapshotPoint;
   readonly #entries: Entry[] = [];
   /** The membership at the snapshot point, followed by those of the membership entries in the log. */
   #memberships: Membership[];
@@ -30,21 +30,21 @@ export class RaftLog {
   /** Members whose server is known to have lost their data. The list is not persisted. */
   deadMembers: readonly MemberId[] = [];
 
-  constructor(marker: SnapshotPoint = noMarker) {
-    this.#marker = marker;
-    this.#memberships = [marker];
+  constructor(snapshotPoint: SnapshotPoint = noSnapshotPoint) {
+    this.#snapshotPoint = snapshotPoint;
+    this.#memberships = [snapshotPoint];
   }
 
-  get marker(): SnapshotPoint {
-    return this.#marker;
+  get snapshotPoint(): SnapshotPoint {
+    return this.#snapshotPoint;
   }
 
   get lastIndex(): number {
-    return this.#marker.index + this.#entries.length;
+    return this.#snapshotPoint.index + this.#entries.length;
   }
 
   get lastTerm(): number {
-    return this.#entries.at(-1)?.term ?? this.#marker.term;
+    return this.#entries.at(-1)?.term ?? this.#snapshotPoint.term;
   }
 
   /** The number of damaged entries. */
@@ -72,17 +72,21 @@ export class RaftLog {
   }
 
   at(index: number): Entry | undefined {
-    return index <= this.#marker.index ? undefined : this.#entries[index - this.#marker.index - 1];
+    return index <= this.#snapshotPoint.index
+      ? undefined
+      : this.#entries[index - this.#snapshotPoint.index - 1];
   }
 
   /** Returns -1 for an index before the snapshot point or after the end of the log. */
   termAt(index: number): number {
-    return index === this.#marker.index ? this.#marker.term : (this.at(index)?.term ?? -1);
+    return index === this.#snapshotPoint.index
+      ? this.#snapshotPoint.term
+      : (this.at(index)?.term ?? -1);
   }
 
   /** Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there is any. */
   from(index: number, maxBytes: number): readonly Entry[] {
-    const first = index - this.#marker.index - 1;
+    const first = index - this.#snapshotPoint.index - 1;
     let end = first;
     let bytes = 0;
     while (end < this.#entries.length && (end === first || bytes < maxBytes)) {
@@ -95,7 +99,7 @@ export class RaftLog {
   /** The highest index that can be compacted while retaining about `keptBytes` of entries. */
   indexBefore(keptBytes: number): number {
     let index = this.lastIndex;
-    for (let bytes = 0; index > this.#marker.index; index--) {
+    for (let bytes = 0; index > this.#snapshotPoint.index; index--) {
       bytes += (this.at(index)?.bytes.length ?? 0) + entryOverhead;
       if (bytes > keptBytes) {
         break;
@@ -129,8 +133,11 @@ export class RaftLog {
 
   /** Removes the entry at `from` and all later ones. */
   cut(from: number): void {
-    assert(from > this.#marker.index, "cannot truncate the log at or before the snapshot index");
-    for (const entry of this.#entries.splice(from - this.#marker.index - 1)) {
+    assert(
+      from > this.#snapshotPoint.index,
+      "cannot truncate the log at or before the snapshot index",
+    );
+    for (const entry of this.#entries.splice(from - this.#snapshotPoint.index - 1)) {
       this.#count(entry, -1);
     }
     this.#memberships = this.#memberships.filter(({ index }) => index < from);
@@ -138,7 +145,7 @@ export class RaftLog {
 
   /** Replaces a damaged entry with an intact copy. */
   repair(entry: Entry): void {
-    const position = entry.index - this.#marker.index - 1;
+    const position = entry.index - this.#snapshotPoint.index - 1;
     const old = this.#entries[position];
     assert(
       old?.kind === entryKind.damaged && old.term === entry.term,
@@ -159,17 +166,17 @@ export class RaftLog {
    * Compacts the log up to a snapshot point. Later entries are kept if the log matches that point; otherwise they were never
    * committed. Returns the entries that were dropped.
    */
-  compactTo(marker: SnapshotPoint): readonly Entry[] {
-    assert(marker.index >= this.#marker.index, "the snapshot index cannot decrease");
-    const isKnown = this.termAt(marker.index) === marker.term;
-    const gone = isKnown ? marker.index - this.#marker.index : this.#entries.length;
+  compactTo(snapshotPoint: SnapshotPoint): readonly Entry[] {
+    assert(snapshotPoint.index >= this.#snapshotPoint.index, "the snapshot index cannot decrease");
+    const isKnown = this.termAt(snapshotPoint.index) === snapshotPoint.term;
+    const gone = isKnown ? snapshotPoint.index - this.#snapshotPoint.index : this.#entries.length;
     const dropped = this.#entries.splice(0, gone);
     for (const entry of dropped) {
       this.#count(entry, -1);
     }
-    const later = this.#memberships.filter(({ index }) => isKnown && index > marker.index);
-    this.#memberships = [marker, ...later];
-    this.#marker = marker;
+    const later = this.#memberships.filter(({ index }) => isKnown && index > snapshotPoint.index);
+    this.#memberships = [snapshotPoint, ...later];
+    this.#snapshotPoint = snapshotPoint;
     return dropped;
   }
 

@@ -29,7 +29,7 @@ export type Write =
     }
   | { readonly kind: "cut"; readonly from: number }
   | { readonly kind: "repair"; readonly entry: Entry }
-  | { readonly kind: "compact"; readonly marker: SnapshotPoint };
+  | { readonly kind: "compact"; readonly snapshotPoint: SnapshotPoint };
 
 export interface Changes {
   /** The sequence number of this set of changes, which is passed to `stored` once it and all earlier sets are durable. */
@@ -55,7 +55,7 @@ interface Unstored {
 /**
  * Each method checks its argument before it changes anything, so a member that halts on an assertion still has a sound log:
  *
- *     log.marker.index <= committed, storedIndex <= log.lastIndex          log.lastTerm <= state.term
+ *     log.snapshotPoint.index <= committed, storedIndex <= log.lastIndex          log.lastTerm <= state.term
  */
 export class MemberStore {
   readonly log: RaftLog;
@@ -77,7 +77,7 @@ export class MemberStore {
   constructor({ state, log }: SavedMember) {
     this.#state = state;
     this.log = log;
-    this.#committed = log.marker.index;
+    this.#committed = log.snapshotPoint.index;
     this.#storedIndex = log.lastIndex;
   }
 
@@ -180,13 +180,19 @@ export class MemberStore {
     return index < this.#committed && this.log.termAt(index) !== term;
   }
 
-  compactTo(marker: SnapshotPoint): readonly Entry[] {
-    assert(!this.contradicts(marker), "a snapshot point contradicts the committed entries");
-    assert(marker.term <= this.#state.term, "a snapshot point has a higher term than the member");
-    const dropped = this.log.compactTo(marker);
-    this.commit(marker.index);
-    this.#write({ kind: "compact", marker });
-    this.#storedIndex = Math.max(marker.index, Math.min(this.#storedIndex, this.log.lastIndex));
+  compactTo(snapshotPoint: SnapshotPoint): readonly Entry[] {
+    assert(!this.contradicts(snapshotPoint), "a snapshot point contradicts the committed entries");
+    assert(
+      snapshotPoint.term <= this.#state.term,
+      "a snapshot point has a higher term than the member",
+    );
+    const dropped = this.log.compactTo(snapshotPoint);
+    this.commit(snapshotPoint.index);
+    this.#write({ kind: "compact", snapshotPoint });
+    this.#storedIndex = Math.max(
+      snapshotPoint.index,
+      Math.min(this.#storedIndex, this.log.lastIndex),
+    );
     for (const unstored of this.#unstored) {
       unstored.lastIndex = Math.min(unstored.lastIndex, this.log.lastIndex);
     }
@@ -242,7 +248,7 @@ export function redo(log: RaftLog, write: Write): void {
       }
       break;
     case "compact":
-      log.compactTo(write.marker);
+      log.compactTo(write.snapshotPoint);
       break;
     default:
   }

@@ -16,14 +16,14 @@ import {
 import type { EntryPosition, Message } from "./message.ts";
 
 const kinds: Readonly<Record<Message["kind"], number>> = {
-  askPreVote: 1,
+  requestPreVote: 1,
   preVote: 2,
-  askVote: 3,
+  requestVote: 3,
   vote: 4,
   append: 5,
   appended: 6,
   installSnapshot: 7,
-  takeOver: 8,
+  timeoutNow: 8,
   fetch: 9,
   fetched: 10,
 };
@@ -38,11 +38,11 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
   writer.byte(kinds[message.kind]);
   writer.number(message.term);
   switch (message.kind) {
-    case "askPreVote":
-    case "askVote":
+    case "requestPreVote":
+    case "requestVote":
       writer.number(message.lastIndex);
       writer.number(message.lastTerm);
-      writer.byte(message.kind === "askVote" && message.isWanted ? 1 : 0);
+      writer.byte(message.kind === "requestVote" && message.isTransfer ? 1 : 0);
       break;
     case "preVote":
     case "vote":
@@ -64,9 +64,9 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
       writer.number(message.round);
       break;
     case "installSnapshot":
-      writeMarker(writer, message.marker);
+      writeSnapshotPoint(writer, message.snapshotPoint);
       break;
-    case "takeOver":
+    case "timeoutNow":
       break;
     case "fetch":
       writePositions(writer, message.wanted);
@@ -74,9 +74,9 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
     case "fetched":
       writeEntries(writer, message.entries);
       writePositions(writer, message.absent);
-      writer.byte(message.marker === null ? 0 : 1);
-      if (message.marker !== null) {
-        writeMarker(writer, message.marker);
+      writer.byte(message.snapshotPoint === null ? 0 : 1);
+      if (message.snapshotPoint !== null) {
+        writeSnapshotPoint(writer, message.snapshotPoint);
       }
       break;
     default:
@@ -130,13 +130,13 @@ function areAscending(positions: readonly EntryPosition[]): boolean {
 
 function readKind(reader: VarintReader, kind: number, term: number): Message | null {
   switch (kind) {
-    case kinds.askPreVote:
-    case kinds.askVote: {
+    case kinds.requestPreVote:
+    case kinds.requestVote: {
       const position = { lastIndex: reader.number(), lastTerm: reader.number() };
-      const isWanted = readFlag(reader);
-      return kind === kinds.askVote
-        ? { kind: "askVote", term, ...position, isWanted }
-        : { kind: "askPreVote", term, ...position };
+      const isTransfer = readFlag(reader);
+      return kind === kinds.requestVote
+        ? { kind: "requestVote", term, ...position, isTransfer }
+        : { kind: "requestPreVote", term, ...position };
     }
     case kinds.preVote:
       return { kind: "preVote", term, isGranted: readFlag(reader) };
@@ -164,9 +164,9 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
         round: reader.number(),
       };
     case kinds.installSnapshot:
-      return { kind: "installSnapshot", term, marker: readMarker(reader) };
-    case kinds.takeOver:
-      return { kind: "takeOver", term };
+      return { kind: "installSnapshot", term, snapshotPoint: readSnapshotPoint(reader) };
+    case kinds.timeoutNow:
+      return { kind: "timeoutNow", term };
     case kinds.fetch:
       return { kind: "fetch", term, wanted: readPositions(reader) };
     case kinds.fetched:
@@ -175,7 +175,7 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
         term,
         entries: readEntries(reader),
         absent: readPositions(reader),
-        marker: readFlag(reader) ? readMarker(reader) : null,
+        snapshotPoint: readFlag(reader) ? readSnapshotPoint(reader) : null,
       };
     default:
       return null;
@@ -188,13 +188,16 @@ function readFlag(reader: VarintReader): boolean {
   return value === 1;
 }
 
-export function writeMarker(writer: VarintWriter, { index, term, members }: SnapshotPoint): void {
+export function writeSnapshotPoint(
+  writer: VarintWriter,
+  { index, term, members }: SnapshotPoint,
+): void {
   writer.number(index);
   writer.number(term);
   writeMembers(writer, members);
 }
 
-export function readMarker(reader: VarintReader): SnapshotPoint {
+export function readSnapshotPoint(reader: VarintReader): SnapshotPoint {
   return { index: reader.number(), term: reader.number(), members: readMembers(reader) };
 }
 

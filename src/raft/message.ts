@@ -4,7 +4,7 @@ import type { Entry, SnapshotPoint } from "./entry.ts";
 
 /** Asks whether the receiver would vote for the sender in `term`. It changes no persistent state. */
 export interface PreVoteRequest {
-  readonly kind: "askPreVote";
+  readonly kind: "requestPreVote";
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -18,12 +18,12 @@ export interface PreVoteResponse {
 }
 
 export interface VoteRequest {
-  readonly kind: "askVote";
+  readonly kind: "requestVote";
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
   /** True if the leader requested this election, so that voters must not reject it for having a live leader. */
-  readonly isWanted: boolean;
+  readonly isTransfer: boolean;
 }
 
 export interface Vote {
@@ -60,16 +60,16 @@ export interface Appended {
   readonly round: number;
 }
 
-/** Tells a follower to fetch a snapshot at `marker` or later, because the entries that it needs have been compacted. */
+/** Tells a follower to fetch a snapshot at `snapshotPoint` or later, because the entries that it needs have been compacted. */
 export interface InstallSnapshot {
   readonly kind: "installSnapshot";
   readonly term: number;
-  readonly marker: SnapshotPoint;
+  readonly snapshotPoint: SnapshotPoint;
 }
 
 /** Tells the transferee of a leadership transfer to start an election immediately. */
 export interface TimeoutNow {
-  readonly kind: "takeOver";
+  readonly kind: "timeoutNow";
   readonly term: number;
 }
 
@@ -95,7 +95,7 @@ export interface Fetched {
    */
   readonly absent: readonly EntryPosition[];
   /** Set if some requested entries have been compacted, so that they are available only as a snapshot. */
-  readonly marker: SnapshotPoint | null;
+  readonly snapshotPoint: SnapshotPoint | null;
 }
 
 export type Message =

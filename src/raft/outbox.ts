@@ -27,7 +27,11 @@ export type Action =
   /** The reads with these tickets may be served from the applied state. */
   | { readonly kind: "read"; readonly tickets: readonly number[] }
   /** Fetch a snapshot at this point or a later one, because the log no longer has the missing entries. Then call `snapshotInstalled`. */
-  | { readonly kind: "fetchSnapshot"; readonly from: MemberId; readonly marker: SnapshotPoint }
+  | {
+      readonly kind: "fetchSnapshot";
+      readonly from: MemberId;
+      readonly snapshotPoint: SnapshotPoint;
+    }
   /** An invariant was violated or storage failed. The node no longer takes part in the group. */
   | { readonly kind: "halt"; readonly reason: string };
 
@@ -64,8 +68,8 @@ export class Outbox {
     this.sendStored(to, message);
   }
 
-  requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
-    this.#actions.push({ kind: "fetchSnapshot", from, marker });
+  requestSnapshot(from: MemberId, snapshotPoint: SnapshotPoint): void {
+    this.#actions.push({ kind: "fetchSnapshot", from, snapshotPoint });
   }
 
   /** Moves the queued actions to the end of `actions`. */

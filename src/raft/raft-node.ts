@@ -71,7 +71,7 @@ export class RaftNode {
     id: MemberId,
     saved: SavedMember,
     draw: IntegerSource,
-    stateIndex: number = saved.log.marker.index,
+    stateIndex: number = saved.log.snapshotPoint.index,
     paths: Paths = localPaths,
   ) {
     this.#paths = paths;
@@ -81,7 +81,7 @@ export class RaftNode {
     this.#election = new Election(id, this.#store, this.#outbox);
     this.#repair = new Repair(this.#store);
     this.#draw = draw;
-    this.#applied = stateIndex > saved.log.lastIndex ? saved.log.marker.index : stateIndex;
+    this.#applied = stateIndex > saved.log.lastIndex ? saved.log.snapshotPoint.index : stateIndex;
     this.#store.commit(this.#applied);
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
     const { term, lostTerm } = saved.state;
@@ -153,7 +153,7 @@ export class RaftNode {
 
   /** True if the state is older than the start of the log. The node cannot lead until it has installed a snapshot. */
   get lacksState(): boolean {
-    return this.#applied < this.log.marker.index;
+    return this.#applied < this.log.snapshotPoint.index;
   }
 
   /** The number of entries that the leader reports as committed and this node has not applied. */
@@ -246,40 +246,42 @@ export class RaftNode {
     this.#leadership?.commitAgreed();
   }
 
-  /** Reports that a snapshot at `marker` has been installed and is durable. */
-  snapshotInstalled(marker: SnapshotPoint): void {
-    if (this.#error !== null || marker.index <= this.#applied) {
+  /** Reports that a snapshot at `snapshotPoint` has been installed and is durable. */
+  snapshotInstalled(snapshotPoint: SnapshotPoint): void {
+    if (this.#error !== null || snapshotPoint.index <= this.#applied) {
       return;
     }
-    if (marker.index < this.log.marker.index) {
+    if (snapshotPoint.index < this.log.snapshotPoint.index) {
       // The peer was behind the start of this log, so the node still needs a later snapshot.
-      this.#applied = marker.index;
+      this.#applied = snapshotPoint.index;
       return;
     }
-    if (this.#store.contradicts(marker)) {
-      this.halt(`the snapshot at index ${marker.index} has other entries than were committed`);
+    if (this.#store.contradicts(snapshotPoint)) {
+      this.halt(
+        `the snapshot at index ${snapshotPoint.index} has other entries than were committed`,
+      );
       return;
     }
-    if (marker.term > this.term) {
-      this.#store.save({ term: marker.term, vote: noMember });
+    if (snapshotPoint.term > this.term) {
+      this.#store.save({ term: snapshotPoint.term, vote: noMember });
       this.#follow(noMember);
     }
-    this.#store.compactTo(marker);
+    this.#store.compactTo(snapshotPoint);
     this.#isAfterSnapshot = true;
-    this.#applied = marker.index;
+    this.#applied = snapshotPoint.index;
     if (this.#leadership !== null) {
       // The snapshot was requested before the election. Step down, since the leadership waits for entries that will now never be
       // applied.
       this.#follow(noMember);
     } else if (this.#leader !== noMember) {
-      this.#outbox.answer(this.#leader, true, marker.index);
+      this.#outbox.answer(this.#leader, true, snapshotPoint.index);
     }
   }
 
   /** Compacts the log up to `index`, and returns the entries that were dropped. The state must be durable up to that index. */
   compact(index: number): readonly Entry[] {
     const { log } = this;
-    const isKnown = index > log.marker.index && index <= this.#applied && log.damaged === 0;
+    const isKnown = index > log.snapshotPoint.index && index <= this.#applied && log.damaged === 0;
     return isKnown && this.#error === null
       ? this.#store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) })
       : [];
@@ -302,8 +304,8 @@ export class RaftNode {
       }
     } else if (message.kind === "fetched") {
       this.#repair.take(message, from);
-      if (message.marker !== null && this.log.damaged > 0) {
-        this.#requestSnapshot(from, message.marker);
+      if (message.snapshotPoint !== null && this.log.damaged > 0) {
+        this.#requestSnapshot(from, message.snapshotPoint);
       }
     } else if (this.#isOfThisTerm(from, message)) {
       this.#handle(from, message);
@@ -422,13 +424,13 @@ export class RaftNode {
   /** Runs before any change or message leaves the node. */
   #assertInvariants(): void {
     const { log, state, committed, storedIndex } = this.#store;
-    const { marker, lastIndex } = log;
+    const { snapshotPoint, lastIndex } = log;
     assert(
-      marker.index <= committed && committed <= lastIndex,
+      snapshotPoint.index <= committed && committed <= lastIndex,
       "the commit index is outside the log",
     );
     assert(
-      marker.index <= storedIndex && storedIndex <= lastIndex,
+      snapshotPoint.index <= storedIndex && storedIndex <= lastIndex,
       "the durable index is outside the log",
     );
     assert(this.#applied <= committed, "an uncommitted entry was applied");
@@ -453,7 +455,7 @@ export class RaftNode {
   /** Adopts a higher term from the message. Returns false if the message is stale or must be ignored. */
   #isOfThisTerm(from: MemberId, message: Exclude<Message, Fetch | Fetched>): boolean {
     const { term } = this;
-    if (message.kind === "askPreVote") {
+    if (message.kind === "requestPreVote") {
       return true;
     }
     if (message.kind === "preVote" && message.isGranted) {
@@ -461,8 +463,8 @@ export class RaftNode {
     }
     if (message.term > term) {
       const isHeeded =
-        message.kind !== "askVote" ||
-        message.isWanted ||
+        message.kind !== "requestVote" ||
+        message.isTransfer ||
         this.#leader === noMember ||
         this.#leader === from;
       if (isHeeded) {
@@ -474,20 +476,20 @@ export class RaftNode {
     // Tell a sender with a stale term about the current one.
     if (message.term < term && (message.kind === "append" || message.kind === "installSnapshot")) {
       this.#outbox.answer(from, false, 0);
-    } else if (message.term < term && message.kind === "askVote") {
+    } else if (message.term < term && message.kind === "requestVote") {
       this.#outbox.sendStored(from, { kind: "vote", term, isGranted: false });
     }
     return message.term === term;
   }
 
   #handle(from: MemberId, message: Exclude<Message, Fetch | Fetched>): void {
-    if (message.kind === "askPreVote" && this.#leader === from) {
+    if (message.kind === "requestPreVote" && this.#leader === from) {
       // A leader that asks for a pre-vote has stepped down.
       this.#loseLeader();
     }
     const hasLeader = this.#leader !== noMember;
     switch (message.kind) {
-      case "askPreVote":
+      case "requestPreVote":
         // A member that asks for a pre-vote does not know the leader.
         this.#leadership?.probe(from);
         this.#election.handlePreVote(from, message, hasLeader);
@@ -495,10 +497,10 @@ export class RaftNode {
           this.#election.ask();
         }
         break;
-      case "askVote":
+      case "requestVote":
         if (this.#election.handleVote(from, message, hasLeader)) {
           this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
-        } else if (message.isWanted && !hasLeader && this.#store.state.vote === noMember) {
+        } else if (message.isTransfer && !hasLeader && this.#store.state.vote === noMember) {
           // The leader appended an entry after it had asked the transferee, which may therefore lose.
           this.#loseLeader();
         }
@@ -516,7 +518,7 @@ export class RaftNode {
       case "appended":
         this.#leadership?.answered(from, message);
         break;
-      case "takeOver":
+      case "timeoutNow":
         if (this.#mayCampaign) {
           this.#leader = noMember;
           this.#election.startElection(true);
@@ -607,15 +609,15 @@ export class RaftNode {
       this.#follow(from);
     }
     if (message.kind === "installSnapshot") {
-      this.#store.leaderCommitted = message.marker.index;
-      this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, message.marker.index));
-      this.#requestSnapshot(from, message.marker);
+      this.#store.leaderCommitted = message.snapshotPoint.index;
+      this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, message.snapshotPoint.index));
+      this.#requestSnapshot(from, message.snapshotPoint);
       return;
     }
     const { previousIndex, previousTerm, entries, round } = message;
     const { log } = this;
     const isAccepted =
-      previousIndex <= log.marker.index || log.termAt(previousIndex) === previousTerm;
+      previousIndex <= log.snapshotPoint.index || log.termAt(previousIndex) === previousTerm;
     this.#store.leaderCommitted = message.committed;
     if (isAccepted && !acceptEntries(this.#store, message)) {
       this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
@@ -637,9 +639,9 @@ export class RaftNode {
     }
   }
 
-  #requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
-    if (marker.index > this.#applied) {
-      this.#outbox.requestSnapshot(from, marker);
+  #requestSnapshot(from: MemberId, snapshotPoint: SnapshotPoint): void {
+    if (snapshotPoint.index > this.#applied) {
+      this.#outbox.requestSnapshot(from, snapshotPoint);
     } else {
       this.#outbox.answer(from, true, this.committed);
     }
@@ -654,7 +656,7 @@ export class RaftNode {
     const delayTicks = peers.reduce((max, id) => Math.max(max, this.#paths.delayTicks(id)), 0);
     const peer = this.#repair.tick(peers, delayTicks);
     if (peer !== null && this.lacksState) {
-      this.#outbox.requestSnapshot(peer, this.log.marker);
+      this.#outbox.requestSnapshot(peer, this.log.snapshotPoint);
     } else if (peer !== null) {
       this.#outbox.sendStored(peer, this.#repair.question());
     }
@@ -710,7 +712,7 @@ function acceptEntries(store: MemberStore, message: Append): boolean {
       if (known.kind === entryKind.damaged) {
         store.repair(entry);
       }
-    } else if (entry.index > log.marker.index) {
+    } else if (entry.index > log.snapshotPoint.index) {
       // The term of a compacted previous entry was not compared above.
       if (entry.index <= store.committed || entry.term < log.termAt(entry.index - 1)) {
         return false;
@@ -729,7 +731,7 @@ function acceptEntries(store: MemberStore, message: Append): boolean {
 /** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */
 function hintFor({ log }: MemberStore, { previousIndex, previousTerm }: Append): EntryPosition {
   let index = Math.min(previousIndex - 1, log.lastIndex);
-  while (index > log.marker.index && log.termAt(index) > previousTerm) {
+  while (index > log.snapshotPoint.index && log.termAt(index) > previousTerm) {
     index--;
   }
   return { index, term: log.termAt(index) };

@@ -84,14 +84,14 @@ export function answerFetch({ log, state, isWhole }: MemberStore, { wanted }: Fe
       }
     } else if (
       known?.term !== position.term &&
-      position.index > log.marker.index &&
+      position.index > log.snapshotPoint.index &&
       isWhole &&
       state.term > position.term
     ) {
       absent.push(position);
     }
   }
-  const isInState = wanted.some(({ index }) => index <= log.marker.index);
-  const marker = isInState ? log.marker : null;
-  return { kind: "fetched", term: state.term, entries, absent, marker };
+  const isInState = wanted.some(({ index }) => index <= log.snapshotPoint.index);
+  const snapshotPoint = isInState ? log.snapshotPoint : null;
+  return { kind: "fetched", term: state.term, entries, absent, snapshotPoint };
 }

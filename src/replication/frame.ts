@@ -8,7 +8,12 @@ import { VarintWriter } from "../formats/varint-writer.ts";
 import { noBytes, type SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import { readMarker, readMessageFrom, writeMarker, writeMessage } from "../raft/message-layout.ts";
+import {
+  readMessageFrom,
+  readSnapshotPoint,
+  writeMessage,
+  writeSnapshotPoint,
+} from "../raft/message-layout.ts";
 
 const frameVersion = 1;
 /** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
@@ -128,7 +133,7 @@ export interface SnapshotChunk extends Address {
   readonly chunk: number;
   readonly isLast: boolean;
   /** The log position and membership of the snapshot. */
-  readonly marker: SnapshotPoint;
+  readonly snapshotPoint: SnapshotPoint;
   /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
@@ -230,9 +235,9 @@ export class FrameWriter {
     writer.number(item.snapshotId);
     writer.number("chunk" in item ? item.chunk : item.position);
     if (item.kind === "chunk") {
-      const { marker, bytes } = item;
+      const { snapshotPoint, bytes } = item;
       writer.byte(item.isLast ? 1 : 0);
-      writeMarker(writer, marker);
+      writeSnapshotPoint(writer, snapshotPoint);
       writer.range(bytes, 0, bytes.length);
     }
   }
@@ -345,7 +350,7 @@ function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): G
         snapshotId: reader.number(),
         chunk: reader.number(),
         isLast: reader.byte() === 1,
-        marker: readMarker(reader),
+        snapshotPoint: readSnapshotPoint(reader),
         bytes: reader.range(),
       };
     case itemKind.request:

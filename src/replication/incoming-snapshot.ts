@@ -31,7 +31,7 @@ export class IncomingSnapshot {
   isOver = false;
   readonly deps: IncomingSnapshotDeps;
   #target: SnapshotTarget | null = null;
-  #marker: SnapshotPoint | null = null;
+  #snapshotPoint: SnapshotPoint | null = null;
   #chunk = 0;
   #ticks = 0;
 
@@ -53,18 +53,21 @@ export class IncomingSnapshot {
    * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
    * snapshot.
    */
-  take(chunk: SnapshotChunk, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
+  take(
+    chunk: SnapshotChunk,
+    isOld: (snapshotPoint: SnapshotPoint) => boolean,
+  ): SnapshotTarget | null {
     if (this.isOver || chunk.snapshotId !== this.deps.snapshotId || chunk.chunk < this.#chunk) {
       return null;
     }
-    const { marker } = chunk;
-    const isSame = (this.#marker ?? marker).index === marker.index;
-    if (chunk.chunk > this.#chunk || isOld(marker) || !isSame) {
+    const { snapshotPoint } = chunk;
+    const isSame = (this.#snapshotPoint ?? snapshotPoint).index === snapshotPoint.index;
+    if (chunk.chunk > this.#chunk || isOld(snapshotPoint) || !isSame) {
       this.abandon();
       return null;
     }
-    this.#marker = marker;
-    this.#target ??= this.deps.state.receiveSnapshot(marker.index);
+    this.#snapshotPoint = snapshotPoint;
+    this.#target ??= this.deps.state.receiveSnapshot(snapshotPoint.index);
     if (chunk.bytes.length > 0) {
       this.#target.add(chunk.bytes.slice());
     }

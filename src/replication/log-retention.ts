@@ -120,7 +120,7 @@ export class LogRetention {
   #compactTo(wanted: number): void {
     const { log, state } = this.#group;
     const index = Math.min(wanted, state.durableIndex);
-    if (index > log.marker.index) {
+    if (index > log.snapshotPoint.index) {
       this.#compact(index);
     }
   }

@@ -19,7 +19,7 @@ export interface LeveledGroup {
   readonly term: number;
   readonly isLeading: boolean;
   readonly state: ReplicatedState;
-  markerNow(): SnapshotPoint | null;
+  currentSnapshotPoint(): SnapshotPoint | null;
 }
 
 export interface PeerLevels {
@@ -70,7 +70,7 @@ export class MemberLevels {
   scan(): void {
     const { log, committed, state } = this.#group;
     const last = Math.min(committed, log.lastIndex);
-    for (let index = Math.max(this.#scanned, log.marker.index) + 1; index <= last; index++) {
+    for (let index = Math.max(this.#scanned, log.snapshotPoint.index) + 1; index <= last; index++) {
       const entry = log.at(index);
       const level = entry?.kind === entryKind.data ? (state.levelOf?.(entry.bytes) ?? 0) : 0;
       if (level > 0) {
@@ -107,9 +107,9 @@ export class MemberLevels {
       return null;
     }
     this.#passed.set(from, committed);
-    const marker = committed < this.#neededUpTo ? group.markerNow() : null;
-    const isCovered = marker !== null && marker.index >= this.#neededUpTo;
-    return isCovered ? { kind: "installSnapshot", term: group.term, marker } : null;
+    const snapshotPoint = committed < this.#neededUpTo ? group.currentSnapshotPoint() : null;
+    const isCovered = snapshotPoint !== null && snapshotPoint.index >= this.#neededUpTo;
+    return isCovered ? { kind: "installSnapshot", term: group.term, snapshotPoint } : null;
   }
 
   #update(): void {

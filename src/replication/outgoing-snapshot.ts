@@ -19,7 +19,7 @@ export class OutgoingSnapshot {
   isOver = false;
   /** The request that opened the transfer. A `chunkRequest` comes from an earlier release, which requests every chunk. */
   readonly request: ChunkRequest | SnapshotRequest;
-  readonly marker: SnapshotPoint;
+  readonly snapshotPoint: SnapshotPoint;
   readonly #source: SnapshotSource;
   #last: SnapshotChunk | null = null;
   /** The number of chunks that were sent, and that the receiver has confirmed. */
@@ -31,11 +31,11 @@ export class OutgoingSnapshot {
 
   constructor(
     request: ChunkRequest | SnapshotRequest,
-    marker: SnapshotPoint,
+    snapshotPoint: SnapshotPoint,
     source: SnapshotSource,
   ) {
     this.request = request;
-    this.marker = marker;
+    this.snapshotPoint = snapshotPoint;
     this.#source = source;
     this.#remaining = [source.remaining ?? 0];
   }
@@ -99,7 +99,7 @@ export class OutgoingSnapshot {
       snapshotId,
       chunk: this.#sent++,
       isLast: bytes === null,
-      marker: this.marker,
+      snapshotPoint: this.snapshotPoint,
       bytes: bytes ?? noBytes,
     };
     return this.#last;

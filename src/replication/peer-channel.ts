@@ -257,7 +257,7 @@ function bulkBytesOf(item: GroupItem): number {
   }
   const { message } = item;
   if (message.kind !== "append" && message.kind !== "fetched") {
-    return message.kind === "takeOver" ? 0 : unordered;
+    return message.kind === "timeoutNow" ? 0 : unordered;
   }
   return sizeOf(message.entries);
 }

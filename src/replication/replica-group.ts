@@ -122,7 +122,7 @@ export class ReplicaGroup {
     this.paths = new GroupPaths(this, owner);
     this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
     this.readIndex = new ReadIndex(this, owner);
-    this.#stateIndex = isIntact ? saved.log.marker.index : 0;
+    this.#stateIndex = isIntact ? saved.log.snapshotPoint.index : 0;
     this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex, this.paths);
   }
 
@@ -513,7 +513,7 @@ export class ReplicaGroup {
     this.#hasBeenLeader ||= this.#node.isLeading;
     this.#levels.scan();
     const due = this.#levels.dueForCompaction;
-    if (due > Math.max(this.#purgeIndex, this.log.marker.index)) {
+    if (due > Math.max(this.#purgeIndex, this.log.snapshotPoint.index)) {
       this.purge(due);
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
@@ -600,7 +600,7 @@ export class ReplicaGroup {
   }
 
   get needsTrimming(): boolean {
-    return this.log.marker.index < this.log.lastIndex || this.#purgeIndex > 0;
+    return this.log.snapshotPoint.index < this.log.lastIndex || this.#purgeIndex > 0;
   }
 
   /** Takes the next step of `purge`. Returns true if entries were compacted that must now be removed from the journal's files. */
@@ -618,16 +618,16 @@ export class ReplicaGroup {
     if (isNeeded && this.#purgeTicks < maxPurgeDelayTicks) {
       return false;
     }
-    const before = log.marker.index;
+    const before = log.snapshotPoint.index;
     this.#compact(index);
-    const isDone = log.marker.index >= this.#purgeIndex;
-    this.#purgeTicks = log.marker.index > before ? 0 : this.#purgeTicks;
+    const isDone = log.snapshotPoint.index >= this.#purgeIndex;
+    this.#purgeTicks = log.snapshotPoint.index > before ? 0 : this.#purgeTicks;
     this.#purgeIndex = isDone ? 0 : this.#purgeIndex;
-    return isDone || log.marker.index > before;
+    return isDone || log.snapshotPoint.index > before;
   }
 
   /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
-  markerNow(): SnapshotPoint | null {
+  currentSnapshotPoint(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
     return lacksState || this.error !== null || this.#stateIndex !== applied
       ? null
@@ -635,9 +635,9 @@ export class ReplicaGroup {
   }
 
   /** Called when an installed snapshot has become durable, or could not be stored. */
-  snapshotInstalled(marker: SnapshotPoint, isDurable: boolean): void {
+  snapshotInstalled(snapshotPoint: SnapshotPoint, isDurable: boolean): void {
     if (isDurable) {
-      this.withNode((node) => node.snapshotInstalled(marker));
+      this.withNode((node) => node.snapshotInstalled(snapshotPoint));
     } else {
       this.withNode((node) => node.halt("a snapshot could not be stored"));
     }
@@ -649,8 +649,8 @@ export class ReplicaGroup {
   }
 
   /** Called just before a received snapshot replaces the state. */
-  replaced(marker: SnapshotPoint): void {
-    this.#stateIndex = marker.index;
+  replaced(snapshotPoint: SnapshotPoint): void {
+    this.#stateIndex = snapshotPoint.index;
   }
 
   #compact(index: number): void {

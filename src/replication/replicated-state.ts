@@ -15,7 +15,7 @@ export interface CommittedEntry {
 /** A snapshot of the state at one index. It is read in chunks while the state continues to change. */
 export interface SnapshotSource {
   /** Replaces the current position in the log, for a source that continues an earlier snapshot. */
-  readonly marker?: SnapshotPoint;
+  readonly snapshotPoint?: SnapshotPoint;
   /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
   /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */
@@ -76,7 +76,7 @@ export interface ReplicatedState {
   /** Tells the sender of a snapshot how much this state already has, from the log or from an interrupted snapshot. 0 means nothing. */
   readonly snapshotPosition?: number;
   /** Opens a snapshot of the current state for a receiver at this `snapshotPosition`, or returns null if that is not possible now. */
-  openSnapshot(position: number, marker: SnapshotPoint): SnapshotSource | null;
+  openSnapshot(position: number, snapshotPoint: SnapshotPoint): SnapshotSource | null;
   /** Starts receiving a snapshot of another replica's state at `index`. */
   receiveSnapshot(index: number): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.sendToReplica`. The bytes are valid only during the call. */

@@ -174,7 +174,7 @@ export class Replicator {
 
   /** The index up to which the group's recovered log is compacted. A state below that index is not intact. */
   snapshotIndex(name: string): number {
-    return this.#journal.found.get(name)?.saved.log.marker.index ?? 0;
+    return this.#journal.found.get(name)?.saved.log.snapshotPoint.index ?? 0;
   }
 
   /** Generates the ID for a new local replica. */
@@ -782,6 +782,6 @@ export class Replicator {
 }
 
 function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
-  const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
+  const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
   return entries.filter(({ kind }) => kind === entryKind.data);
 }

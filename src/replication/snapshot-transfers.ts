@@ -146,10 +146,10 @@ export class SnapshotTransfers {
     const target = this.#incoming.get(group)?.take(chunk, ({ index }) => group.isBeyond(index));
     if (target) {
       this.#installing.add(group);
-      group.replaced(chunk.marker);
+      group.replaced(chunk.snapshotPoint);
       target.finish((isDurable) => {
         this.#installing.delete(group);
-        group.snapshotInstalled(chunk.marker, isDurable);
+        group.snapshotInstalled(chunk.snapshotPoint, isDurable);
       });
     }
   }
@@ -173,7 +173,7 @@ export class SnapshotTransfers {
     }
     if (snapshot !== undefined) {
       const share = snapshot.takeConfirmedShare();
-      group.followers?.snapshotConfirmed(from, snapshot.marker.index, share);
+      group.followers?.snapshotConfirmed(from, snapshot.snapshotPoint.index, share);
     }
     this.wake();
   }
@@ -182,15 +182,18 @@ export class SnapshotTransfers {
     group: ReplicaGroup,
     request: ChunkRequest | SnapshotRequest,
   ): OutgoingSnapshot | undefined {
-    const marker = group.markerNow();
-    if (marker === null || this.#outgoing.size >= 2 * maxTransfers(group, request.from)) {
+    const snapshotPoint = group.currentSnapshotPoint();
+    if (snapshotPoint === null || this.#outgoing.size >= 2 * maxTransfers(group, request.from)) {
       return undefined;
     }
-    const source = group.state.openSnapshot("position" in request ? request.position : 0, marker);
+    const source = group.state.openSnapshot(
+      "position" in request ? request.position : 0,
+      snapshotPoint,
+    );
     if (source === null) {
       return undefined;
     }
-    const snapshot = new OutgoingSnapshot(request, source.marker ?? marker, source);
+    const snapshot = new OutgoingSnapshot(request, source.snapshotPoint ?? snapshotPoint, source);
     this.#outgoing.set(snapshot, group);
     return snapshot;
   }
@@ -214,7 +217,7 @@ export class SnapshotTransfers {
         const chunk = snapshot.next();
         if (chunk !== null) {
           this.#owner.post(to, chunk);
-          group.followers?.snapshotAdvanced(to, snapshot.marker.index);
+          group.followers?.snapshotAdvanced(to, snapshot.snapshotPoint.index);
         }
       });
       this.#outgoing.delete(snapshot);

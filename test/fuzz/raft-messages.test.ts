@@ -40,9 +40,9 @@ class AnyMessage {
     const [committed, round] = [random.below(9), random.below(9)];
     const hint = { hintIndex: random.below(9), hintTerm: random.below(4) };
     return random.pick<() => Message>([
-      () => ({ kind: "askPreVote", term, ...position }),
+      () => ({ kind: "requestPreVote", term, ...position }),
       () => ({ kind: "preVote", term, isGranted }),
-      () => ({ kind: "askVote", term, ...position, isWanted: isGranted }),
+      () => ({ kind: "requestVote", term, ...position, isTransfer: isGranted }),
       () => ({ kind: "vote", term, isGranted }),
       () => ({
         kind: "append",
@@ -65,16 +65,16 @@ class AnyMessage {
       () => ({
         kind: "installSnapshot",
         term,
-        marker: { index: previousIndex, term: previousTerm, members: this.#members() },
+        snapshotPoint: { index: previousIndex, term: previousTerm, members: this.#members() },
       }),
-      () => ({ kind: "takeOver", term }),
+      () => ({ kind: "timeoutNow", term }),
       () => ({ kind: "fetch", term, wanted: [{ index: previousIndex, term: previousTerm }] }),
       () => ({
         kind: "fetched",
         term,
         entries: this.#entries(previousIndex, previousTerm, term),
         absent: [{ index: previousIndex, term: previousTerm }],
-        marker: isGranted ? null : { index: 1, term: 1, members: this.#members() },
+        snapshotPoint: isGranted ? null : { index: 1, term: 1, members: this.#members() },
       }),
     ])();
   }

@@ -23,7 +23,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
   const address = { group: "one", from: other, to };
   const [snapshot, chunk] = [random.below(3), random.below(3)];
   const members = { voters: [other, to], leaving: [], learners: [] };
-  const marker = { index: random.below(9), term: random.below(4), members };
+  const snapshotPoint = { index: random.below(9), term: random.below(4), members };
   const term = random.below(9);
   return random.pick<FrameItem>([
     {
@@ -32,12 +32,12 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       level: random.below(7),
       notLeading: [{ group: "one", from: other, term }],
     },
-    { kind: "message", ...address, message: { kind: "installSnapshot", term, marker } },
-    { kind: "message", ...address, message: { kind: "takeOver", term } },
+    { kind: "message", ...address, message: { kind: "installSnapshot", term, snapshotPoint } },
+    { kind: "message", ...address, message: { kind: "timeoutNow", term } },
     {
       kind: "message",
       ...address,
-      message: { kind: "askVote", term, lastIndex: term, lastTerm: term, isWanted: true },
+      message: { kind: "requestVote", term, lastIndex: term, lastTerm: term, isTransfer: true },
     },
     { kind: "askReadIndex", ...address, id: snapshot, term, index: 0 },
     { kind: "readIndex", ...address, id: snapshot, term, index: chunk },
@@ -53,7 +53,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       snapshotId: snapshot,
       chunk,
       isLast: false,
-      marker,
+      snapshotPoint,
       bytes: random.bytes(random.below(20)),
     },
   ]);

@@ -126,9 +126,9 @@ export class ClusterAdvisories implements Disposable {
       this.#announceConsumerLeader(group, account, stream, consumer),
     );
     const { log, term } = group;
-    if (log.marker.index === 0 && log.termAt(1) === term) {
+    if (log.snapshotPoint.index === 0 && log.termAt(1) === term) {
       ofAccount(account)?.stream(stream, "create");
-    } else if (log.marker.index === 1 && log.termAt(2) === term) {
+    } else if (log.snapshotPoint.index === 1 && log.termAt(2) === term) {
       // The stream was scaled up from one replica, which had no log.
       ofAccount(account)?.stream(stream, "modify");
     }

@@ -233,7 +233,7 @@ export class ClusterView implements ClusterStatus {
       wal: {
         messages: entriesIn(group),
         bytes: log.bytes,
-        first_seq: log.marker.index + 1,
+        first_seq: log.snapshotPoint.index + 1,
         first_ts: zeroTime,
         last_seq: log.lastIndex,
         last_ts: zeroTime,
@@ -375,5 +375,5 @@ function sinceOf({ isLeading, leaderSinceNanos }: ReplicaGroup): string | undefi
 }
 
 function entriesIn({ log }: ReplicaGroup): number {
-  return log.lastIndex - log.marker.index;
+  return log.lastIndex - log.snapshotPoint.index;
 }

@@ -135,8 +135,8 @@ export class MetaReplica implements ReplicatedState {
     return this.#snapshots.position;
   }
 
-  openSnapshot(position: number, marker: SnapshotPoint): SnapshotSource {
-    return this.#snapshots.open({ marker, bytes: this.#encode() }, position);
+  openSnapshot(position: number, snapshotPoint: SnapshotPoint): SnapshotSource {
+    return this.#snapshots.open({ snapshotPoint, bytes: this.#encode() }, position);
   }
 
   receiveSnapshot(): SnapshotTarget {

@@ -15,7 +15,7 @@ const checksumRange: number = 2 ** 32;
 const continuation: Uint8Array = Uint8Array.of(0);
 
 interface Snapshot {
-  readonly marker: SnapshotPoint;
+  readonly snapshotPoint: SnapshotPoint;
   readonly bytes: Uint8Array;
 }
 
@@ -32,7 +32,9 @@ export class MetaSnapshots {
   /** The log may have overtaken the received pieces. They stay, because their continuation may be on its way. */
   applied(index: number): void {
     this.#mayResume = false;
-    this.#kept = this.#kept.filter(({ marker }) => index - marker.index < maxKeptEntries);
+    this.#kept = this.#kept.filter(
+      ({ snapshotPoint }) => index - snapshotPoint.index < maxKeptEntries,
+    );
   }
 
   open(current: Snapshot, position: number): SnapshotSource {
@@ -43,12 +45,12 @@ export class MetaSnapshots {
     const snapshot = begun ?? current;
     this.#kept = [...new Set([snapshot, ...this.#kept])].slice(0, maxKeptSnapshots);
     const pieces = begun === undefined ? [] : [continuation];
-    const { marker, bytes } = snapshot;
+    const { snapshotPoint, bytes } = snapshot;
     for (let at = begun === undefined ? 0 : receivedBytes; at < bytes.length; at += pieceBytes) {
       pieces.push(bytes.subarray(at, at + pieceBytes));
     }
     return {
-      marker,
+      snapshotPoint,
       get remaining() {
         return pieces.length;
       },

@@ -18,7 +18,7 @@ import { VarintWriter } from "../../formats/varint-writer.ts";
 import { type Entry, noBytes, type SnapshotPoint } from "../../raft/entry.ts";
 import type { SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
-import { readMarker, writeMarker } from "../../raft/message-layout.ts";
+import { readSnapshotPoint, writeSnapshotPoint } from "../../raft/message-layout.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
 import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
@@ -46,7 +46,7 @@ export interface GroupSummary {
   /** The local replica's ID, or `noMember` if the replica was removed. */
   readonly member: MemberId;
   readonly state: SavedState;
-  readonly marker: SnapshotPoint;
+  readonly snapshotPoint: SnapshotPoint;
   /** True if this batch holds all entries after the snapshot point, so that the group needs no earlier batch. */
   readonly isComplete: boolean;
   /** The end of the log after this batch. */
@@ -304,13 +304,13 @@ function throwIfBroken(reader: VarintReader): void {
 }
 
 function writeSummary(writer: VarintWriter, summary: GroupSummary): void {
-  const { state, marker } = summary;
+  const { state, snapshotPoint } = summary;
   writer.text(summary.group);
   writer.text(summary.member);
   writer.number(state.term);
   writer.text(state.vote);
   writer.number(state.lostTerm);
-  writeMarker(writer, marker);
+  writeSnapshotPoint(writer, snapshotPoint);
   writer.byte(summary.isComplete ? 1 : 0);
   writer.number(summary.lastIndex);
   writer.number(summary.lastTerm);
@@ -321,7 +321,7 @@ function readSummary(reader: VarintReader): GroupSummary {
     group: reader.text(),
     member: reader.text() as MemberId,
     state: { term: reader.number(), vote: reader.text() as MemberId, lostTerm: reader.number() },
-    marker: readMarker(reader),
+    snapshotPoint: readSnapshotPoint(reader),
     isComplete: reader.byte() === 1,
     lastIndex: reader.number(),
     lastTerm: reader.number(),

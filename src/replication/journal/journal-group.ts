@@ -36,8 +36,16 @@ export class JournalGroup implements GroupPart {
     this.name = name;
     this.position = position;
     this.#log = log;
-    const { marker, lastIndex, lastTerm } = log;
-    this.summary = { group: name, member, state, marker, isComplete: false, lastIndex, lastTerm };
+    const { snapshotPoint, lastIndex, lastTerm } = log;
+    this.summary = {
+      group: name,
+      member,
+      state,
+      snapshotPoint,
+      isComplete: false,
+      lastIndex,
+      lastTerm,
+    };
   }
 
   get member(): MemberId {
@@ -46,7 +54,7 @@ export class JournalGroup implements GroupPart {
 
   /** The oldest segment that this group needs. */
   get neededFrom(): number {
-    return this.position.neededFrom(this.summary.marker.index, this.summary.lastIndex);
+    return this.position.neededFrom(this.summary.snapshotPoint.index, this.summary.lastIndex);
   }
 
   /** An estimate of the bytes that `complete` would write. */
@@ -67,14 +75,14 @@ export class JournalGroup implements GroupPart {
       } else if (write.kind === "repair") {
         this.runs.push({ entries: [write.entry], previousTerm: 0 });
       } else if (write.kind === "compact") {
-        this.summary.marker = write.marker;
+        this.summary.snapshotPoint = write.snapshotPoint;
       }
     }
   }
 
   /** Schedules a rewrite of the whole log, after which the group needs no earlier segment. */
   complete(log: RaftLog): void {
-    const { index, term } = log.marker;
+    const { index, term } = log.snapshotPoint;
     this.summary.isComplete = true;
     this.runs = [{ entries: log.from(index + 1, Number.POSITIVE_INFINITY), previousTerm: term }];
   }
@@ -100,7 +108,7 @@ export class JournalGroup implements GroupPart {
     let end = this.summary.lastIndex;
     // A compaction also drops the entries after its index if they do not match it.
     let otherEnd = end;
-    let { index: snapshotIndex } = this.summary.marker;
+    let { index: snapshotIndex } = this.summary.snapshotPoint;
     for (const write of writes) {
       if (write.kind === "entries") {
         const previous = (write.entries[0]?.index ?? Number.NaN) - 1;
@@ -111,8 +119,11 @@ export class JournalGroup implements GroupPart {
         end = write.from - 1;
         otherEnd = end;
       } else if (write.kind === "compact") {
-        assert(write.marker.index >= snapshotIndex, "the stored snapshot index cannot decrease");
-        snapshotIndex = write.marker.index;
+        assert(
+          write.snapshotPoint.index >= snapshotIndex,
+          "the stored snapshot index cannot decrease",
+        );
+        snapshotIndex = write.snapshotPoint.index;
         otherEnd = snapshotIndex;
       }
     }

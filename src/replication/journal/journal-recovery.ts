@@ -197,8 +197,8 @@ class JournalRecovery {
 
   /** Copies the bytes of the entries that their group has not compacted, and drops those of the others. */
   #keepNeeded({ head, entries }: FoundBatch): void {
-    const compacted = (head?.summaries ?? []).toReversed().map(({ group, marker }) => {
-      const index = this.#compacted.get(group) ?? marker.index;
+    const compacted = (head?.summaries ?? []).toReversed().map(({ group, snapshotPoint }) => {
+      const index = this.#compacted.get(group) ?? snapshotPoint.index;
       this.#compacted.set(group, index);
       return index;
     });
@@ -321,16 +321,16 @@ class GroupHistory {
       return null;
     }
     // Skip compacted entries, whose segments may already have been deleted.
-    const { marker, state } = last;
-    this.#log = new RaftLog(marker);
+    const { snapshotPoint, state } = last;
+    this.#log = new RaftLog(snapshotPoint);
     this.#isBroken = false;
     for (const { summary, entries } of this.#steps) {
       for (const found of entries) {
-        if (found.entry.index > marker.index) {
+        if (found.entry.index > snapshotPoint.index) {
           this.#put(found);
         }
       }
-      if (summary.lastIndex >= marker.index) {
+      if (summary.lastIndex >= snapshotPoint.index) {
         this.#end(summary);
       }
     }

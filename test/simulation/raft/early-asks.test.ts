@@ -29,7 +29,7 @@ test("a member that learns late of its leader's loss grants the pre-vote it was 
   const position = { previousIndex: 0, previousTerm: 0, committed: 0, round: 0, entries: [] };
   const append: Message = { kind: "append", term: 1, ...position };
   node.receive(leader, append);
-  node.receive(first, { kind: "askPreVote", term: 2, lastIndex: 0, lastTerm: 0 });
+  node.receive(first, { kind: "requestPreVote", term: 2, lastIndex: 0, lastTerm: 0 });
   expect(answers()).toEqual([false]);
   node.silent(leader);
   expect(answers()).toEqual([true]);

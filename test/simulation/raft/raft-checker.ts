@@ -25,7 +25,7 @@ function keyOf({ index, term }: { readonly index: number; readonly term: number 
 
 /** Checks what is too expensive for the node's own assertions: every entry of the log, and the totals over them. */
 function checkLog(log: RaftLog): void {
-  let { index, term } = log.marker;
+  let { index, term } = log.snapshotPoint;
   let [bytes, damaged] = [0, 0];
   for (const entry of log.from(index + 1, Number.POSITIVE_INFINITY)) {
     assert(entry.index === ++index && entry.term >= term, "the log is out of order");
@@ -81,7 +81,10 @@ export class RaftChecker {
   leads(node: RaftNode, committed: number, members: Members): void {
     this.#same(this.#leaders, node.term, node.id, "one leader a term");
     const isNew = node.committed > this.lastCommitted;
-    for (let index = Math.max(committed + 1, node.log.marker.index); index <= node.committed; ) {
+    for (
+      let index = Math.max(committed + 1, node.log.snapshotPoint.index);
+      index <= node.committed;
+    ) {
       const key = keyOf({ index, term: node.log.termAt(index) });
       this.#same(this.#committed, index, key, "what is committed stays");
       index++;

@@ -39,9 +39,9 @@ export class RaftCluster {
   /** Bootstraps a group whose members all know each other. */
   found(voters: readonly MemberId[]): void {
     for (const id of voters) {
-      const marker = { index: 0, term: 0, members: { voters, leaving: [], learners: [] } };
+      const snapshotPoint = { index: 0, term: 0, members: { voters, leaving: [], learners: [] } };
       this.#place(
-        new RaftStation(id, this.#draw(id), { state: noState, log: new RaftLog(marker) }),
+        new RaftStation(id, this.#draw(id), { state: noState, log: new RaftLog(snapshotPoint) }),
       );
     }
   }
@@ -116,10 +116,10 @@ export class RaftCluster {
   /** Installs a snapshot of another member's state. Returns false if none is available. */
   installSnapshot(to: RaftStation, from: MemberId): boolean {
     const snapshot = this.stations.get(from)?.snapshot() ?? null;
-    if (snapshot !== null && to.node !== null && snapshot.marker.index > to.node.applied) {
+    if (snapshot !== null && to.node !== null && snapshot.snapshotPoint.index > to.node.applied) {
       to.state = snapshot.state;
       to.savedState = snapshot.state;
-      this.step(to, (node) => node.snapshotInstalled(snapshot.marker));
+      this.step(to, (node) => node.snapshotInstalled(snapshot.snapshotPoint));
     }
     return snapshot !== null;
   }

@@ -193,7 +193,7 @@ export class RaftRun {
     const hurt = [...this.#hurt(), id];
     return [...this.#cluster.stations.values()].every(({ saved, node }) =>
       [saved.log, node?.log ?? saved.log].every((log) =>
-        [log.members, log.marker.members].every(
+        [log.members, log.snapshotPoint.members].every(
           ({ voters, leaving }) => isMinority(hurt, voters) && isMinority(hurt, leaving),
         ),
       ),
@@ -214,7 +214,8 @@ export class RaftRun {
 
   #damage(station: RaftStation): void {
     const { log } = station.saved;
-    const index = log.marker.index + 1 + this.#random.below(log.lastIndex - log.marker.index);
+    const index =
+      log.snapshotPoint.index + 1 + this.#random.below(log.lastIndex - log.snapshotPoint.index);
     if (this.#random.isOne(2)) {
       this.#note(`${station.id} loses all from ${index} on`);
       station.loseEnd(index);

@@ -73,7 +73,7 @@ export class RaftStation {
       this.id,
       { state: this.saved.state, log: this.#logFound() },
       this.#draw,
-      this.saved.log.marker.index,
+      this.saved.log.snapshotPoint.index,
       this.paths,
     );
     return this.node;
@@ -116,8 +116,8 @@ export class RaftStation {
       return false;
     }
     const damaged: Entry = { index, term: entry.term, kind: entryKind.damaged, bytes: noBytes };
-    const found = new RaftLog(log.marker);
-    for (const other of log.from(log.marker.index + 1, Number.POSITIVE_INFINITY)) {
+    const found = new RaftLog(log.snapshotPoint);
+    for (const other of log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY)) {
       found.append(other.index === index ? damaged : other);
     }
     this.saved = { state, log: found };
@@ -127,20 +127,24 @@ export class RaftStation {
   /** Loses all entries from this index on, without a record of what they were. */
   loseEnd(from: number): void {
     const { log, state } = this.saved;
-    if (from > log.marker.index && from <= log.lastIndex) {
+    if (from > log.snapshotPoint.index && from <= log.lastIndex) {
       log.cut(from);
       this.saved = { log, state: { ...state, lostTerm: state.term } };
     }
   }
 
   /** Returns a snapshot for another member. The state may be ahead of the applied index; if it is behind, returns null. */
-  snapshot(): { readonly marker: SnapshotPoint; readonly state: PlayedState } | null {
+  snapshot(): { readonly snapshotPoint: SnapshotPoint; readonly state: PlayedState } | null {
     const { node, state } = this;
     const index = node?.applied ?? 0;
     return node === null || node.lacksState || state.index < index
       ? null
       : {
-          marker: { index, term: node.log.termAt(index), members: node.log.membersAt(index) },
+          snapshotPoint: {
+            index,
+            term: node.log.termAt(index),
+            members: node.log.membersAt(index),
+          },
           state,
         };
   }
@@ -155,8 +159,8 @@ export class RaftStation {
 
   #logFound(): RaftLog {
     const { log } = this.saved;
-    const found = new RaftLog(log.marker);
-    for (const entry of log.from(log.marker.index + 1, Number.POSITIVE_INFINITY)) {
+    const found = new RaftLog(log.snapshotPoint);
+    for (const entry of log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY)) {
       found.append(entry);
     }
     return found;

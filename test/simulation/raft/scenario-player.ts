@@ -231,10 +231,10 @@ export class ScenarioPlayer {
   #show(): void {
     for (const { id, node, saved } of this.#cluster.stations.values()) {
       const log = node?.log ?? saved.log;
-      const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
+      const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
       const parts = [
         node === null ? "down" : `term ${node.term}${node.isLeading ? ", leads" : ""}`,
-        ...(log.marker.index > 0 ? [`state up to ${log.marker.index}`] : []),
+        ...(log.snapshotPoint.index > 0 ? [`state up to ${log.snapshotPoint.index}`] : []),
         entries.map((entry) => `${entry.term}.${entry.index}${textOf(entry)}`).join(" "),
         ...(node === null ? [] : [`committed ${node.committed}`]),
       ];

@@ -27,8 +27,8 @@ function ignore(): void {
 
 /** Formats a group's saved state and log as text. */
 export function pictureOf({ state, log }: SavedMember): string {
-  const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
-  return JSON.stringify([state, log.marker, entries.map(pictureOfEntry)]);
+  const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
+  return JSON.stringify([state, log.snapshotPoint, entries.map(pictureOfEntry)]);
 }
 
 export function pictureOfEntry({ index, term, kind, bytes }: Entry): string {
@@ -77,12 +77,15 @@ export class JournalStage {
       }
     } else if (kind < 15) {
       store.save({ term: state.term + 1, vote: `${this.random.below(9)}` as MemberId });
-    } else if (kind < 17 && log.lastIndex > log.marker.index) {
+    } else if (kind < 17 && log.lastIndex > log.snapshotPoint.index) {
       // Simulate a leader of a new term, whose entries differ.
       store.save({ term: state.term + 1 });
-      store.cut(log.marker.index + 1 + this.random.below(log.lastIndex - log.marker.index));
+      store.cut(
+        log.snapshotPoint.index + 1 + this.random.below(log.lastIndex - log.snapshotPoint.index),
+      );
     } else if (kind < 19) {
-      const index = log.marker.index + this.random.below(log.lastIndex - log.marker.index + 1);
+      const index =
+        log.snapshotPoint.index + this.random.below(log.lastIndex - log.snapshotPoint.index + 1);
       store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) });
     } else {
       const index = log.lastIndex + this.random.below(5);
@@ -202,6 +205,8 @@ export class JournalStage {
 
 function versionOf(ticket: number, saved: SavedMember): Version {
   const { log } = saved;
-  const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY).map(pictureOfEntry);
+  const entries = log
+    .from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY)
+    .map(pictureOfEntry);
   return { ticket, picture: pictureOf(saved), entries };
 }

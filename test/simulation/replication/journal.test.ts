@@ -42,7 +42,7 @@ function checkDamaged(stage: JournalStage): number {
       continue;
     }
     const { log, state } = saved;
-    const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
+    const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
     const readable = entries.filter(({ kind }) => kind !== entryKind.damaged);
     // A replacement entry may be lost so that the old entry reappears. Recovery then replaces it again.
     const written = new Set(versions.flatMap((version) => version.entries));

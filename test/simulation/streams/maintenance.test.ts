@@ -668,7 +668,7 @@ test('a leader that is deposed without a handover causes no "no responders"', as
     using _deposing = spyOn(LeadershipTransfer.prototype, "begin").mockImplementation(
       ({ replicated: { group } }) => {
         group?.receiveMessage(group.peers[0] ?? group.id, {
-          kind: "takeOver",
+          kind: "timeoutNow",
           term: group.term + 1,
         });
         return true;

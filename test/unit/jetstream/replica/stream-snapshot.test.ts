@@ -59,7 +59,7 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   const source = rigWith(5);
   endFollowing(source.stream);
   source.store.isUnreadable = true;
-  const marker = { index: 1, term: 1, members: noMembers };
+  const snapshotPoint = { index: 1, term: 1, members: noMembers };
   const ask = {
     kind: "chunkRequest",
     group: "S",
@@ -69,7 +69,7 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   } as const;
   const out = new OutgoingSnapshot(
     { ...ask, chunk: 0 },
-    marker,
+    snapshotPoint,
     new StreamSnapshot(source.stream, []),
   );
   expect(out.next()).toBeNull();
