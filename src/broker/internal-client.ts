@@ -22,7 +22,7 @@ import {
 import {
   type InternalShadowsOf,
   InternalSubscription,
-  type SubscriptionHome,
+  type SubscriptionOwner,
 } from "./imports/internal-subscription.ts";
 import type { InterestFeed, OnInterestChange } from "./interest-feed.ts";
 import { type KeptMessage, messageBytes, type PassingMessage } from "./message.ts";
@@ -63,7 +63,7 @@ export interface InternalPublishOptions {
 /** Receives null if there are no responders or the request timed out. */
 export type OnReply = (reply: PassingMessage | null) => void;
 
-export class InternalClient implements SubscriptionHome, Disposable {
+export class InternalClient implements SubscriptionOwner, Disposable {
   readonly account: AccountIndex;
   readonly #delivery: InternalDelivery;
   readonly #shadowsOf: InternalShadowsOf;

@@ -40,11 +40,11 @@ export interface JsonTexts {
 }
 
 /** Matches texts for which JSON.parse could lose a number's notation, its digits, or the order of keys. */
-const needsCare = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
+const needsExactParser = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
 
-/** The fast path, using JSON.parse. Returns undefined if the text is invalid or matches `needsCare`. */
+/** The fast path, using JSON.parse. Returns undefined if the text is invalid or matches `needsExactParser`. */
 function plainValue(text: string): JsonValue | undefined {
-  if (needsCare.test(text)) {
+  if (needsExactParser.test(text)) {
     return undefined;
   }
   try {

@@ -40,7 +40,7 @@ export interface MqttAccountStatus {
 export class MqttBroker implements AccountListener {
   readonly #deps: MqttSessionDeps;
   readonly #sessions: SessionFactory;
-  readonly #homes: Map<Account, MqttAccount> = new Map();
+  readonly #mqttAccounts: Map<Account, MqttAccount> = new Map();
   readonly #allAccounts: () => Iterable<Account>;
   readonly #discovery: Disposable;
   readonly #streamAcks: StreamAcks;
@@ -66,10 +66,10 @@ export class MqttBroker implements AccountListener {
       },
       retainedOf: (name) => {
         const account = broker.accountNamed(name);
-        return account === null ? undefined : this.#homes.get(account)?.retained;
+        return account === null ? undefined : this.#mqttAccounts.get(account)?.retained;
       },
       isLoading: (account) => this.#isLoading(account),
-      homeOf: (account) => this.#homeOf(account),
+      mqttAccountOf: (account) => this.#mqttAccountOf(account),
       authTimeoutMillis: () => {
         const { authTimeoutMillis, tls } = deps.options();
         return (
@@ -98,19 +98,19 @@ export class MqttBroker implements AccountListener {
   stop(): void {
     this.#isStopped = true;
     this.#discovery[Symbol.dispose]();
-    for (const home of this.#homes.values()) {
-      home.close(reasonCode.serverShuttingDown, true);
+    for (const mqttAccount of this.#mqttAccounts.values()) {
+      mqttAccount.close(reasonCode.serverShuttingDown, true);
     }
-    this.#homes.clear();
+    this.#mqttAccounts.clear();
     this.#streamAcks[Symbol.dispose]();
   }
 
-  get homes(): MapIterator<MqttAccount> {
-    return this.#homes.values();
+  get mqttAccounts(): MapIterator<MqttAccount> {
+    return this.#mqttAccounts.values();
   }
 
   *status(): Generator<MqttAccountStatus> {
-    for (const [{ name }, { clients, store, dropped }] of this.#homes) {
+    for (const [{ name }, { clients, store, dropped }] of this.#mqttAccounts) {
       yield {
         account: name,
         connections: clients.size,
@@ -130,32 +130,34 @@ export class MqttBroker implements AccountListener {
   }
 
   onAccountClosing(account: Account): void {
-    this.#closeHome(account);
+    this.#closeMqttAccount(account);
     this.#streamAcks.close(account);
   }
 
-  #closeHome(account: Account): void {
-    const home = this.#homes.get(account);
-    this.#homes.delete(account);
-    home?.close(reasonCode.serverUnavailable, false);
+  #closeMqttAccount(account: Account): void {
+    const mqttAccount = this.#mqttAccounts.get(account);
+    this.#mqttAccounts.delete(account);
+    mqttAccount?.close(reasonCode.serverUnavailable, false);
   }
 
-  #homeOf(account: Account): MqttAccount | null {
-    let home = this.#homes.get(account) ?? null;
-    if (home === null && !this.#isStopped) {
-      home = new MqttAccount(this.#deps, account, this.#streamAcks, () => this.#closeHome(account));
-      this.#homes.set(account, home);
+  #mqttAccountOf(account: Account): MqttAccount | null {
+    let mqttAccount = this.#mqttAccounts.get(account) ?? null;
+    if (mqttAccount === null && !this.#isStopped) {
+      mqttAccount = new MqttAccount(this.#deps, account, this.#streamAcks, () =>
+        this.#closeMqttAccount(account),
+      );
+      this.#mqttAccounts.set(account, mqttAccount);
     }
-    return home;
+    return mqttAccount;
   }
 
   /** Sessions expire, and receive messages from NATS publishers, even if no MQTT client has connected to this server yet. */
   #discover(): void {
     this.#streamAcks.capturing.indexImports(this.#allAccounts());
     for (const account of this.#allAccounts()) {
-      const isKnown = (this.#homes.get(account)?.store ?? null) !== null;
+      const isKnown = (this.#mqttAccounts.get(account)?.store ?? null) !== null;
       if (!isKnown && this.#servesLog(account)) {
-        this.#homeOf(account)?.open();
+        this.#mqttAccountOf(account)?.open();
       }
     }
   }
@@ -169,15 +171,15 @@ export class MqttBroker implements AccountListener {
 
   /** The catalog also knows streams that are still recovering, or have no leader. */
   #isLoading(account: Account): boolean {
-    if (this.#homes.get(account)?.isSettled) {
+    if (this.#mqttAccounts.get(account)?.isSettled) {
       return false;
     }
     const hasStreams =
       this.#deps.localStreamOn(account, `${retainedPrefix}a`)?.name === retainedStream ||
       this.#servesLog(account);
-    const home = hasStreams && account.isOpen ? this.#homeOf(account) : null;
-    home?.open();
-    return home !== null;
+    const mqttAccount = hasStreams && account.isOpen ? this.#mqttAccountOf(account) : null;
+    mqttAccount?.open();
+    return mqttAccount !== null;
   }
 
   #retainFromNats(account: Account, subject: string, op: PendingOp): void {
@@ -187,7 +189,7 @@ export class MqttBroker implements AccountListener {
     // The reply subject is left out: it is usually the inbox of one request, and of no use to later subscribers.
     const message = arrivedMessage(subject, "", block, payload, this.#deps.clock.wallMillis());
     if (message.retain && isValidLiteral(subject) && !subject.startsWith(internalPrefix)) {
-      this.#homeOf(account)?.retain(message);
+      this.#mqttAccountOf(account)?.retain(message);
     }
   }
 }

@@ -250,7 +250,7 @@ export class ReplicaGroup {
   }
 
   /** Ends the delay of commit indexes and collected changes, because a request depends on them. */
-  hurry(): void {
+  stopLingering(): void {
     this.linger.stop();
     if (this.linger.isWaiting) {
       this.#owner.touch(this);
@@ -489,7 +489,7 @@ export class ReplicaGroup {
 
   /** Halts the replica on request. Pending changes are passed to the journal, and the state is notified before this returns. */
   halt(reason: string): void {
-    this.hurry();
+    this.stopLingering();
     this.work(false);
     this.withNode((node) => node.halt(reason));
     this.work(false);
@@ -718,7 +718,7 @@ export class ReplicaGroup {
     this.leaderSinceNanos = null;
     this.lease?.end();
     this.lease = null;
-    this.hurry();
+    this.stopLingering();
     this.guard(() => this.state.stopLeading());
     this.#answerReaders([...this.#readers.keys()], false);
   }

@@ -531,7 +531,7 @@ export class Replicator {
     if ("snapshotId" in item) {
       group.guard(() => this.#snapshots.receive(group, item));
     } else if ("id" in item) {
-      group.hurry();
+      group.stopLingering();
       group.readIndex.receive(item);
     } else {
       group.receive(item);

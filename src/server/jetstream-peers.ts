@@ -26,7 +26,7 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
   const isBelowHub = requiresHub(deps.options, deps.accounts);
   return {
     hasReplicas: () => hasReplicas(deps.options, deps.accounts, isBelowHub),
-    mayDecide: (cluster) =>
+    isVotingCluster: (cluster) =>
       cluster === deps.clusterName.text || deps.gateways.mesh.sharesStreams(cluster),
     others: (reached) => othersAmong(deps, reached),
     unanswered: () => unanswered(deps),

@@ -86,7 +86,7 @@ export interface JetStreamPeers {
   /** Whether JetStream is clustered under the current configuration. */
   readonly hasReplicas: () => boolean;
   /** Whether servers of the named cluster vote in the meta group. Leaf node servers do not. */
-  readonly mayDecide: (cluster: string) => boolean;
+  readonly isVotingCluster: (cluster: string) => boolean;
   /** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
   readonly others: (reached: readonly PeerId[]) => readonly PeerId[] | null;
   /** Addresses that have not responded, where a missing server may be. */
@@ -455,7 +455,7 @@ export class JetStreamService implements Service {
       linked: () => messages.reached,
       unanswered: this.#deps.unanswered,
       hasStreams: this.#deps.hasStreams,
-      mayDecide: this.#deps.mayDecide,
+      isVotingCluster: this.#deps.isVotingCluster,
       systemAccount: accounts.system.name,
       tags: () => options().serverTags,
       placementRules: () => {

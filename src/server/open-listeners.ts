@@ -27,7 +27,7 @@ export interface OpenListener {
   readonly reason: string;
 }
 
-interface Entrance {
+interface Endpoint {
   readonly keys: string;
   readonly type: ConnectionType;
   readonly peer: string;
@@ -69,24 +69,24 @@ export function* openListeners(
 }
 
 /** The WebSocket port also serves leaf nodes and MQTT clients, which authenticate with the credentials of the `leafnodes` or `mqtt` block. */
-function entrancesOf(options: Options): readonly Entrance[] {
+function entrancesOf(options: Options): readonly Endpoint[] {
   const { client, websocket, mqtt, leafnodes } = options;
   const leafListen = leafnodes?.listen ?? null;
-  const entrance = (
+  const endpoint = (
     keys: string,
     type: ConnectionType,
     peer: string,
     listen: ListenOptions | null,
     tls: TlsOptions | null = null,
-  ): Entrance => ({ keys, type, peer, listen, tls });
+  ): Endpoint => ({ keys, type, peer, listen, tls });
   const clientTls = options.allowsNonTls ? null : options.tls;
   return [
-    entrance("listen host net port", "STANDARD", "client", client, clientTls),
-    entrance("mqtt", "MQTT", "MQTT client", mqtt, mqtt?.tls),
-    entrance("leafnodes leaf", "LEAFNODE", "leaf node", leafListen, leafnodes?.tls),
-    entrance("websocket ws", "WEBSOCKET", "WebSocket client", websocket, websocket?.tls),
-    entrance("websocket ws", "MQTT_WS", "MQTT client", mqtt && websocket, websocket?.tls),
-    entrance("websocket ws", "LEAFNODE_WS", "leaf node", leafListen && websocket, websocket?.tls),
+    endpoint("listen host net port", "STANDARD", "client", client, clientTls),
+    endpoint("mqtt", "MQTT", "MQTT client", mqtt, mqtt?.tls),
+    endpoint("leafnodes leaf", "LEAFNODE", "leaf node", leafListen, leafnodes?.tls),
+    endpoint("websocket ws", "WEBSOCKET", "WebSocket client", websocket, websocket?.tls),
+    endpoint("websocket ws", "MQTT_WS", "MQTT client", mqtt && websocket, websocket?.tls),
+    endpoint("websocket ws", "LEAFNODE_WS", "leaf node", leafListen && websocket, websocket?.tls),
   ];
 }
 

@@ -129,7 +129,7 @@ export class ClaimsExchange implements Disposable {
     const name = message.subject.slice(this.#inbox.length);
     const text = message.bodyText().trim();
     if (name === allName) {
-      this.#takeOver(text);
+      this.#mergePack(text);
       return;
     }
     const lookup = this.#lookups.get(name);
@@ -142,7 +142,7 @@ export class ClaimsExchange implements Disposable {
   }
 
   /** Merges a PACK reply, which has one `account|JWT` per line. The final message is empty. */
-  #takeOver(pack: string): void {
+  #mergePack(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
       const [account = "", token = ""] = line.split("|", 2);
       if (account.startsWith(deletedPrefix)) {

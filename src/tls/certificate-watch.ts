@@ -7,7 +7,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Timers } from "../ports/timers.ts";
 
-const lookMillis = 60 * 1000;
+const checkIntervalMillis = 60 * 1000;
 const dayMillis = 24 * 60 * 60 * 1000;
 const warnDays = 14;
 
@@ -36,14 +36,14 @@ export class CertificateWatch implements Disposable {
     this.#log = log;
     this.#renewable = renewable;
     this.#warnOfExpiry();
-    this.#timer = timers.every(lookMillis, () => this.#look());
+    this.#timer = timers.every(checkIntervalMillis, () => this.#check());
   }
 
   [Symbol.dispose](): void {
     this.#timer[Symbol.dispose]();
   }
 
-  #look(): void {
+  #check(): void {
     try {
       if (this.#renewable.renew()) {
         this.#log.notice("Renewed TLS certificates are now in use");

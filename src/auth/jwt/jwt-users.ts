@@ -204,11 +204,11 @@ export class JwtUsers {
 
   /** Authenticates through the account's auth callout service. The client's own JWT only selects that service. */
   async #callService(
-    home: TrustedAccount,
+    serviceAccount: TrustedAccount,
     service: ExternalAuthorization,
     { request, client, user, proof }: CalloutLogin,
   ): Promise<JwtAuthResult> {
-    const { claims } = home;
+    const { claims } = serviceAccount;
     const sent = claimOf(request);
     const claimed: Claim = sent.name === "" ? { kind: "jwt", name: user.subject } : sent;
     const reply = await this.#deps.callout.ask({
@@ -226,7 +226,7 @@ export class JwtUsers {
       userName: user.name,
       userTags: user.tags,
     });
-    const error = reply.ok ? answerError(reply.value, home, service) : reply.refusal;
+    const error = reply.ok ? answerError(reply.value, serviceAccount, service) : reply.refusal;
     if (error !== null || !reply.ok) {
       this.#deps.warn(error ?? "");
       return denied(error ?? "");

@@ -33,23 +33,23 @@ export interface InternalSubscriptionSpec {
 const noShadows: readonly Disposable[] = [];
 
 /** The owner of internal subscriptions. Every account has dozens, so shared state is kept here rather than in each of them. */
-export interface SubscriptionHome {
+export interface SubscriptionOwner {
   readonly fabric: Fabric;
   readonly router: Router;
   onEnd(subscription: InternalSubscription): void;
 }
 
 export class InternalSubscription implements Disposable {
-  readonly #home: SubscriptionHome;
+  readonly #owner: SubscriptionOwner;
   readonly #wanted: InternalSubscriptionSpec;
   readonly #receiver: number;
   readonly #subscription: SubscriptionRef;
   #shadows: readonly Disposable[] = noShadows;
   #isEnded = false;
 
-  constructor(home: SubscriptionHome, wanted: InternalSubscriptionSpec) {
-    const { fabric, router } = home;
-    this.#home = home;
+  constructor(owner: SubscriptionOwner, wanted: InternalSubscriptionSpec) {
+    const { fabric, router } = owner;
+    this.#owner = owner;
     this.#wanted = wanted;
     const { account, subject, queue, subscriber, source } = wanted;
     this.#receiver = router.register(subscriber);
@@ -60,7 +60,7 @@ export class InternalSubscription implements Disposable {
   #assignHold(subscription: SubscriptionRef): void {
     const { holding } = this.#wanted.subscriber;
     if (holding !== undefined && subscription !== 0) {
-      this.#home.fabric.holds.assign(subscription, holding.role, holding.key);
+      this.#owner.fabric.holds.assign(subscription, holding.role, holding.key);
     }
   }
 
@@ -84,8 +84,8 @@ export class InternalSubscription implements Disposable {
       return;
     }
     this.#isEnded = true;
-    const { fabric, router } = this.#home;
-    this.#home.onEnd(this);
+    const { fabric, router } = this.#owner;
+    this.#owner.onEnd(this);
     this.#endShadows();
     fabric.unsubscribe(this.#subscription);
     router.release(this.#receiver);
@@ -93,7 +93,7 @@ export class InternalSubscription implements Disposable {
 
   #shadow({ account, shadowSpec }: InternalShadow): Disposable {
     const { queue, subscriber } = this.#wanted;
-    const { fabric, router } = this.#home;
+    const { fabric, router } = this.#owner;
     const receiver = router.register(
       shadowSpec.show === null ? subscriber : new ShowingSubscriber(shadowSpec, subscriber),
     );

@@ -104,7 +104,7 @@ export class FrameReader {
         isStopped = this.isPaused && this.#isCompressed;
       }
     }
-    this.#handOn(chunk);
+    this.#emitPayload(chunk);
     return this.#isOver ? 0 : chunk.length - at;
   }
 
@@ -222,7 +222,7 @@ export class FrameReader {
 
   #gather(chunk: Uint8Array, at: number, length: number): void {
     if (length > maxCoalescedBytes || this.#from === this.#to) {
-      this.#handOn(chunk);
+      this.#emitPayload(chunk);
       this.#from = at;
       this.#to = at;
     }
@@ -243,7 +243,7 @@ export class FrameReader {
     }
   }
 
-  #handOn(chunk: Uint8Array): void {
+  #emitPayload(chunk: Uint8Array): void {
     if (this.#to > this.#from) {
       const bytes = chunk.subarray(this.#from, this.#to);
       this.#from = this.#to;
@@ -255,14 +255,14 @@ export class FrameReader {
     const kind = this.#kind ?? 0;
     this.#kind = null;
     if (kind >= opcode.close) {
-      this.#handOn(chunk);
+      this.#emitPayload(chunk);
       if (kind === opcode.ping) {
         this.#handlers.ping(this.#control);
       } else if (kind === opcode.close) {
         this.#endAll(chunk);
       }
     } else if (this.#isCompressed && this.#isFinal && !this.#isOver) {
-      this.#handOn(chunk);
+      this.#emitPayload(chunk);
       this.#endCompressed(chunk);
     }
   }
@@ -295,7 +295,7 @@ export class FrameReader {
   }
 
   #fail(chunk: Uint8Array, code: number, reason: string): void {
-    this.#handOn(chunk);
+    this.#emitPayload(chunk);
     if (!this.#isOver) {
       this.#isOver = true;
       this.#packed = [];

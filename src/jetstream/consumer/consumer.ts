@@ -122,7 +122,7 @@ export class Consumer implements StreamListener, CoreOwner {
   start(pending?: Pending): void {
     const core = this.#core;
     if (pending !== undefined) {
-      core.ledger.pending.takeOver(pending);
+      core.ledger.pending.adopt(pending);
     }
     const { stream, name } = this.#deps;
     this.#isRunning = true;

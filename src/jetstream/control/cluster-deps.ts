@@ -15,7 +15,13 @@ import type { DecodedStream } from "./cluster-streams.ts";
 export interface ClusteredEngineDeps
   extends Pick<
     ClusterServiceDeps,
-    "storage" | "directory" | "sealer" | "others" | "mayDecide" | "onDismissed" | "onGroupChanged"
+    | "storage"
+    | "directory"
+    | "sealer"
+    | "others"
+    | "isVotingCluster"
+    | "onDismissed"
+    | "onGroupChanged"
   > {
   readonly holding: Holding;
   readonly clusterName: () => string;

@@ -196,8 +196,8 @@ export class ClusterView implements ClusterStatus {
       const group = replicator.group(name);
       const isMeta = meta.group?.name === name;
       const owner = isMeta ? systemAccount : meta.state?.streams.get(name)?.stream.account;
-      const isShown = group !== undefined && owner === account;
-      return isShown ? [[isMeta ? metaName : name, this.#body(group)] as const] : [];
+      const isListed = group !== undefined && owner === account;
+      return isListed ? [[isMeta ? metaName : name, this.#body(group)] as const] : [];
     });
     return Object.fromEntries(shown);
   }

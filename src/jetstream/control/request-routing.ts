@@ -98,7 +98,7 @@ export class RequestRouting {
     return ![...replicas, ...leaving].some((id) => this.#isAlive(id));
   }
 
-  #forStream(placed: PlacedStream, isShown: boolean, isLate: boolean): Destination {
+  #forStream(placed: PlacedStream, isStreamInfo: boolean, isLate: boolean): Destination {
     const { meta, replicator } = this.#deps;
     if (this.isOffline(placed)) {
       // Only the meta leader can tell a stream that is down from a server that is cut off.
@@ -108,7 +108,7 @@ export class RequestRouting {
     const group = replicator.group(placed.stream.group);
     const destination = group === undefined ? null : this.#leaderOf(group, isLate);
     // A halted replica is offline, so it rejects the request with the reason.
-    if (destination?.kind === "unavailable" && (isShown || group?.error === haltReason)) {
+    if (destination?.kind === "unavailable" && (isStreamInfo || group?.error === haltReason)) {
       return { kind: "here", epoch: "" };
     }
     // A replica that is halted, or has not been added to the group yet, does not learn who leads.

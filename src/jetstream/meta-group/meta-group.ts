@@ -63,7 +63,7 @@ export interface MetaGroupDeps {
   /** All other known servers of the cluster, or null while any of them is unreachable. */
   readonly others: () => readonly PeerId[] | null;
   /** Whether servers of the named cluster may vote. Other servers stay learners, but can still hold stream replicas. */
-  readonly mayDecide: (cluster: string) => boolean;
+  readonly isVotingCluster: (cluster: string) => boolean;
   /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly listener: MetaListener;
@@ -179,7 +179,7 @@ export class MetaGroup {
   get isObserver(): boolean {
     const group = this.#group;
     const leader = group === null ? undefined : this.state?.servers.get(peerOf(group.leader));
-    return leader !== undefined && !this.#deps.mayDecide(leader.cluster);
+    return leader !== undefined && !this.#deps.isVotingCluster(leader.cluster);
   }
 
   /** Replays the log on a copy of the state, so it is not for frequent use. */
@@ -267,7 +267,7 @@ export class MetaGroup {
     }
     this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
     if (this.#ticks % repeatTicks === 0) {
-      this.#takeCare();
+      this.#maintainMembership();
     }
     this.#work();
   }
@@ -603,13 +603,13 @@ export class MetaGroup {
   }
 
   #promote(group: ReplicaGroup): void {
-    const { replicator, mayDecide } = this.#deps;
+    const { replicator, isVotingCluster } = this.#deps;
     if (this.state !== null) {
-      promote(group, this.state, mayDecide, (peer) => replicator.silenceOf(peer).isSilent);
+      promote(group, this.state, isVotingCluster, (peer) => replicator.silenceOf(peer).isSilent);
     }
   }
 
-  #takeCare(): void {
+  #maintainMembership(): void {
     const group = this.#group;
     // A server that still wants to join repeats its request.
     this.#joining.clear();
@@ -625,14 +625,14 @@ export class MetaGroup {
     }
     if (this.isLeading) {
       dropLeft(group, (peer) => this.state?.left.has(peer) === true);
-      this.#callBack(group);
+      this.#promptToRejoin(group);
       this.#updateMembers(group);
     }
     this.introduce();
   }
 
   /** A server that returned while it was being removed may not know that it is no longer a member. This prompts it to rejoin. */
-  #callBack(group: ReplicaGroup): void {
+  #promptToRejoin(group: ReplicaGroup): void {
     for (const server of this.state?.servers.values() ?? []) {
       if (!group.peers.some((id) => peerOf(id) === server.peer) && server.peer !== this.#peer) {
         this.#send(server.peer, {

@@ -28,7 +28,7 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
 export function promote(
   group: ReplicaGroup,
   { servers }: MetaState,
-  mayDecide: (cluster: string) => boolean,
+  isVotingCluster: (cluster: string) => boolean,
   isSilent: (peer: PeerId) => boolean,
 ): void {
   const { voters, learners } = group.members;
@@ -36,7 +36,7 @@ export function promote(
     const server = servers.get(peerOf(id));
     const hasCaughtUp =
       group.matchOf(id) > 0 && group.matchOf(id) + maxLagEntries > group.log.lastIndex;
-    if (server === undefined || !mayDecide(server.cluster) || !hasCaughtUp) {
+    if (server === undefined || !isVotingCluster(server.cluster) || !hasCaughtUp) {
       continue;
     }
     const former = voters.filter((voter) => servers.get(peerOf(voter))?.name === server.name);

@@ -229,7 +229,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
    */
   noteLost(sequence: number): boolean {
     const segment = sequence < this.#firstLocal ? null : this.log.list.segmentOf(sequence);
-    if (this.#deps.tier()?.takeOver(sequence) === true) {
+    if (this.#deps.tier()?.switchToUploaded(sequence) === true) {
       if (segment !== null) {
         this.#noteDamaged(segment);
       }

@@ -20,7 +20,7 @@ export function accstatz(view: ServerView, options: AccstatzOptions): object {
     // There may be tens of thousands of accounts.
     account_statz: new GradualList(namesOf(view, options), (name) => {
       const traffic = view.accountTraffic(name);
-      return traffic && isShown(traffic, options) ? accountCountBody(traffic) : undefined;
+      return traffic && isListed(traffic, options) ? accountCountBody(traffic) : undefined;
     }),
   };
 }
@@ -29,7 +29,7 @@ export function accstatz(view: ServerView, options: AccstatzOptions): object {
 export function hasAccstatz(view: ServerView, options: AccstatzOptions): boolean {
   return namesOf(view, options).some((name) => {
     const traffic = view.accountTraffic(name);
-    return traffic !== undefined && isShown(traffic, options);
+    return traffic !== undefined && isListed(traffic, options);
   });
 }
 
@@ -37,6 +37,6 @@ function namesOf(view: ServerView, { accounts }: AccstatzOptions): readonly stri
   return accounts.length === 0 ? view.accountNames() : accounts;
 }
 
-function isShown(traffic: AccountTraffic, { includesUnused }: AccstatzOptions): boolean {
+function isListed(traffic: AccountTraffic, { includesUnused }: AccstatzOptions): boolean {
   return includesUnused || traffic.connections + traffic.leafnodes > 0;
 }

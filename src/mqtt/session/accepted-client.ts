@@ -32,7 +32,7 @@ import { isRestricted, mayTakeOver } from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
-  readonly home: MqttAccount;
+  readonly mqttAccount: MqttAccount;
   readonly clientId: string;
   readonly limits: ClientLimits;
   readonly connectedAtMillis: number;
@@ -52,9 +52,9 @@ export class AcceptedClient implements Device, ConnectedClient {
   #publisher: Publisher | null = null;
   #receiver: Receiver | null = null;
 
-  constructor(session: AdmittedClient, home: MqttAccount, terms: ConnectTerms) {
+  constructor(session: AdmittedClient, mqttAccount: MqttAccount, terms: ConnectTerms) {
     this.session = session;
-    this.home = home;
+    this.mqttAccount = mqttAccount;
     this.clientId = terms.clientId;
     this.limits = terms.limits;
     this.#terms = terms;
@@ -69,7 +69,9 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   get usesLog(): boolean {
     return (
-      this.#isLogged || this.#expirySeconds > 0 || (this.#will !== null && this.home.store !== null)
+      this.#isLogged ||
+      this.#expirySeconds > 0 ||
+      (this.#will !== null && this.mqttAccount.store !== null)
     );
   }
 
@@ -116,20 +118,20 @@ export class AcceptedClient implements Device, ConnectedClient {
   // --- connecting
 
   begin(): void {
-    if (this.home.store?.writer.isFull) {
+    if (this.mqttAccount.store?.writer.isFull) {
       this.end(reasonCode.serverUnavailable);
     } else {
       this.session.wait();
-      this.home.add(this);
+      this.mqttAccount.add(this);
     }
   }
 
   onOpened(isAvailable: boolean): void {
-    const { store } = this.home;
+    const { store } = this.mqttAccount;
     if (!isAvailable) {
       this.end(reasonCode.serverUnavailable);
     } else if (store !== null) {
-      this.home.afterFormerServer(this.clientId, () => this.#attachIfOwn(store));
+      this.mqttAccount.afterFormerServer(this.clientId, () => this.#attachIfOwn(store));
     } else if (this.#expirySeconds > 0) {
       this.end(
         reasonCode.serverUnavailable,
@@ -147,7 +149,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   }
 
   rejectIfForeign(connectedUser?: string): boolean {
-    const stored = this.home.store?.state.sessions.get(this.clientId);
+    const stored = this.mqttAccount.store?.state.sessions.get(this.clientId);
     const isForeign = !mayTakeOver(this.session, stored, connectedUser);
     if (isForeign) {
       this.end(reasonCode.notAuthorized, "the client ID belongs to another user's session");
@@ -218,8 +220,10 @@ export class AcceptedClient implements Device, ConnectedClient {
   }
 
   get #ownsSession(): boolean {
-    const owner = this.home.store?.state.sessions.get(this.clientId)?.owner;
-    return owner?.server === this.home.server && owner.connection === this.session.connection.cid;
+    const owner = this.mqttAccount.store?.state.sessions.get(this.clientId)?.owner;
+    return (
+      owner?.server === this.mqttAccount.server && owner.connection === this.session.connection.cid
+    );
   }
 
   /**
@@ -235,7 +239,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     const limits = serverLimits(
       deps,
       admission.slotLimitsIn(account).maxPayload,
-      this.home.store !== null,
+      this.mqttAccount.store !== null,
     );
     const packet = connack(
       version,
@@ -261,7 +265,8 @@ export class AcceptedClient implements Device, ConnectedClient {
     const { stored } = this;
     if (this.#isLogged && !this.#ownsSession) {
       const wasAbandoned =
-        stored?.owner === null && this.home.store?.state.sessions.get(this.clientId) === stored;
+        stored?.owner === null &&
+        this.mqttAccount.store?.state.sessions.get(this.clientId) === stored;
       this.end(wasAbandoned ? reasonCode.serverUnavailable : reasonCode.sessionTakenOver);
     } else if (this.isAcknowledged && stored !== null && stored.queue.size > 0) {
       this.receiver.sender.sendQueued();
@@ -337,7 +342,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   #onRetiredPublish(reader: PacketReader): Outgoing | null {
     const { version, connection } = this.session;
     const packet = readPublish(reader, version);
-    if (this.home.isClosing || (packet.qos === 2 && this.#retiredFrom === "stored")) {
+    if (this.mqttAccount.isClosing || (packet.qos === 2 && this.#retiredFrom === "stored")) {
       this.publisher.skip(packet);
       connection.limited?.countDropped(1);
       return null;
@@ -379,25 +384,25 @@ export class AcceptedClient implements Device, ConnectedClient {
   }
 
   onClosed(): void {
-    const { home } = this;
+    const { mqttAccount } = this;
     if (this.#retiredFrom !== null) {
       return;
     }
-    home.remove(this);
+    mqttAccount.remove(this);
     const unsent = this.#receiver?.close() ?? 0;
     const will = this.isAcknowledged ? this.#permittedWill() : null;
     // A server that is stopping does not see the outcome of its last entry.
     const isDirect =
-      !this.#isLogged || (home.isClosing && !this.#isDelayed(will) && this.#ownsSession);
+      !this.#isLogged || (mqttAccount.isClosing && !this.#isDelayed(will) && this.#ownsSession);
     this.#detach(unsent, isDirect ? null : will);
     if (will !== null && isDirect) {
-      home.publishWill(will);
+      mqttAccount.publishWill(will);
     }
   }
 
   /** With a will, the session keeps its stored one. */
   #detach(unsent: number, will: Will | null): void {
-    const { home, clientId: client } = this;
+    const { mqttAccount, clientId: client } = this;
     if (!this.#ownsSession) {
       return;
     }
@@ -410,11 +415,11 @@ export class AcceptedClient implements Device, ConnectedClient {
       keepsWill: will !== null,
     };
     const onDone = (isStored: boolean): unknown =>
-      isStored || will === null || home.publishWill(will);
+      isStored || will === null || mqttAccount.publishWill(will);
     if (will === null || this.#isDelayed(will)) {
-      home.store?.writer.submit({ operation, onDone });
+      mqttAccount.store?.writer.submit({ operation, onDone });
     } else {
-      home.store?.submitForWill(will, client, { operation, onDone });
+      mqttAccount.store?.submitForWill(will, client, { operation, onDone });
     }
   }
 

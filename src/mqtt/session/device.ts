@@ -38,7 +38,7 @@ export interface Device {
   /** Byte text. */
   readonly clientId: string;
   readonly limits: ClientLimits;
-  readonly home: MqttAccount;
+  readonly mqttAccount: MqttAccount;
   /** Null for a clean session. */
   readonly stored: StoredSession | null;
   /** The connection is closed, or has lost its session to another one. */

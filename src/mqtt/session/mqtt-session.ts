@@ -116,7 +116,7 @@ function reasonOfCode(code: ReasonCode): ClosedReason {
 }
 
 export interface MqttSessionDeps extends MqttDeps {
-  homeOf(account: Account): MqttAccount | null;
+  mqttAccountOf(account: Account): MqttAccount | null;
   /** The time allowed for CONNECT and its authentication. */
   authTimeoutMillis(): number;
 }
@@ -286,7 +286,9 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     } else if (this.#accepted === null) {
       connection.closeFor(closedReason.authenticationTimeout);
     } else if (this.isWaiting) {
-      this.#accepted.home.warn("clients are disconnected because JetStream does not respond");
+      this.#accepted.mqttAccount.warn(
+        "clients are disconnected because JetStream does not respond",
+      );
       this.end(reasonCode.serverUnavailable);
     } else if (
       this.#keepaliveMillis === 0 ||
@@ -373,8 +375,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     if (account === null || this.#rejectIfWrongId(identity)) {
       return;
     }
-    const home = this.deps.homeOf(account);
-    if (home === null) {
+    const mqttAccount = this.deps.mqttAccountOf(account);
+    if (mqttAccount === null) {
       this.end(reasonCode.serverUnavailable);
       return;
     }
@@ -389,7 +391,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     if (this.connection.isClosed) {
       return;
     }
-    const accepted = new AcceptedClient(this, home, terms);
+    const accepted = new AcceptedClient(this, mqttAccount, terms);
     if (terms.will !== null && this.connection.limited?.throttle.isLimited === true) {
       const { message } = terms.will;
       const willBytes = headerBlockOf(message, 0).length + message.payload.length;

@@ -97,7 +97,7 @@ export class Publisher {
 
   /** Returns the message to pass to the fabric, after which the caller calls `onPublished`. Throws PacketError. */
   onPublish(packet: Publish): Outgoing | null {
-    const { home } = this.#device;
+    const { mqttAccount } = this.#device;
     const { deps } = this.#device.session;
     const now = deps.clock.wallMillis();
     const sent = withDeathTime(messageOf(packet, this.#topicOf(packet), now), now);
@@ -106,7 +106,7 @@ export class Publisher {
     if (message.qos === 2 && deps.options().rejectsQos2Publish) {
       throw new PacketError(reasonCode.qosNotSupported, "QoS=2 is disabled for PUBLISH messages");
     }
-    if (message.retain && home.store === null) {
+    if (message.retain && mqttAccount.store === null) {
       throw new PacketError(
         reasonCode.retainNotSupported,
         "retained messages require JetStream in the account",
@@ -125,8 +125,8 @@ export class Publisher {
 
   /** A QoS 1 or 2 message waits until this server has loaded the sessions of the accounts that import it. */
   #publish(message: Message, response: Response | null): Outgoing | null {
-    const { home, session } = this.#device;
-    if (message.qos === 0 || !home.reachesLoadingAccount(message.subject)) {
+    const { mqttAccount, session } = this.#device;
+    if (message.qos === 0 || !mqttAccount.reachesLoadingAccount(message.subject)) {
       return this.#outgoing(message, response);
     }
     session.wait();
@@ -136,8 +136,8 @@ export class Publisher {
 
   /** Ends a wait of the session, which then publishes the message before it reads another packet. */
   #resumeWith(message: Message, response: Response | null): void {
-    const { home, session } = this.#device;
-    if (!session.connection.isClosed && home.reachesLoadingAccount(message.subject)) {
+    const { mqttAccount, session } = this.#device;
+    if (!session.connection.isClosed && mqttAccount.reachesLoadingAccount(message.subject)) {
       session.deps.timers.after(loadingPollMillis, () => this.#resumeWith(message, response));
     } else {
       this.#deferred = () => this.#outgoing(message, response);
@@ -177,7 +177,7 @@ export class Publisher {
   }
 
   #outgoing(original: Message, response: Response | null): Outgoing | null {
-    const { home } = this.#device;
+    const { mqttAccount } = this.#device;
     const { deps, account, connection } = this.#device.session;
     const { subject, payload, qos } = original;
     if (subject.startsWith(internalPrefix) || original.reply.startsWith(internalPrefix)) {
@@ -189,13 +189,17 @@ export class Publisher {
     }
     const mark =
       qos > 0 && deps.isLinked
-        ? home.store?.markOf(account.mappings.maps(subject) ? null : subject)
+        ? mqttAccount.store?.markOf(account.mappings.maps(subject) ? null : subject)
         : "";
     let message = original;
     let pending: PendingAck | null = null;
-    if (response !== null && qos > 0 && home.streamAcks.capturing.mayCapture(account, subject)) {
+    if (
+      response !== null &&
+      qos > 0 &&
+      mqttAccount.streamAcks.capturing.mayCapture(account, subject)
+    ) {
       pending = this.#expectStreams(original, response);
-      message = home.streamAcks.identified(original);
+      message = mqttAccount.streamAcks.identified(original);
       if (message.reply !== "") {
         message = { ...message, lines: `${message.lines}${header.reply}: ${message.reply}\r\n` };
       }
@@ -209,14 +213,14 @@ export class Publisher {
   }
 
   #expectStreams(message: Message, response: Response): PendingAck {
-    const { home, session } = this.#device;
+    const { mqttAccount, session } = this.#device;
     response.writes += 1;
-    return home.streamAcks.begin(session.account, message, {
+    return mqttAccount.streamAcks.begin(session.account, message, {
       isClosed: () => session.connection.isClosed,
       onStalled: () => this.#block(response),
       onDone: (code, text) => {
         if (text !== undefined) {
-          home.warn(text);
+          mqttAccount.warn(text);
           this.#fail(response, code);
         }
         this.#complete(response);
@@ -227,11 +231,11 @@ export class Publisher {
   /** `subject` is the one after mappings: "" if a mapping dropped the message, and null if it was denied. */
   onPublished(outgoing: Omit<Outgoing, "frame">, subject: string | null): void {
     const { message, block, response, pending } = outgoing;
-    const { home, session } = this.#device;
+    const { mqttAccount, session } = this.#device;
     const mapped = !subject || subject === message.subject ? message : { ...message, subject };
     const certificate = subject ? certificateOf(mapped) : null;
     if (certificate !== null) {
-      home.publish(certificate);
+      mqttAccount.publish(certificate);
     }
     if (response === null) {
       return;
@@ -241,16 +245,16 @@ export class Publisher {
       this.#report(response, reasonCode.notAuthorized);
     }
     if (subject && message.qos > 0) {
-      home.natsServers?.forward(mapped);
+      mqttAccount.natsServers?.forward(mapped);
     }
     if (subject && message.retain) {
-      home.store?.retained.store(mapped, this.#write(response));
+      mqttAccount.store?.retained.store(mapped, this.#write(response));
     }
     this.#queue(mapped, subject ?? "", response);
     if (pending !== null) {
-      home.streamAcks.await(pending, subject ?? "", block, new Uint8Array(message.payload));
+      mqttAccount.streamAcks.await(pending, subject ?? "", block, new Uint8Array(message.payload));
     }
-    if (home.streamAcks.capturing.isExporting(session.account)) {
+    if (mqttAccount.streamAcks.capturing.isExporting(session.account)) {
       // The session logs of other accounts take the message from its rows, and call `awaitWrite`.
       session.deps.broker.router.route();
     }
@@ -265,8 +269,8 @@ export class Publisher {
 
   /** Queues a message for the account's persistent sessions. An empty subject means that it was not published. */
   #queue(message: Message, subject: string, response: Response): void {
-    const { home, stored, clientId } = this.#device;
-    const { store } = home;
+    const { mqttAccount, stored, clientId } = this.#device;
+    const { store } = mqttAccount;
     const { packetId } = response;
     if (store === null || message.qos === 0) {
       return;
@@ -298,7 +302,7 @@ export class Publisher {
 
   /** The message is published before PUBREC. Its receipt keeps a retransmission from being published again. */
   #onExactlyOnce(message: Message, packetId: number): Outgoing | null {
-    const { home, stored, session } = this.#device;
+    const { mqttAccount, stored, session } = this.#device;
     this.#unreleased ??= new Map();
     const known = this.#unreleased.get(packetId);
     if (
@@ -318,14 +322,14 @@ export class Publisher {
     }
     if (
       stored === null ||
-      !home.streamAcks.capturing.mayCapture(session.account, message.subject)
+      !mqttAccount.streamAcks.capturing.mayCapture(session.account, message.subject)
     ) {
       return this.#publish(message, response);
     }
     // The message id is stored first, so that the stream recognizes the message if any server has to publish it again.
-    const held = keptMessage(home.streamAcks.identified(message));
+    const held = keptMessage(mqttAccount.streamAcks.identified(message));
     session.wait();
-    home.store?.writer.submit({
+    mqttAccount.store?.writer.submit({
       operation: { kind: "hold", session: stored.number, packetId, message: held },
       onDone: (isStored) => {
         if (isStored) {
@@ -368,9 +372,9 @@ export class Publisher {
 
   /** Returns the operations that end what the session holds, and queue it under the subject unless that is empty. */
   #release(packetId: number, subject: string, keepsReceipt: boolean): readonly Operation[] {
-    const { stored, home } = this.#device;
+    const { stored, mqttAccount } = this.#device;
     const session = stored?.number ?? 0;
-    const turns = subject === "" ? undefined : home.store?.takeTurns(subject);
+    const turns = subject === "" ? undefined : mqttAccount.store?.takeTurns(subject);
     const release: Operation = {
       kind: "release",
       session,
@@ -385,9 +389,9 @@ export class Publisher {
   }
 
   #submit([operation, ...following]: readonly Operation[], response: Response): void {
-    const { stored, home } = this.#device;
+    const { stored, mqttAccount } = this.#device;
     if (stored !== null && operation !== undefined) {
-      home.store?.writer.submit({ operation, following, onDone: this.#write(response) });
+      mqttAccount.store?.writer.submit({ operation, following, onDone: this.#write(response) });
     }
   }
 
@@ -501,10 +505,11 @@ export class Publisher {
   }
 
   #reviewPause(): void {
-    const { home, session } = this.#device;
+    const { mqttAccount, session } = this.#device;
     const count = this.#responses.length;
     const isStoreBusy =
-      home.store !== null && (home.store.writer.isFull || home.store.retained.isBusy);
+      mqttAccount.store !== null &&
+      (mqttAccount.store.writer.isFull || mqttAccount.store.retained.isBusy);
     const mustPause =
       count >= maxWaitingPackets ||
       this.#waitingBytes >= maxWaitingBytes ||

@@ -167,9 +167,9 @@ export class Receiver implements Subscriber, GroupMember {
   }
 
   #watchStats({ subject, filter, queue }: Subscription): void {
-    const { home, session } = this.#device;
+    const { mqttAccount, session } = this.#device;
     const isSystem = queue === "" && subject.startsWith("$SYS.");
-    if (isSystem && home.stats.some((one) => matches(subject, one.subject))) {
+    if (isSystem && mqttAccount.stats.some((one) => matches(subject, one.subject))) {
       this.#stats ??= {
         filters: new Set(),
         timer: session.deps.timers.every(statsIntervalMillis, () => this.#sendStats()),
@@ -180,11 +180,11 @@ export class Receiver implements Subscriber, GroupMember {
 
   /** The statistics bypass the fabric, because each server has its own. */
   #sendStats(): void {
-    const { home, session } = this.#device;
+    const { mqttAccount, session } = this.#device;
     const watching = [...(this.#stats?.filters ?? [])].flatMap(
       (one) => this.subscriptions.get(one) ?? [],
     );
-    for (const message of home.stats) {
+    for (const message of mqttAccount.stats) {
       const terms = watching
         .filter(({ subject }) => matches(subject, message.subject))
         .reduce<Terms | undefined>((other, one) => termsOf(message, one, other), undefined);
@@ -257,7 +257,7 @@ export class Receiver implements Subscriber, GroupMember {
     };
     device.session.wait();
     for (const operation of operations) {
-      device.home.store?.writer.submit({ operation, onDone });
+      device.mqttAccount.store?.writer.submit({ operation, onDone });
     }
   }
 }

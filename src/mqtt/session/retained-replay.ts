@@ -100,7 +100,9 @@ export class RetainedReplay {
     const exporter = job?.shadow ? deps.broker.accountNamed(job.account) : null;
     if (job?.hasStats) {
       job.hasStats = false;
-      for (const message of device.home.stats.filter((one) => matches(job.pattern, one.subject))) {
+      for (const message of device.mqttAccount.stats.filter((one) =>
+        matches(job.pattern, one.subject),
+      )) {
         this.#acknowledge();
         this.#send(message, job.subscription);
       }
@@ -148,7 +150,7 @@ export class RetainedReplay {
 
   #onPage(key: string, job: Job, { messages, next, end, isDense }: RetainedPage): void {
     const { device } = this.#deps;
-    const { stored, home } = device;
+    const { stored, mqttAccount } = device;
     const { deps } = device.session;
     if (device.hasEnded) {
       return;
@@ -173,7 +175,7 @@ export class RetainedReplay {
     if (end === "failed") {
       deps.timers.after(retryMillis, () => this.#step());
     } else if (stored !== null && messages.length > 0) {
-      home.store?.writer.submit({ operation: null, onDone: () => this.#step() });
+      mqttAccount.store?.writer.submit({ operation: null, onDone: () => this.#step() });
     } else {
       deps.timers.endOfTurn(() => this.#step());
     }
@@ -181,7 +183,7 @@ export class RetainedReplay {
 
   #send(message: Message, subscription: Subscription): void {
     const { device, sender } = this.#deps;
-    const { stored, home } = device;
+    const { stored, mqttAccount } = device;
     const { permissionSet } = device.session;
     const terms = { ...termsOf(message, subscription), retain: true };
     if (
@@ -196,7 +198,7 @@ export class RetainedReplay {
     } else {
       const onDone = (isStored: boolean): unknown =>
         isStored || device.session.end(reasonCode.serverUnavailable);
-      home.store?.writer.submit({
+      mqttAccount.store?.writer.submit({
         operation: { kind: "enqueue", session: stored.number, message, terms },
         onDone,
       });

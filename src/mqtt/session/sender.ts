@@ -75,7 +75,7 @@ export class Sender implements Collector {
 
   constructor(device: Device) {
     this.#device = device;
-    this.queue = device.stored?.queue ?? new DeliveryQueue(device.home.totals);
+    this.queue = device.stored?.queue ?? new DeliveryQueue(device.mqttAccount.totals);
     this.#next = this.queue.first;
     this.#window = Math.min(
       device.limits.receiveMaximum,
@@ -117,7 +117,7 @@ export class Sender implements Collector {
       "Slow Consumer Detected: too many unacknowledged messages",
     );
     if (terms.queue !== "") {
-      this.#device.home.groups.pass(kept, terms.queue);
+      this.#device.mqttAccount.groups.pass(kept, terms.queue);
     }
   }
 
@@ -311,7 +311,7 @@ export class Sender implements Collector {
 
   /** After PUBREL the client accepts the identifier as a new message, so the server must first be sure never to repeat this one. */
   #release(sent: InFlight, packetId: number): void {
-    const { stored, home } = this.#device;
+    const { stored, mqttAccount } = this.#device;
     const onDone = (isStored: boolean): void => {
       if (isStored) {
         sent.awaited = packetType.pubcomp;
@@ -324,7 +324,7 @@ export class Sender implements Collector {
     if (stored === null) {
       onDone(true);
     } else {
-      home.store?.writer.submit({
+      mqttAccount.store?.writer.submit({
         operation: { kind: "received", session: stored.number, number: sent.number },
         onDone,
       });
@@ -341,16 +341,16 @@ export class Sender implements Collector {
     if (this.#device.stored === null) {
       this.queue.finish(number);
     } else if (this.#finished.push(number) === 1) {
-      this.#device.home.store?.collectFrom(this);
+      this.#device.mqttAccount.store?.collectFrom(this);
     }
   }
 
   submitCollected(): void {
-    const { stored, home } = this.#device;
+    const { stored, mqttAccount } = this.#device;
     if (stored !== null && this.#finished.length > 0) {
       const onDone = (isStored: boolean): unknown =>
         isStored || this.#device.session.end(reasonCode.serverUnavailable);
-      home.store?.writer.submit({
+      mqttAccount.store?.writer.submit({
         operation: { kind: "finish", session: stored.number, numbers: this.#finished },
         onDone,
       });
@@ -364,7 +364,7 @@ export class Sender implements Collector {
       const left = this.queue.transferable(this.#next);
       this.queue.clear();
       for (const { message, queue } of left) {
-        this.#device.home.groups.pass(message, queue);
+        this.#device.mqttAccount.groups.pass(message, queue);
       }
     }
     this.submitCollected();

@@ -50,7 +50,7 @@ export class Subscriptions {
   close(): void {
     this.#device.session.deps.broker.router.release(this.#receiver);
     for (const { subscription } of this.#byFilter.values()) {
-      this.#device.home.groups.remove(this.#member, subscription.queue);
+      this.#device.mqttAccount.groups.remove(this.#member, subscription.queue);
     }
   }
 
@@ -68,7 +68,7 @@ export class Subscriptions {
       if (this.#isDirectMember(active.subscription)) {
         this.#unsubscribe(active);
         active.refs.length = 0;
-        this.#device.home.groups.remove(this.#member, active.subscription.queue);
+        this.#device.mqttAccount.groups.remove(this.#member, active.subscription.queue);
       }
     }
     this.#hasJoinedGroup = false;
@@ -130,12 +130,12 @@ export class Subscriptions {
   }
 
   #join(subscription: Subscription): void {
-    const { home } = this.#device;
+    const { mqttAccount } = this.#device;
     if (this.#isDirectMember(subscription)) {
       this.#hasJoinedGroup = true;
-      home.groups.add(this.#member, subscription);
+      mqttAccount.groups.add(this.#member, subscription);
     } else {
-      home.groups.remove(this.#member, subscription.queue);
+      mqttAccount.groups.remove(this.#member, subscription.queue);
     }
   }
 
@@ -203,7 +203,7 @@ export class Subscriptions {
     const active = this.#byFilter.get(filter);
     if (active !== undefined) {
       this.#byFilter.delete(filter);
-      this.#device.home.groups.remove(this.#member, active.subscription.queue);
+      this.#device.mqttAccount.groups.remove(this.#member, active.subscription.queue);
       this.#overlapping?.remove(active.subscription.subject, active);
       this.#unsubscribe(active);
     }
@@ -247,7 +247,7 @@ export class Subscriptions {
     return (
       queue !== "" &&
       message.qos > 0 &&
-      this.#device.home.store?.state.interest.hasConnectedMember(filter) === true
+      this.#device.mqttAccount.store?.state.interest.hasConnectedMember(filter) === true
     );
   }
 }

@@ -105,7 +105,7 @@ export class LogCompaction {
   /** Considers a segment for compaction after one of its messages was removed or it was finished. */
   note(segment: Segment): void {
     if (this.#wanted.size > 0 && this.#wanted.has(segment)) {
-      this.hurry();
+      this.expediteErasure();
     }
     if (this.#timer === null && (this.#isCandidate(segment) || this.#head !== null)) {
       this.#schedule(delayMillis);
@@ -116,12 +116,12 @@ export class LogCompaction {
   want(segment: Segment): void {
     this.#refused.delete(segment);
     this.#wanted.add(segment);
-    this.hurry();
+    this.expediteErasure();
     this.#schedule(delayMillis);
   }
 
   /** Ends the delay before the next compaction if a caller waits for an erasure. */
-  hurry(): void {
+  expediteErasure(): void {
     if (this.#work === null && this.#log.isErasureAwaited) {
       this.#timer?.[Symbol.dispose]();
       this.#timer = null;

@@ -315,7 +315,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   whenErased(sequence: number, onDone: (result: ErasureResult) => void): void {
     this.#erasing.whenDone(sequence, onDone);
     if (this.isErasureAwaited) {
-      this.#compaction.hurry();
+      this.#compaction.expediteErasure();
     }
     if (this.#isRelaxed && this.isErasureAwaited) {
       this.syncWritten();

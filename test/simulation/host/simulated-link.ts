@@ -37,7 +37,7 @@ export class SimulatedLink {
     const flows = [...this.#waiting];
     this.#waiting.clear();
     for (const flow of flows) {
-      flow.goOn();
+      flow.retransmitHeld();
     }
   }
 
@@ -147,7 +147,7 @@ export class SimulatedFlow {
   }
 
   /** Retransmits the held segments after the link is restored. */
-  goOn(): void {
+  retransmitHeld(): void {
     this.#held?.[Symbol.dispose]();
     this.#held = null;
     this.#arm(this.#link.time.monotonicMillis() + this.#link.latency);

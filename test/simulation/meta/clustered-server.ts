@@ -39,7 +39,7 @@ export class ClusteredServer {
     const messages = new SocketTransport(network, timers, this.#others, messagePort);
     const bytes = { fileBytes: 1e9, memoryBytes: 1e9 };
     const service = new ClusterService({
-      mayDecide: () => true,
+      isVotingCluster: () => true,
       storage,
       directory,
       sealer: null,

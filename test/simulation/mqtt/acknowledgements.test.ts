@@ -366,7 +366,8 @@ test("a version 5 publisher is told when a session's queue is full", async () =>
     await world.connect("classic"),
   ];
   const [away] =
-    world.servers.at(0).mqtt.broker?.homes.next().value?.store?.state.sessions.values() ?? [];
+    world.servers.at(0).mqtt.broker?.mqttAccounts.next().value?.store?.state.sessions.values() ??
+    [];
   Object.assign(away?.queue ?? {}, { bytes: maxSessionQueueBytes });
   const send = (topic: string, qos: number): string => publish(topic, "m", { level: 5, qos });
   expect(await world.say(modern, send("other", 1), send("q/a", 1), send("q/a", 2))).toEqual([

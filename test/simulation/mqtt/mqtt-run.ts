@@ -235,7 +235,7 @@ export class MqttRun {
 
 function disagreements({ servers, fronts }: MqttWorld): string[] {
   const states = fronts.map((at) => {
-    const state = servers.at(at).mqtt.broker?.homes.next().value?.store?.state;
+    const state = servers.at(at).mqtt.broker?.mqttAccounts.next().value?.store?.state;
     const sessions = Array.from(state?.sessions.values() ?? [], ({ client, queue, dropped }) =>
       [client, queue.first, queue.end, queue.bytes, dropped].join(),
     );

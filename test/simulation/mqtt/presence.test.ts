@@ -112,9 +112,9 @@ describe.each(sessions)("the will of a %s session", (_, fields) => {
       const at = world.fronts.at(-1) ?? 0;
       const device = await world.connect("device", fields, at);
       await world.say(device, online);
-      const home = world.servers.at(at).mqtt.broker?.homes.next().value;
+      const mqttAccount = world.servers.at(at).mqtt.broker?.mqttAccounts.next().value;
       let isReached = false;
-      Object.assign(home ?? {}, { publishWill: () => (isReached = true) });
+      Object.assign(mqttAccount ?? {}, { publishWill: () => (isReached = true) });
       device.drop();
       await world.servers.millisUntil(() => isReached);
       world.servers.losePower(at);

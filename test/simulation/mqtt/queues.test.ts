@@ -99,7 +99,10 @@ async function abandon(world: MqttWorld, id: string): Promise<void> {
 /** Returns the length of the session's queue and its dropped messages, as each server knows them. */
 function queuesOf({ servers, fronts }: MqttWorld, id: string): unknown[] {
   return fronts.map((at) => {
-    const session = servers.at(at).mqtt.broker?.homes.next().value?.store?.state.sessions.get(id);
+    const session = servers
+      .at(at)
+      .mqtt.broker?.mqttAccounts.next()
+      .value?.store?.state.sessions.get(id);
     return [session?.queue.size, session?.dropped];
   });
 }

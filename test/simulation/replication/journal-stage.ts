@@ -132,7 +132,7 @@ export class JournalStage {
   }
 
   /** Continues from the recovered state. Groups that never became durable are created again. */
-  goOn(): void {
+  resumeFromRecovered(): void {
     this.durable = 0;
     for (const name of this.stores.keys()) {
       const saved = this.journal.found.get(name)?.saved;

@@ -75,7 +75,7 @@ test("durable entries survive every power failure", () => {
       live(stage);
       stage.restart(stage.random.isOne(4));
       checkWhole(stage);
-      stage.goOn();
+      stage.resumeFromRecovered();
     }
   });
 }, 600_000);
@@ -113,11 +113,11 @@ test("a disk failure during any operation preserves durable entries", () => {
       }
       stage.reopen();
       checkWhole(stage);
-      stage.goOn();
+      stage.resumeFromRecovered();
       if (stage.random.isOne(2)) {
         stage.restart(false);
         checkWhole(stage);
-        stage.goOn();
+        stage.resumeFromRecovered();
       }
     }
   });

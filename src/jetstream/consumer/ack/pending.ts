@@ -84,7 +84,7 @@ export class Pending {
   }
 
   /** Like `reuse`, but keeps the other table's entries. */
-  takeOver(other: Pending): void {
+  adopt(other: Pending): void {
     this.reuse(other);
     this.#head = other.#head;
     this.#end = other.#end;

@@ -45,25 +45,25 @@ export function checkDeadLetters(
   if (config.ackPolicy !== "explicit" && config.ackPolicy !== "all") {
     return refused("requires ack policy explicit or all");
   }
-  const home = [...streams].find(({ subjects }) =>
+  const capturing = [...streams].find(({ subjects }) =>
     subjects.some((pattern) => isSubset(subject, pattern)),
   );
-  if (home === undefined) {
+  if (capturing === undefined) {
     return refused("is not covered by any stream of the account");
   }
   const filters = filtersOf(config);
   const isWanted = filters.length === 0 || filters.some((filter) => collide(subject, filter));
-  return isWanted && (home.name === own.name || isTakenFrom(home, own, subject))
+  return isWanted && (capturing.name === own.name || isTakenFrom(capturing, own, subject))
     ? refused("forms a cycle: the consumer would receive its own dead letters")
     : null;
 }
 
-/** Whether `own` mirrors or sources this subject from `home` without a transform. */
-function isTakenFrom(home: StreamConfig, own: StreamConfig, subject: string): boolean {
+/** Whether `own` mirrors or sources this subject from `capturing` without a transform. */
+function isTakenFrom(capturing: StreamConfig, own: StreamConfig, subject: string): boolean {
   const origins = own.mirror === null ? own.sources : [own.mirror];
   return origins.some(
     ({ name, external, subjectTransforms, filterSubject: filter }) =>
-      name === home.name &&
+      name === capturing.name &&
       external === null &&
       subjectTransforms.length === 0 &&
       (filter === "" || collide(subject, filter)),

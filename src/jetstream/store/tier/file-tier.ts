@@ -289,7 +289,7 @@ export class FileTier {
   }
 
   /** Switches to the uploaded copy of a message whose record is damaged. Returns false if there is none. */
-  takeOver(sequence: number): boolean {
+  switchToUploaded(sequence: number): boolean {
     const { remote } = this;
     if (sequence > remote.uploadedSequence || attemptRead(() => remote.holds(sequence)) === false) {
       return false;

@@ -23,14 +23,14 @@ export class OriginContact {
     this.#core = core;
   }
 
-  heard(message: PassingMessage): void {
+  noteReceived(message: PassingMessage): void {
     this.lastSeenAt = this.#core.clock.monotonicMillis();
     this.#link = message.origin;
   }
 
   /** The times add up, so that a message which needs longer than the timeout arrives at a later attempt. */
   responded(response: PassingMessage, requestedAt: number): void {
-    this.heard(response);
+    this.noteReceived(response);
     // Requests that were open together have waited in the same queue.
     if (requestedAt >= this.#respondedAt) {
       this.#respondedAt = this.#core.clock.monotonicMillis();

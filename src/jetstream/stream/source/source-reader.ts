@@ -490,7 +490,7 @@ export class SourceReader implements Subscriber {
     if (this.#subscription === null) {
       return;
     }
-    this.#contact.heard(message);
+    this.#contact.noteReceived(message);
     this.#isAnnounced = false;
     if (this.#retry !== null) {
       this.#stopSeeking();

@@ -10,8 +10,8 @@ import type { StreamCore } from "../stream-core.ts";
 import type { OtherCopy } from "./tier-status.ts";
 
 /** The pause before the first look, in which a deleted stream of the same name leaves the bucket. */
-const firstLookMillis = 1000;
-const repeatLookMillis = 30_000;
+const firstCheckMillis = 1000;
+const repeatCheckMillis = 30_000;
 
 export class CopyWatch implements Disposable {
   found: readonly OtherCopy[] = [];
@@ -19,14 +19,14 @@ export class CopyWatch implements Disposable {
   readonly #archives: () => ArchiveCatalog | null;
   /** The owner for which the last look found nothing, and the pause after the next such look. */
   #clearOwner = "";
-  #clearPauseMillis = repeatLookMillis;
+  #clearPauseMillis = repeatCheckMillis;
   #dueMillis: number;
   #isDisposed = false;
 
   constructor(stream: StreamCore, archives: () => ArchiveCatalog | null) {
     this.#stream = stream;
     this.#archives = archives;
-    this.#dueMillis = stream.clock.monotonicMillis() + firstLookMillis;
+    this.#dueMillis = stream.clock.monotonicMillis() + firstCheckMillis;
   }
 
   /** Called about once a second. */
@@ -51,7 +51,7 @@ export class CopyWatch implements Disposable {
     const copies = await this.#archives()
       ?.otherHistories({ account, stream: name }, archive)
       .catch(messageOrRethrow);
-    this.#dueMillis = clock.monotonicMillis() + repeatLookMillis;
+    this.#dueMillis = clock.monotonicMillis() + repeatCheckMillis;
     if (typeof copies !== "object" || this.#isDisposed) {
       return;
     }

@@ -82,17 +82,17 @@ export class EvictionGuard implements Disposable {
     this.#retry?.[Symbol.dispose]();
     this.#retry = null;
     this.#verify(request.below)
-      .then((verdict) => this.#isDisposed || this.#conclude(request, verdict))
+      .then((result) => this.#isDisposed || this.#conclude(request, result))
       .catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
   }
 
-  #conclude(request: Request, verdict: CheckResult): void {
+  #conclude(request: Request, result: CheckResult): void {
     const { stream, tier, uploader } = this.#deps;
-    const isCutOff = verdict.kind === "unknown" && uploader() === null;
+    const isCutOff = result.kind === "unknown" && uploader() === null;
     request.unreachableAt = isCutOff ? (request.unreachableAt ?? tier.uploadedSequence) : null;
     // A follower that alone cannot reach the bucket would fill its disk. The leader still uploads, and guards its own copy.
     const isLeftToLeader = tier.uploadedSequence > (request.unreachableAt ?? tier.uploadedSequence);
-    if (verdict.kind === "intact" || isLeftToLeader) {
+    if (result.kind === "intact" || isLeftToLeader) {
       this.#request = null;
       request.proceed();
       return;
@@ -100,7 +100,7 @@ export class EvictionGuard implements Disposable {
     if (!request.isLogged && stream.clock.monotonicMillis() - request.startMillis >= quietMillis) {
       request.isLogged = true;
       stream.log.warn(
-        `JetStream stream '${stream.account} > ${stream.name}': uploaded messages stay on the local disk: ${verdict.reason}`,
+        `JetStream stream '${stream.account} > ${stream.name}': uploaded messages stay on the local disk: ${result.reason}`,
       );
     }
     this.#retry = stream.timers.after(request.retryMillis, () => this.#attempt(request));
@@ -108,8 +108,8 @@ export class EvictionGuard implements Disposable {
   }
 
   async #verify(below: number): Promise<CheckResult> {
-    const verdict = await this.#lookUpAll(this.#givenUp());
-    return verdict.kind === "intact" ? this.#verifyLocal(below) : verdict;
+    const result = await this.#lookUpAll(this.#givenUp());
+    return result.kind === "intact" ? this.#verifyLocal(below) : result;
   }
 
   /** Returns the objects whose messages count as remote since a snapshot, although a segment still has all of them. */
@@ -152,16 +152,16 @@ export class EvictionGuard implements Disposable {
     if (listed.kind !== "intact" || known !== undefined) {
       return known === undefined ? listed : about(known.object, { kind: "damaged", ...known });
     }
-    const verdict = await this.#lookUpAll(needed);
-    return verdict.kind === "intact" && oldest && previous
+    const result = await this.#lookUpAll(needed);
+    return result.kind === "intact" && oldest && previous
       ? this.#checkEarlier(oldest, previous)
-      : verdict;
+      : result;
   }
 
   async #lookUpAll(objects: readonly RemoteObject[]): Promise<CheckResult> {
-    for await (const verdict of inParallel(objects, (object) => this.#lookUp(object))) {
-      if (verdict.kind !== "intact") {
-        return verdict;
+    for await (const result of inParallel(objects, (object) => this.#lookUp(object))) {
+      if (result.kind !== "intact") {
+        return result;
       }
     }
     return { kind: "intact" };
@@ -169,16 +169,16 @@ export class EvictionGuard implements Disposable {
 
   /** If the objects without a local copy are missing at both ends, the url may be wrong, and this bucket may not be the last one. */
   async #checkEarlier(oldest: RemoteObject, newest: RemoteObject): Promise<CheckResult> {
-    const verdict = await this.#lookUp(newest);
-    return verdict.kind === "damaged" ? this.#lookUp(oldest) : verdict;
+    const result = await this.#lookUp(newest);
+    return result.kind === "damaged" ? this.#lookUp(oldest) : result;
   }
 
   async #lookUp(object: RemoteObject): Promise<CheckResult> {
-    const verdict = await lookUp(this.#deps, object);
-    if (verdict.kind === "damaged") {
+    const result = await lookUp(this.#deps, object);
+    if (result.kind === "damaged") {
       this.#deps.uploader()?.check.suspect([object]);
     }
-    return about(object, verdict);
+    return about(object, result);
   }
 
   async #checkManifest(archive: Archive, sequence: number): Promise<CheckResult> {
@@ -220,8 +220,8 @@ function lastPresent({ index }: StreamCore["store"], object: RemoteObject): numb
   return low;
 }
 
-function about({ name }: RemoteObject, verdict: CheckResult): CheckResult {
-  return verdict.kind === "intact"
-    ? verdict
-    : { kind: verdict.kind, reason: `object ${name}: ${verdict.reason}` };
+function about({ name }: RemoteObject, result: CheckResult): CheckResult {
+  return result.kind === "intact"
+    ? result
+    : { kind: result.kind, reason: `object ${name}: ${result.reason}` };
 }
