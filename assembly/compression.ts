@@ -11,21 +11,21 @@ const BLOCK_BYTES: u32 = 4 << 20;
 const SLACK: u32 = 64;
 
 /** Memory layout: the CRC tables, the encoder's hash table, the input buffer, the output buffer. */
-const sums: usize = (__heap_base + 63) & ~63;
-const places: usize = sums + TABLES_BYTES;
-const here: usize = (places + TABLE_BYTES + 63) & ~63;
-const there: usize = here + BLOCK_BYTES + SLACK;
+const crcTables: usize = (__heap_base + 63) & ~63;
+const hashTable: usize = crcTables + TABLES_BYTES;
+const input: usize = (hashTable + TABLE_BYTES + 63) & ~63;
+const output: usize = input + BLOCK_BYTES + SLACK;
 
-fillTables(sums);
+fillTables(crcTables);
 
 /** Address of the input buffer, which fits a full block and its chunk header. */
 export function inputStart(): usize {
-  return here;
+  return input;
 }
 
 /** Address of the output buffer. */
 export function outputStart(): usize {
-  return there;
+  return output;
 }
 
 /** Capacity of each buffer, in bytes. */
@@ -35,16 +35,16 @@ export function capacity(): u32 {
 
 /** Returns the masked checksum of the input from `offset` on, as the stream format stores it. */
 export function checksumOfInput(offset: u32, length: u32): u32 {
-  return maskedChecksum(sums, here + offset, length);
+  return maskedChecksum(crcTables, input + offset, length);
 }
 
 export function checksumOfOutput(length: u32): u32 {
-  return maskedChecksum(sums, there, length);
+  return maskedChecksum(crcTables, output, length);
 }
 
 /** Decodes the block at `offset` of the input. Returns the decoded length, or -1 if the block is invalid. */
 export function decode(offset: u32, length: u32): i32 {
-  return decodeBlock(here + offset, length, there, BLOCK_BYTES);
+  return decodeBlock(input + offset, length, output, BLOCK_BYTES);
 }
 
 /**
@@ -52,5 +52,5 @@ export function decode(offset: u32, length: u32): i32 {
  * compression saves too little.
  */
 export function encode(offset: u32, length: u32): u32 {
-  return encodeBlock(places, here + offset, length, there + offset);
+  return encodeBlock(hashTable, input + offset, length, output + offset);
 }

@@ -20,8 +20,8 @@ import {
   FLAG_OPEN,
   FLAG_STOPS,
   FLAG_STUCK,
-  giveSlot,
   OPTION_FLAGS,
+  releaseSlot,
   Slot,
   slotAt,
   takeSlot,
@@ -52,10 +52,10 @@ import {
 import { arenaBytesInUse, arenaBytes as arenaHighWater } from "./memory/arena";
 import {
   coolBlock as coolOneBlock,
-  giveBlock,
   idleBlocks as idleBlocksNow,
   keepWarm,
   LARGE_BLOCK,
+  releaseBlock,
   takeColdBlock,
 } from "./memory/blocks";
 import { CLOSE_BATCH_SIZE, MAX_CONTROL_LINE, rowsBase } from "./memory/layout";
@@ -357,7 +357,7 @@ export function closeSlot(index: u32): bool {
     removeSubscription(changetype<Subscription>(<usize>slot.firstSubscription));
   }
   leaveLinks(slot);
-  giveSlot(slot);
+  releaseSlot(slot);
   return true;
 }
 
@@ -569,7 +569,7 @@ export function takeCold(): usize {
 }
 
 export function releaseWarm(block: usize): void {
-  giveBlock(block);
+  releaseBlock(block);
 }
 
 /** Returns the size of a large outbox block in bytes. */

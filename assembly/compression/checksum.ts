@@ -20,8 +20,8 @@ export function fillTables(tables: usize): void {
   }
 }
 
-function looked(tables: usize, place: usize, word: u32): u32 {
-  const table = tables + TABLE * place;
+function lookUpWord(tables: usize, firstTable: usize, word: u32): u32 {
+  const table = tables + TABLE * firstTable;
   return (
     load<u32>(table + ((<usize>(word >> 24)) << 2)) ^
     load<u32>(table + ((<usize>((word >> 16) & 255)) << 2), TABLE) ^
@@ -33,17 +33,17 @@ function looked(tables: usize, place: usize, word: u32): u32 {
 /** Returns the CRC masked as the Snappy stream format requires, which makes it safe for data that itself contains CRCs. */
 export function maskedChecksum(tables: usize, start: usize, length: u32): u32 {
   let sum: u32 = 0xffffffff;
-  let place = start;
+  let pointer = start;
   const end = start + length;
-  for (; place + STRIDE <= end; place += STRIDE) {
+  for (; pointer + STRIDE <= end; pointer += STRIDE) {
     sum =
-      looked(tables, 12, load<u32>(place) ^ sum) ^
-      looked(tables, 8, load<u32>(place, 4)) ^
-      looked(tables, 4, load<u32>(place, 8)) ^
-      looked(tables, 0, load<u32>(place, 12));
+      lookUpWord(tables, 12, load<u32>(pointer) ^ sum) ^
+      lookUpWord(tables, 8, load<u32>(pointer, 4)) ^
+      lookUpWord(tables, 4, load<u32>(pointer, 8)) ^
+      lookUpWord(tables, 0, load<u32>(pointer, 12));
   }
-  for (; place < end; place++) {
-    sum = (sum >> 8) ^ load<u32>(tables + ((<usize>((sum ^ load<u8>(place)) & 255)) << 2));
+  for (; pointer < end; pointer++) {
+    sum = (sum >> 8) ^ load<u32>(tables + ((<usize>((sum ^ load<u8>(pointer)) & 255)) << 2));
   }
   return rotr<u32>(~sum, 15) + 0xa282ead8;
 }

@@ -16,32 +16,32 @@ const FAR: u32 = 2;
 /** Copies from `offset` bytes before the target. The ranges may overlap, which repeats the bytes. */
 function copyMatch(target: usize, offset: u32, length: u32): void {
   const end = target + length;
-  let place = target;
+  let pointer = target;
   let distance = offset;
   if (distance < STRIDE) {
     while (distance < STRIDE) {
       distance += offset;
     }
     const narrow = min(end, target + distance - offset);
-    for (; place < narrow; place++) {
-      store<u8>(place, load<u8>(place - offset));
+    for (; pointer < narrow; pointer++) {
+      store<u8>(pointer, load<u8>(pointer - offset));
     }
   }
-  for (; place < end; place += STRIDE) {
-    inline.always(copy16(place, place - distance));
+  for (; pointer < end; pointer += STRIDE) {
+    inline.always(copy16(pointer, pointer - distance));
   }
 }
 
 /** Returns the size of a varint in bytes, or 0 if it is longer than four. */
-function varintBytes(place: usize): u32 {
-  const ends = ~load<u32>(place) & 0x80808080;
+function varintBytes(pointer: usize): u32 {
+  const ends = ~load<u32>(pointer) & 0x80808080;
   return ends == 0 ? 0 : (ctz<u32>(ends) >> 3) + 1;
 }
 
-function varint(place: usize, bytes: u32): u32 {
+function varint(pointer: usize, bytes: u32): u32 {
   let value: u32 = 0;
   for (let index = bytes; index > 0; index--) {
-    value = (value << 7) | (<u32>load<u8>(place + index - 1) & 127);
+    value = (value << 7) | (<u32>load<u8>(pointer + index - 1) & 127);
   }
   return value;
 }
@@ -52,41 +52,41 @@ function literalHead(tag: u32): u32 {
 }
 
 /** Returns the literal's length minus one. */
-function literalRest(place: usize, tag: u32): u32 {
+function literalRest(pointer: usize, tag: u32): u32 {
   const value = tag >> 2;
-  return value < 60 ? value : load<u32>(place, 1) & (<u32>0xffffffff >> ((63 - value) << 3));
+  return value < 60 ? value : load<u32>(pointer, 1) & (<u32>0xffffffff >> ((63 - value) << 3));
 }
 
 /** Returns the offset of a near copy. 0 means that it repeats the previous offset. */
-function nearOffset(place: usize, tag: u32): u32 {
-  return ((tag & 0xe0) << 3) | <u32>load<u8>(place, 1);
+function nearOffset(pointer: usize, tag: u32): u32 {
+  return ((tag & 0xe0) << 3) | <u32>load<u8>(pointer, 1);
 }
 
-function copyOffset(place: usize, tag: u32, last: u32): u32 {
+function copyOffset(pointer: usize, tag: u32, last: u32): u32 {
   if ((tag & 3) == NEAR) {
-    const near = nearOffset(place, tag);
+    const near = nearOffset(pointer, tag);
     return near == 0 ? last : near;
   }
-  return (tag & 3) == FAR ? <u32>load<u16>(place, 1) : load<u32>(place, 1);
+  return (tag & 3) == FAR ? <u32>load<u16>(pointer, 1) : load<u32>(pointer, 1);
 }
 
 /** Returns the encoded size of a copy element. */
-function copyHead(place: usize, tag: u32): u32 {
+function copyHead(pointer: usize, tag: u32): u32 {
   if ((tag & 3) != NEAR) {
     return (tag & 3) == FAR ? 3 : 5;
   }
-  return nearOffset(place, tag) == 0 ? max((tag >> 2) & 7, 4) - 2 : 2;
+  return nearOffset(pointer, tag) == 0 ? max((tag >> 2) & 7, 4) - 2 : 2;
 }
 
-function copyLength(place: usize, tag: u32): u32 {
+function copyLength(pointer: usize, tag: u32): u32 {
   if ((tag & 3) != NEAR) {
     return (tag >> 2) + 1;
   }
   const code = (tag >> 2) & 7;
-  if (code < 5 || nearOffset(place, tag) != 0) {
+  if (code < 5 || nearOffset(pointer, tag) != 0) {
     return code + 4;
   }
-  const more = load<u32>(place, 2);
+  const more = load<u32>(pointer, 2);
   if (code == 7) {
     return (more & 0xffffff) + 65_540;
   }
@@ -102,27 +102,27 @@ export function decodeBlock(start: usize, length: u32, target: usize, max: u32):
     return FAULT;
   }
   const full = target + total;
-  let place = start + head;
+  let pointer = start + head;
   let out = target;
   let offset: u32 = 0;
-  while (place < end) {
-    const tag: u32 = load<u8>(place);
+  while (pointer < end) {
+    const tag: u32 = load<u8>(pointer);
     if ((tag & 3) == LITERAL) {
-      const rest = literalRest(place, tag);
-      place += literalHead(tag);
-      if (place > end || rest >= <u32>(end - place) || rest >= <u32>(full - out)) {
+      const rest = literalRest(pointer, tag);
+      pointer += literalHead(tag);
+      if (pointer > end || rest >= <u32>(end - pointer) || rest >= <u32>(full - out)) {
         return FAULT;
       }
-      copyBytes(out, place, rest + 1);
-      place += rest + 1;
+      copyBytes(out, pointer, rest + 1);
+      pointer += rest + 1;
       out += rest + 1;
       continue;
     }
-    offset = copyOffset(place, tag, offset);
-    const count = copyLength(place, tag);
-    place += copyHead(place, tag);
+    offset = copyOffset(pointer, tag, offset);
+    const count = copyLength(pointer, tag);
+    pointer += copyHead(pointer, tag);
     // `offset - 1` wraps around for an offset of 0, so the same comparison rejects that too.
-    if (place > end || offset - 1 >= <u32>(out - target) || count > <u32>(full - out)) {
+    if (pointer > end || offset - 1 >= <u32>(out - target) || count > <u32>(full - out)) {
       return FAULT;
     }
     copyMatch(out, offset, count);

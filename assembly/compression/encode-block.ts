@@ -14,91 +14,91 @@ const MARGIN: u32 = 8;
 const GAIN_SHIFT: u32 = 5;
 /** Upper bound on the size of an element, not counting literal data. */
 const ELEMENT_BYTES: u32 = 10;
-/** The search step grows by one byte after every 2^PATIENCE misses. */
-const PATIENCE: u32 = 5;
+/** The search step grows by one byte after every 2^SKIP_SHIFT misses. */
+const SKIP_SHIFT: u32 = 5;
 
 function entryOf(table: usize, word: u32): usize {
   return table + 4 + ((<usize>((word * 0x9e3779b1) >> (32 - TABLE_BITS))) << 2);
 }
 
 function writeVarint(target: usize, value: u32): usize {
-  let place = target;
+  let pointer = target;
   let rest = value;
   while (rest >= 128) {
-    store<u8>(place++, <u8>(rest | 128));
+    store<u8>(pointer++, <u8>(rest | 128));
     rest >>= 7;
   }
-  store<u8>(place, <u8>rest);
-  return place + 1;
+  store<u8>(pointer, <u8>rest);
+  return pointer + 1;
 }
 
 function writeLiteral(target: usize, start: usize, length: u32): usize {
-  let place = target;
+  let pointer = target;
   const before = length - 1;
   if (before < 60) {
-    store<u8>(place, <u8>(before << 2));
-    place += 1;
+    store<u8>(pointer, <u8>(before << 2));
+    pointer += 1;
   } else {
     const bytes: u32 = before < 0x100 ? 1 : before < 0x10000 ? 2 : 3;
-    store<u8>(place, <u8>((59 + bytes) << 2));
-    store<u32>(place, before, 1);
-    place += 1 + bytes;
+    store<u8>(pointer, <u8>((59 + bytes) << 2));
+    store<u32>(pointer, before, 1);
+    pointer += 1 + bytes;
   }
-  copyBytes(place, start, length);
-  return place + length;
+  copyBytes(pointer, start, length);
+  return pointer + length;
 }
 
 /** Writes a copy of at least four bytes that repeats the previous offset. */
-function writeRepeat(place: usize, length: u32): usize {
+function writeRepeat(pointer: usize, length: u32): usize {
   if (length <= 8) {
-    store<u16>(place, <u16>(((length - 4) << 2) | 1));
-    return place + 2;
+    store<u16>(pointer, <u16>(((length - 4) << 2) | 1));
+    return pointer + 2;
   }
   if (length < 264) {
-    store<u16>(place, (5 << 2) | 1);
-    store<u8>(place, <u8>(length - 8), 2);
-    return place + 3;
+    store<u16>(pointer, (5 << 2) | 1);
+    store<u8>(pointer, <u8>(length - 8), 2);
+    return pointer + 3;
   }
   if (length < 65_796) {
-    store<u16>(place, (6 << 2) | 1);
-    store<u16>(place, <u16>(length - 260), 2);
-    return place + 4;
+    store<u16>(pointer, (6 << 2) | 1);
+    store<u16>(pointer, <u16>(length - 260), 2);
+    return pointer + 4;
   }
-  store<u16>(place, (7 << 2) | 1);
-  store<u32>(place, length - 65_540, 2);
-  return place + 5;
+  store<u16>(pointer, (7 << 2) | 1);
+  store<u32>(pointer, length - 65_540, 2);
+  return pointer + 5;
 }
 
 /** Writes a copy of at least four bytes from `offset` bytes back. */
-function writeCopy(place: usize, offset: u32, length: u32): usize {
+function writeCopy(pointer: usize, offset: u32, length: u32): usize {
   if (length < 12 && offset < 2048) {
-    store<u8>(place, <u8>(((offset >> 8) << 5) | ((length - 4) << 2) | 1));
-    store<u8>(place, <u8>offset, 1);
-    return place + 2;
+    store<u8>(pointer, <u8>(((offset >> 8) << 5) | ((length - 4) << 2) | 1));
+    store<u8>(pointer, <u8>offset, 1);
+    return pointer + 2;
   }
   const first: u32 = length <= 64 ? length : 60;
-  store<u8>(place, <u8>(((first - 1) << 2) | 2));
-  store<u16>(place, <u16>offset, 1);
-  return length == first ? place + 3 : writeRepeat(place + 3, length - first);
+  store<u8>(pointer, <u8>(((first - 1) << 2) | 2));
+  store<u16>(pointer, <u16>offset, 1);
+  return length == first ? pointer + 3 : writeRepeat(pointer + 3, length - first);
 }
 
 /** Returns the length of the common prefix at `from` and `to`. `from` is the earlier position. */
-function alike(from: usize, to: usize, end: usize): u32 {
-  let place = to;
+function matchLength(from: usize, to: usize, end: usize): u32 {
+  let pointer = to;
   let other = from;
-  while (place + 8 <= end) {
-    const difference = load<u64>(place) ^ load<u64>(other);
+  while (pointer + 8 <= end) {
+    const difference = load<u64>(pointer) ^ load<u64>(other);
     if (difference != 0) {
-      return <u32>(place - to) + (<u32>ctz<u64>(difference) >> 3);
+      return <u32>(pointer - to) + (<u32>ctz<u64>(difference) >> 3);
     }
-    place += 8;
+    pointer += 8;
     other += 8;
   }
-  while (place < end && load<u8>(place) == load<u8>(other)) {
-    place++;
+  while (pointer < end && load<u8>(pointer) == load<u8>(other)) {
+    pointer++;
     other++;
   }
-  return <u32>(place - to);
+  return <u32>(pointer - to);
 }
 
 /** Returns the base of this block's positions in the table. Entries below the base are stale. */
@@ -120,44 +120,44 @@ export function encodeBlock(table: usize, start: usize, length: u32, target: usi
   let out = writeVarint(target, length);
   /** Start of the input that has not been encoded yet. */
   let rest = start;
-  let place = start;
+  let pointer = start;
   let offset: u32 = 0;
   let missed: u32 = 0;
-  while (place + MARGIN <= end) {
-    const word = load<u32>(place);
+  while (pointer + MARGIN <= end) {
+    const word = load<u32>(pointer);
     const entry = entryOf(table, word);
     const known = load<u32>(entry);
-    const here = base + <u32>(place - start);
+    const here = base + <u32>(pointer - start);
     store<u32>(entry, here);
     const from = start + (known - base);
     if (known < base || here - known > REACH || load<u32>(from) != word) {
-      place += 1 + (missed >> PATIENCE);
+      pointer += 1 + (missed >> SKIP_SHIFT);
       missed++;
       continue;
     }
     const distance = here - known;
     while (
-      place > rest &&
-      place - distance > start &&
-      load<u8>(place - 1) == load<u8>(place - distance - 1)
+      pointer > rest &&
+      pointer - distance > start &&
+      load<u8>(pointer - 1) == load<u8>(pointer - distance - 1)
     ) {
-      place--;
+      pointer--;
     }
-    const literal = <u32>(place - rest);
+    const literal = <u32>(pointer - rest);
     if (out + literal + ELEMENT_BYTES + ELEMENT_BYTES > full) {
       return 0;
     }
     if (literal > 0) {
       out = writeLiteral(out, rest, literal);
     }
-    const count = alike(place - distance, place, end);
+    const count = matchLength(pointer - distance, pointer, end);
     out = distance == offset ? writeRepeat(out, count) : writeCopy(out, distance, count);
     offset = distance;
-    place += count;
-    rest = place;
+    pointer += count;
+    rest = pointer;
     missed = 0;
-    if (place + MARGIN <= end) {
-      store<u32>(entryOf(table, load<u32>(place - 2)), base + <u32>(place - 2 - start));
+    if (pointer + MARGIN <= end) {
+      store<u32>(entryOf(table, load<u32>(pointer - 2)), base + <u32>(pointer - 2 - start));
     }
   }
   const literal = <u32>(end - rest);

@@ -4,7 +4,7 @@
 
 import { KIND_CLIENT } from "../delivery/hops";
 import { alloc, free } from "../memory/arena";
-import { giveBlock, LARGE_BLOCK, takeBlock } from "../memory/blocks";
+import { LARGE_BLOCK, releaseBlock, takeBlock } from "../memory/blocks";
 import { copyBytes } from "../memory/copy";
 import { SLACK_BYTES } from "../memory/layout";
 import { borrow, endLoan } from "./loan";
@@ -217,7 +217,7 @@ function freeBlock(block: Block): void {
   }
   blockBytes -= block.bytes;
   if (block.bytes == <u32>LARGE_BLOCK) {
-    giveBlock(changetype<usize>(block));
+    releaseBlock(changetype<usize>(block));
   } else {
     free(changetype<usize>(block), block.bytes);
   }

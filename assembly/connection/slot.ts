@@ -133,7 +133,7 @@ export class Slot {
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {
-  ERROR("a slot outgrew its place");
+  ERROR("a slot is larger than the space reserved for it");
 }
 
 let usedSlots: u32 = 1;
@@ -165,7 +165,7 @@ export function takeSlot(): Slot | null {
   return slot;
 }
 
-export function giveSlot(slot: Slot): void {
+export function releaseSlot(slot: Slot): void {
   slot.flags = 0;
   slot.nextFree = freeSlots;
   freeSlots = slot.index;

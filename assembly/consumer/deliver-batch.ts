@@ -2,7 +2,7 @@
 // acknowledgement subject and then routes the message as `deliverInternal` does, so every kind of receiver gets the same bytes.
 
 import { rowCount } from "../delivery/handoff";
-import { routeShown } from "../delivery/internal";
+import { routeWithDisplaySubject } from "../delivery/internal";
 import { stage, unstageFrom } from "../delivery/staging";
 import { writeNumber } from "../memory/digits";
 import { cursor } from "../protocol/op";
@@ -95,17 +95,17 @@ export function deliverBatch(
       sequence++;
       continue;
     }
-    let place = writeToken(reply + prefixLength + 2, sequence);
-    place = writeToken(place, firstConsumerSequence + sent);
-    place = writeToken(place, stored.nanos);
-    const replyLength = <u32>(writeNumber(place, <u64>max<i64>(0, firstPending - sent)) - reply);
+    let pointer = writeToken(reply + prefixLength + 2, sequence);
+    pointer = writeToken(pointer, firstConsumerSequence + sent);
+    pointer = writeToken(pointer, stored.nanos);
+    const replyLength = <u32>(writeNumber(pointer, <u64>max<i64>(0, firstPending - sent)) - reply);
     const target = changetype<Target>(targets + <usize>turn * offsetof<Target>());
     const size = stored.subjectLength + replyLength + stored.payloadLength + extraBytes;
     if (size >= target.allowance - target.used) {
       break;
     }
     const rows = rowCount();
-    const receivers = routeShown(
+    const receivers = routeWithDisplaySubject(
       account,
       target.subject,
       target.subjectLength,

@@ -8,9 +8,9 @@ const TAIL: u8 = 62;
 
 function matchesPattern(pattern: usize, patternEnd: usize, subject: usize, end: usize): bool {
   let wanted = pattern;
-  let place = subject;
+  let pointer = subject;
   while (wanted < patternEnd) {
-    if (place == end) {
+    if (pointer == end) {
       return false;
     }
     const byte = load<u8>(wanted);
@@ -19,17 +19,17 @@ function matchesPattern(pattern: usize, patternEnd: usize, subject: usize, end: 
       (wanted == pattern || load<u8>(wanted - 1) == DOT) &&
       (wanted + 1 == patternEnd || (byte == STAR && load<u8>(wanted, 1) == DOT));
     if (isWildcard) {
-      const stop = byte == TAIL ? end : tokenEnd(place, end);
-      if (stop == place) {
+      const stop = byte == TAIL ? end : tokenEnd(pointer, end);
+      if (stop == pointer) {
         return false;
       }
-      place = stop;
-    } else if (byte != load<u8>(place++)) {
+      pointer = stop;
+    } else if (byte != load<u8>(pointer++)) {
       return false;
     }
     wanted++;
   }
-  return place == end;
+  return pointer == end;
 }
 
 export function matchesFilter(filter: usize, filterEnd: usize, subject: usize, end: usize): bool {

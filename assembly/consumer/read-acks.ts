@@ -12,20 +12,25 @@ const MAX_DIGITS: usize = 15;
 /** Returns the stream sequence, or 0 unless the first three numeric tokens are short decimal numbers that end in a dot. */
 function sequenceOf(row: Row, prefixLength: u32): u64 {
   const end: usize = row.subject + row.subjectLength;
-  let place: usize = row.subject + prefixLength;
+  let pointer: usize = row.subject + prefixLength;
   let sequence: u64 = 0;
   for (let token = 0; token < 3; token++) {
-    const start = place;
+    const start = pointer;
     let value: u64 = 0;
-    let digit: u32 = <u32>load<u8>(place) - 48;
-    while (digit <= 9 && place < end) {
+    let digit: u32 = <u32>load<u8>(pointer) - 48;
+    while (digit <= 9 && pointer < end) {
       value = value * 10 + digit;
-      digit = <u32>load<u8>(++place) - 48;
+      digit = <u32>load<u8>(++pointer) - 48;
     }
-    if (place >= end || load<u8>(place) != DOT || place == start || place - start > MAX_DIGITS) {
+    if (
+      pointer >= end ||
+      load<u8>(pointer) != DOT ||
+      pointer == start ||
+      pointer - start > MAX_DIGITS
+    ) {
       return 0;
     }
-    place++;
+    pointer++;
     if (token == 1) {
       sequence = value;
     }

@@ -1,7 +1,7 @@
 // Responds to a direct get with a stored message. It completes the header block with the message's subject, sequence and timestamp,
 // as src/jetstream/stream/read/message-metadata.ts does for the other kinds of response.
 
-import { routeShown } from "../delivery/internal";
+import { routeWithDisplaySubject } from "../delivery/internal";
 import { copyBytes } from "../memory/copy";
 import { writeEightDigits, writeNumber } from "../memory/digits";
 import { Account } from "../subject/account";
@@ -48,9 +48,9 @@ function writeDate(target: usize, days: u32): usize {
   const ofYear = ofCycle - (365 * years + years / 4 - years / 100);
   const months = (5 * ofYear + 2) / 153;
   const isNextYear = months >= 10;
-  const place = writeNumber(target, cycle * 400 + years + (isNextYear ? 1 : 0));
-  store<u8>(place, 45);
-  const day = writePair(place + 1, isNextYear ? months - 9 : months + 3, 45);
+  const pointer = writeNumber(target, cycle * 400 + years + (isNextYear ? 1 : 0));
+  store<u8>(pointer, 45);
+  const day = writePair(pointer + 1, isNextYear ? months - 9 : months + 3, 45);
   return writePair(day, ofYear - (153 * months + 2) / 5 + 1, 84);
 }
 
@@ -59,21 +59,21 @@ function writeTime(target: usize, micros: u64, restNanos: u32): usize {
   const seconds = micros / MICROS_PER_SECOND;
   const ofDay = <u32>(seconds % SECONDS_PER_DAY);
   const nanos = <u32>(micros % MICROS_PER_SECOND) * 1000 + restNanos;
-  let place = writeDate(target, <u32>(seconds / SECONDS_PER_DAY));
-  place = writePair(place, ofDay / 3600, 58);
-  place = writePair(place, (ofDay / 60) % 60, 58);
-  place = writePair(place, ofDay % 60, 46);
+  let pointer = writeDate(target, <u32>(seconds / SECONDS_PER_DAY));
+  pointer = writePair(pointer, ofDay / 3600, 58);
+  pointer = writePair(pointer, (ofDay / 60) % 60, 58);
+  pointer = writePair(pointer, ofDay % 60, 46);
   if (nanos == 0) {
-    place--;
+    pointer--;
   } else {
-    store<u8>(place, ZERO + <u8>(nanos / 100_000_000));
-    place = writeEightDigits(place + 1, nanos % 100_000_000);
-    while (load<u8>(place - 1) == ZERO) {
-      place--;
+    store<u8>(pointer, ZERO + <u8>(nanos / 100_000_000));
+    pointer = writeEightDigits(pointer + 1, nanos % 100_000_000);
+    while (load<u8>(pointer - 1) == ZERO) {
+      pointer--;
     }
   }
-  store<u8>(place, 90);
-  return place + 1;
+  store<u8>(pointer, 90);
+  return pointer + 1;
 }
 
 /**
@@ -94,13 +94,24 @@ export function replyStored(
   restNanos: u32,
 ): u32 {
   const lines = to + toLength;
-  let place = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
-  place = writeNumber(put(place, sequenceKey, 17), <u64>sequence);
-  place = writeTime(put(place, timeKey, 19), <u64>timeMicros, restNanos);
-  store<u32>(place, HEADER_END);
-  const headerLength = <u32>(place + 4 - lines);
+  let pointer = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
+  pointer = writeNumber(put(pointer, sequenceKey, 17), <u64>sequence);
+  pointer = writeTime(put(pointer, timeKey, 19), <u64>timeMicros, restNanos);
+  store<u32>(pointer, HEADER_END);
+  const headerLength = <u32>(pointer + 4 - lines);
   const header = body - headerLength;
   memory.copy(header, lines, headerLength);
   const payloadLength = headerLength + bodyLength;
-  return routeShown(account, to, toLength, header, 0, 0, 0, headerLength, payloadLength, 1);
+  return routeWithDisplaySubject(
+    account,
+    to,
+    toLength,
+    header,
+    0,
+    0,
+    0,
+    headerLength,
+    payloadLength,
+    1,
+  );
 }

@@ -69,15 +69,17 @@ function readMemoryRecord(record: usize, left: u32, sequence: u64): u32 {
  * message before `end`, or if it does not have this sequence because a damaged record was omitted from the block.
  */
 export function readMessage(layout: u32, record: usize, end: usize, sequence: u64): usize {
-  let place = record;
+  let pointer = record;
   do {
-    const left = <u32>(end - place);
+    const left = <u32>(end - pointer);
     const length =
-      layout == LAYOUT_FILE ? readFileRecord(place, left) : readMemoryRecord(place, left, sequence);
+      layout == LAYOUT_FILE
+        ? readFileRecord(pointer, left)
+        : readMemoryRecord(pointer, left, sequence);
     if (length == 0) {
       return 0;
     }
-    place += length;
+    pointer += length;
   } while (stored.sequence == 0);
-  return stored.sequence == sequence ? place : 0;
+  return stored.sequence == sequence ? pointer : 0;
 }

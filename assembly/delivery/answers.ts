@@ -26,10 +26,10 @@ export class Answers {
   textLength: u32;
   /** The chunk being read, and the read position in it. */
   first: u32;
-  readPlace: u32;
+  readPointer: u32;
   /** The chunk being written. */
   last: u32;
-  writePlace: u32;
+  writePointer: u32;
   writeEnd: u32;
 }
 
@@ -71,11 +71,11 @@ function sizeOf(partsLength: usize): usize {
 
 /** Creates a queue. Returns 0 when out of memory. */
 export function openAnswers(): usize {
-  const place = alloc(offsetof<Answers>());
-  if (place != 0) {
-    memory.fill(place, 0, offsetof<Answers>());
+  const pointer = alloc(offsetof<Answers>());
+  if (pointer != 0) {
+    memory.fill(pointer, 0, offsetof<Answers>());
   }
-  return place;
+  return pointer;
 }
 
 function dropText(answers: Answers): void {
@@ -89,28 +89,28 @@ function dropText(answers: Answers): void {
 /** Sets the text that precedes every number. Returns false when out of memory. */
 export function setAnswerText(answers: Answers, start: usize, length: u32): bool {
   dropText(answers);
-  const place = alloc(<usize>length + SLACK_BYTES);
-  if (place == 0) {
+  const pointer = alloc(<usize>length + SLACK_BYTES);
+  if (pointer == 0) {
     return false;
   }
-  copyBytes(place, start, length);
-  answers.text = <u32>place;
+  copyBytes(pointer, start, length);
+  answers.text = <u32>pointer;
   answers.textLength = length;
   return true;
 }
 
 function clearAnswers(answers: Answers): void {
-  let place: usize = answers.first;
-  while (place != 0) {
-    const piece = changetype<Piece>(place);
+  let pointer: usize = answers.first;
+  while (pointer != 0) {
+    const piece = changetype<Piece>(pointer);
     const next: usize = piece.next;
-    free(place, piece.bytes);
-    place = next;
+    free(pointer, piece.bytes);
+    pointer = next;
   }
   answers.count = 0;
   answers.first = 0;
   answers.last = 0;
-  answers.writePlace = 0;
+  answers.writePointer = 0;
   answers.writeEnd = 0;
 }
 
@@ -123,36 +123,36 @@ export function closeAnswers(answers: Answers): void {
 function addPiece(answers: Answers, min: usize): bool {
   const usual = answers.last == 0 ? FIRST_PIECE : LATER_PIECE;
   const bytes = max(usual, offsetof<Piece>() + min + SLACK_BYTES);
-  const place = alloc(bytes);
-  if (place == 0) {
+  const pointer = alloc(bytes);
+  if (pointer == 0) {
     return false;
   }
-  const piece = changetype<Piece>(place);
+  const piece = changetype<Piece>(pointer);
   piece.next = 0;
   piece.bytes = <u32>bytes;
-  const start = <u32>(place + offsetof<Piece>());
+  const start = <u32>(pointer + offsetof<Piece>());
   if (answers.last == 0) {
-    answers.first = <u32>place;
-    answers.readPlace = start;
+    answers.first = <u32>pointer;
+    answers.readPointer = start;
   } else {
     const last = changetype<Piece>(<usize>answers.last);
-    last.next = <u32>place;
-    last.end = answers.writePlace;
+    last.next = <u32>pointer;
+    last.end = answers.writePointer;
   }
-  answers.last = <u32>place;
-  answers.writePlace = start;
-  answers.writeEnd = <u32>(place + bytes - SLACK_BYTES);
+  answers.last = <u32>pointer;
+  answers.writePointer = start;
+  answers.writeEnd = <u32>(pointer + bytes - SLACK_BYTES);
   return true;
 }
 
 /** Reserves space for a response with parts of this total length. Returns null when out of memory. */
 function take(answers: Answers, partsLength: usize): Answer | null {
   const size = sizeOf(partsLength);
-  if (<usize>answers.writePlace + size > <usize>answers.writeEnd && !addPiece(answers, size)) {
+  if (<usize>answers.writePointer + size > <usize>answers.writeEnd && !addPiece(answers, size)) {
     return null;
   }
-  const answer = changetype<Answer>(<usize>answers.writePlace);
-  answers.writePlace += <u32>size;
+  const answer = changetype<Answer>(<usize>answers.writePointer);
+  answers.writePointer += <u32>size;
   answers.count++;
   return answer;
 }
@@ -233,17 +233,17 @@ function writeNumber(target: usize, value: u64): usize {
   for (let bound: u64 = 10; bound <= value && digits < 19; bound *= 10) {
     digits++;
   }
-  let place = target + digits;
+  let pointer = target + digits;
   let left = value;
   while (left > 0xffffffff) {
     const tens = left / 10;
-    store<u8>(--place, <u8>(48 + (left - tens * 10)));
+    store<u8>(--pointer, <u8>(48 + (left - tens * 10)));
     left = tens;
   }
   // The remaining digits use 32-bit division, which is much faster.
-  for (let rest = <u32>left; place > target; ) {
+  for (let rest = <u32>left; pointer > target; ) {
     const tens = rest / 10;
-    store<u8>(--place, <u8>(48 + (rest - tens * 10)));
+    store<u8>(--pointer, <u8>(48 + (rest - tens * 10)));
     rest = tens;
   }
   return digits;
@@ -291,11 +291,11 @@ function drop(answers: Answers, answer: Answer): void {
     return;
   }
   const length: usize = answer.toLength + answer.headerLength + answer.bodyLength;
-  answers.readPlace += <u32>sizeOf(length);
+  answers.readPointer += <u32>sizeOf(length);
   const piece = changetype<Piece>(<usize>answers.first);
-  if (answers.first != answers.last && answers.readPlace == piece.end) {
+  if (answers.first != answers.last && answers.readPointer == piece.end) {
     answers.first = piece.next;
-    answers.readPlace = piece.next + <u32>offsetof<Piece>();
+    answers.readPointer = piece.next + <u32>offsetof<Piece>();
     free(changetype<usize>(piece), piece.bytes);
   }
 }
@@ -303,7 +303,7 @@ function drop(answers: Answers, answer: Answer): void {
 /** Sends all responses up to and including the ticket. Returns how many remain. */
 export function releaseAnswers(answers: Answers, account: Account, ticket: f64): u32 {
   while (answers.count > 0) {
-    const answer = changetype<Answer>(<usize>answers.readPlace);
+    const answer = changetype<Answer>(<usize>answers.readPointer);
     if (answer.ticket > ticket) {
       break;
     }
@@ -324,7 +324,7 @@ export function failAnswers(
   bodyLength: u32,
 ): void {
   while (answers.count > 0) {
-    const answer = changetype<Answer>(<usize>answers.readPlace);
+    const answer = changetype<Answer>(<usize>answers.readPointer);
     if (answer.fate == ANSWER_REFUSAL) {
       leave(account, answers, answer);
     } else if (answer.fate <= ANSWER_PROMISE) {

@@ -19,7 +19,7 @@ import { advertisePending } from "../subject/interest-feed";
 import { isOfCluster } from "../subject/interest-weight";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { QueueName, queueBytes } from "../subject/queue-name";
-import { Extension, writeShown } from "../subject/shadow";
+import { Extension, writeDisplaySubject } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import {
   SUB_FILTERS_DENIED,
@@ -29,7 +29,14 @@ import {
   SUB_SHADOW,
   Subscription,
 } from "../subject/subscription";
-import { deliverTo, fitsShown, isAvoided, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
+import {
+  deliverTo,
+  fitsDisplaySubject,
+  isAvoided,
+  isDeniedToSlot,
+  nextRandom,
+  stallLimit,
+} from "./deliver";
 import {
   endHeld,
   entersHere,
@@ -39,10 +46,10 @@ import {
   isWithheld,
   offerToGate,
 } from "./holds";
-import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayGo } from "./hops";
+import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayForward } from "./hops";
 import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
-import { message, shownPrefix } from "./message";
+import { displayPrefix, message } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 import { logForwarded } from "./traffic-log";
@@ -175,7 +182,7 @@ function clusterOf(subscription: Subscription): QueueName | null {
 }
 
 /** Whether delivery to this subscription would return the message to its origin cluster. */
-function goesBack(subscription: Subscription, slot: Slot): bool {
+function returnsToOrigin(subscription: Subscription, slot: Slot): bool {
   const cluster = source.cluster;
   return (
     cluster != null &&
@@ -194,16 +201,16 @@ function renameFor(shadow: Subscription): bool {
   if (extension.show == 0) {
     return true;
   }
-  if (!fitsShown(extension)) {
+  if (!fitsDisplaySubject(extension)) {
     return false;
   }
-  message.subjectLength = writeShown(
+  message.subjectLength = writeDisplaySubject(
     extension,
     message.subject,
     message.subjectLength,
-    shownPrefix,
+    displayPrefix,
   );
-  message.subject = shownPrefix;
+  message.subject = displayPrefix;
   message.isAsWritten = 0;
   return true;
 }
@@ -246,7 +253,7 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   if (held.isReleased != 0 && (held.isLocal != 0 || !getsKeys(slot))) {
     return false;
   }
-  if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
+  if (!(slot.flags & FLAG_OPEN) || slot == message.origin || returnsToOrigin(subscription, slot)) {
     return false;
   }
   const isShadow = (subscription.flags & SUB_SHADOW) != 0;
@@ -262,7 +269,7 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   if ((source.isReturned | source.skipsHub) != 0 && isOfHub(subscription)) {
     return source.isReturned != 0;
   }
-  return source.isReturned == 0 && mayGo(source.kind, slot.kind);
+  return source.isReturned == 0 && mayForward(source.kind, slot.kind);
 }
 
 const NEVER: u32 = 0;
@@ -307,7 +314,7 @@ function usualChoiceOf(subscription: Subscription): u32 {
   }
   if (source.kind == KIND_ROUTE && slot.kind == KIND_ROUTE) {
     // The intended member is gone. Another server, including the sender, may have one.
-    if (!(slot.flags & FLAG_OPEN) || goesBack(subscription, slot)) {
+    if (!(slot.flags & FLAG_OPEN) || returnsToOrigin(subscription, slot)) {
       return NEVER;
     }
     return slot.linkFlags & LINK_IS_NATS_SERVER ? LAST_CHOICE : REROUTE_CHOICE;
@@ -692,9 +699,9 @@ function deliverToGroups(match: Match): u32 {
   let receivers: u32 = 0;
   const groups = matchGroups(match);
   for (let group: u32 = 0; group < match.groups; group++) {
-    const place = groups + ((<usize>group) << 3);
-    const start = load<u32>(place);
-    const count = load<u32>(place, 4);
+    const groupEntry = groups + ((<usize>group) << 3);
+    const start = load<u32>(groupEntry);
+    const count = load<u32>(groupEntry, 4);
     const before = source.chosenCount;
     if (
       isForGroup(items, start, count) &&

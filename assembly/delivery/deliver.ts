@@ -16,7 +16,7 @@ import { isDuplicate, takesPacket, writePacket } from "../mqtt/write-publish";
 import { noteSpent, primaryOf, removeSpent } from "../subject/interest";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { contains, hides, PatternSet, rememberReply } from "../subject/permission";
-import { Extension, shownLengthOf, writeShown } from "../subject/shadow";
+import { displayLengthOf, Extension, writeDisplaySubject } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import {
   SUB_FILTERS_DENIED,
@@ -34,8 +34,8 @@ import { appliesImports, deliverWithLinks, isNamed } from "./deliver-links";
 import { addRow, rowAt, rowCount, rowRound } from "./handoff";
 import {
   composeStripped,
+  displayPrefix,
   message,
-  shownPrefix,
   strippedMiddleStart,
   strippedPrefixStart,
   writeVerb,
@@ -142,28 +142,33 @@ function isDenied(subscription: Subscription, slot: Slot, subject: usize, length
   );
 }
 
-/** Whether the subject that a shadow's template produces fits the buffer at `shownPrefix`. */
-export function fitsShown(extension: Extension): bool {
+/** Whether the subject that a shadow's template produces fits the buffer at `displayPrefix`. */
+export function fitsDisplaySubject(extension: Extension): bool {
   const space = <u64>COMPOSE_BYTES - 64;
   return (
     <u64>extension.showBytes * (<u64>message.subjectLength + 1) <= space ||
-    shownLengthOf(extension, message.subject, message.subjectLength) <= space
+    displayLengthOf(extension, message.subject, message.subjectLength) <= space
   );
 }
 
-// Delivers to a subscription with SUB_HANDED. `shown` is a subject in scratch space that replaces the message's, or 0.
-function handOver(subscription: Subscription, slot: Slot, shown: usize, shownLength: usize): bool {
-  const kept: usize = shown == 0 ? 0 : stage(shownLength);
-  if ((shown != 0 && kept == 0) || !hasRoom(slot) || !addRow(primaryOf(subscription))) {
+// Delivers to a subscription with SUB_HANDED. `displaySubject` is a subject in scratch space that replaces the message's, or 0.
+function handOver(
+  subscription: Subscription,
+  slot: Slot,
+  displaySubject: usize,
+  displayLength: usize,
+): bool {
+  const kept: usize = displaySubject == 0 ? 0 : stage(displayLength);
+  if ((displaySubject != 0 && kept == 0) || !hasRoom(slot) || !addRow(primaryOf(subscription))) {
     return false;
   }
   const row = rowAt(rowCount() - 1);
   row.receiver = slot.receiver;
   slot.handedRound = rowRound();
-  if (shown != 0) {
-    memory.copy(kept, shown, shownLength);
-    row.shown = <u32>kept;
-    row.shownLength = <u32>shownLength;
+  if (displaySubject != 0) {
+    memory.copy(kept, displaySubject, displayLength);
+    row.displaySubject = <u32>kept;
+    row.displayLength = <u32>displayLength;
   }
   countDelivery(subscription, slot, message.payloadLength - message.headerLength);
   return true;
@@ -181,18 +186,22 @@ function deliverToMqtt(subscription: Subscription, slot: Slot): bool {
 }
 
 // Delivers to a shadow with a template, which needs its own frame prefix for the transformed subject.
-function deliverShown(subscription: Subscription, slot: Slot, extension: Extension): bool {
-  if (!fitsShown(extension)) {
+function deliverWithDisplaySubject(
+  subscription: Subscription,
+  slot: Slot,
+  extension: Extension,
+): bool {
+  if (!fitsDisplaySubject(extension)) {
     return false;
   }
   const isHeader = message.headerLength > 0 && (slot.flags & FLAG_HEADERS) != 0;
-  const verb = writeVerb(shownPrefix, isHeader);
-  const subject = shownPrefix + verb;
-  const length = writeShown(extension, message.subject, message.subjectLength, subject);
+  const verb = writeVerb(displayPrefix, isHeader);
+  const subject = displayPrefix + verb;
+  const length = writeDisplaySubject(extension, message.subject, message.subjectLength, subject);
   if (isDenied(subscription, slot, subject, length)) {
     return false;
   }
-  if (message.shownLength > 0) {
+  if (message.displayLength > 0) {
     // The import renames the deliver subject of a consumer, whose messages keep the subject that they were stored under.
     return deliverAsPresented(subscription, slot);
   }
@@ -200,7 +209,7 @@ function deliverShown(subscription: Subscription, slot: Slot, extension: Extensi
     return handOver(subscription, slot, subject, length);
   }
   store<u8>(subject + length, 32);
-  return deliverWith(subscription, slot, shownPrefix, verb + length + 1);
+  return deliverWith(subscription, slot, displayPrefix, verb + length + 1);
 }
 
 // Writes a frame with this prefix. The headers are omitted if the receiver does not support them.
@@ -262,7 +271,7 @@ function deliverSlowly(subscription: Subscription): bool {
     }
     const extension = changetype<Extension>(<usize>subscription.extension);
     if (extension.show != 0) {
-      return deliverShown(subscription, slot, extension);
+      return deliverWithDisplaySubject(subscription, slot, extension);
     }
   }
   if (isDenied(subscription, slot, message.subject, message.subjectLength)) {
@@ -406,9 +415,9 @@ export function deliver(record: usize): u32 {
   if (match.groups > 0) {
     const groups = matchGroups(match);
     for (let group: u32 = 0; group < match.groups; group++) {
-      const place = groups + ((<usize>group) << 3);
-      const start = load<u32>(place);
-      if (isNamed(items, start) && deliverToGroup(items, start, load<u32>(place, 4))) {
+      const groupEntry = groups + ((<usize>group) << 3);
+      const start = load<u32>(groupEntry);
+      if (isNamed(items, start) && deliverToGroup(items, start, load<u32>(groupEntry, 4))) {
         receivers++;
       }
     }

@@ -23,7 +23,7 @@ import {
 } from "./fast-publish";
 import { GATEWAY_REPLY, hasGateways } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_LEAF, KIND_ROUTE } from "./hops";
-import { comesFreely } from "./link-answers";
+import { mayAcceptFast } from "./link-answers";
 import { deliverMatch } from "./links";
 import { message } from "./message";
 
@@ -103,7 +103,7 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   if (
     stop - start > <usize>slot.maxControlLine ||
     !isWhole(slot, number, stop, size, end) ||
-    !comesFreely(slot, subject, subjectLength)
+    !mayAcceptFast(slot, subject, subjectLength)
   ) {
     return NOT_TAKEN;
   }

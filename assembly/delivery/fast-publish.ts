@@ -35,13 +35,13 @@ const VERB: usize = 4;
 
 /** Returns the address of the first space or control byte. The result may be at or after `end`, within the window's slack. */
 export function whitespaceAt(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end) {
-    const mask = inline.always(maskOfWhitespace(place));
+  let pointer = start;
+  while (pointer < end) {
+    const mask = inline.always(maskOfWhitespace(pointer));
     if (mask != 0) {
-      return place + <usize>ctz(mask);
+      return pointer + <usize>ctz(mask);
     }
-    place += 16;
+    pointer += 16;
   }
   return end;
 }

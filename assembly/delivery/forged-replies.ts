@@ -20,29 +20,29 @@ const REQUEST: u32 = 2;
 
 function meaningOf(start: usize, length: usize): u32 {
   const end = start + length;
-  let place = start;
-  while (wrapLength(place, end - place) != 0) {
-    place += wrapLength(place, end - place);
+  let pointer = start;
+  while (wrapLength(pointer, end - pointer) != 0) {
+    pointer += wrapLength(pointer, end - pointer);
   }
-  if (place + 8 > end || load<u32>(place) != STREAMS) {
+  if (pointer + 8 > end || load<u32>(pointer) != STREAMS) {
     return HARMLESS;
   }
-  place += 4;
-  const word = load<u32>(place);
+  pointer += 4;
+  const word = load<u32>(pointer);
   if (word == API) {
     return REQUEST;
   }
   if (
     word == ACK ||
     (word & THREE_BYTES) == FLOW ||
-    (place + 9 <= end && load<u64>(place) == SNAPSHOT && load<u8>(place, 8) == DOT)
+    (pointer + 9 <= end && load<u64>(pointer) == SNAPSHOT && load<u8>(pointer, 8) == DOT)
   ) {
     return GIVEN_OUT;
   }
-  while (place < end && load<u8>(place) != DOT) {
-    place++;
+  while (pointer < end && load<u8>(pointer) != DOT) {
+    pointer++;
   }
-  return place + 5 <= end && load<u32>(place, 1) == API ? REQUEST : HARMLESS;
+  return pointer + 5 <= end && load<u32>(pointer, 1) == API ? REQUEST : HARMLESS;
 }
 
 /**

@@ -32,7 +32,7 @@ import {
 } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { beginFrame, endFrame, putReply } from "./link-frame";
-import { message, shownPrefix } from "./message";
+import { displayPrefix, message } from "./message";
 import { beginHop, endHop, isFollowed } from "./traced-links";
 
 /** How long a reply's prefix is remembered, and how long a subscription counts as recent. */
@@ -103,9 +103,9 @@ function addressOf(record: Remembered): usize {
 }
 
 function find(account: Account, start: usize, length: usize, hash: u32): Remembered | null {
-  let place: usize = load<u32>(headOf(remembered, hash));
-  while (place != 0) {
-    const record = changetype<Remembered>(place);
+  let pointer: usize = load<u32>(headOf(remembered, hash));
+  while (pointer != 0) {
+    const record = changetype<Remembered>(pointer);
     if (
       record.hash == hash &&
       record.account == account &&
@@ -114,7 +114,7 @@ function find(account: Account, start: usize, length: usize, hash: u32): Remembe
     ) {
       return record;
     }
-    place = record.next;
+    pointer = record.next;
   }
   return null;
 }
@@ -155,10 +155,10 @@ function forgetExpired(): void {
 
 /** Drops the remembered replies of an account that is being closed. */
 export function forgetRepliesOf(account: Account): void {
-  let place: usize = oldest;
-  while (place != 0 && account.gatewayReplies != 0) {
-    const record = changetype<Remembered>(place);
-    place = record.nextOld;
+  let pointer: usize = oldest;
+  while (pointer != 0 && account.gatewayReplies != 0) {
+    const record = changetype<Remembered>(pointer);
+    pointer = record.nextOld;
     if (record.account == account) {
       forget(record);
     }
@@ -408,8 +408,8 @@ export function respondByGateway(): bool {
   }
   const length = message.subjectLength;
   message.wrapped = 0;
-  memory.copy(shownPrefix, addressOf(known), WRAP_BYTES + length);
-  return sendWrapped(slot, shownPrefix, WRAP_BYTES + length);
+  memory.copy(displayPrefix, addressOf(known), WRAP_BYTES + length);
+  return sendWrapped(slot, displayPrefix, WRAP_BYTES + length);
 }
 
 // --- a response on its way back

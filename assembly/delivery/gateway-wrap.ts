@@ -34,13 +34,13 @@ export function hasGateways(): bool {
 
 /** Returns WRAP_BYTES if the subject has a gateway prefix, otherwise 0. It also works on a server without gateways. */
 export function wrapLength(start: usize, length: usize): usize {
-  const stands =
+  const hasPrefix =
     length > WRAP_BYTES &&
     load<u32>(start) == GATEWAY_REPLY &&
     load<u8>(start, 4) == DOT &&
     load<u8>(start, SERVER - 1) == DOT &&
     load<u8>(start, WRAP_BYTES - 1) == DOT;
-  return stands ? WRAP_BYTES : 0;
+  return hasPrefix ? WRAP_BYTES : 0;
 }
 
 export function isWrapped(start: usize, length: usize): bool {

@@ -21,8 +21,8 @@ export class Row {
   body: u32;
   bodyLength: u32;
   /** The subject presented to receivers. Length 0 means the subject that was matched. */
-  shown: u32;
-  shownLength: u32;
+  displaySubject: u32;
+  displayLength: u32;
   /** The message id within the header block. `plainRows` sets these for the rows that it counts. */
   idOffset: u32;
   idLength: u32;
@@ -72,8 +72,8 @@ export function addRow(subscription: Subscription): bool {
   row.headerLength = message.headerLength;
   row.body = <u32>(message.payload + message.headerLength);
   row.bodyLength = message.payloadLength - message.headerLength;
-  row.shown = <u32>message.shown;
-  row.shownLength = <u32>message.shownLength;
+  row.displaySubject = <u32>message.displaySubject;
+  row.displayLength = <u32>message.displayLength;
   return true;
 }
 

@@ -18,6 +18,6 @@ export const KIND_HUB: u32 = 4;
 //   hub        1   1     1       0     1
 const hops: usize = memory.data<u8>([31, 9, 27, 31, 29]);
 
-export function mayGo(from: u32, to: u32): bool {
+export function mayForward(from: u32, to: u32): bool {
   return ((load<u8>(hops + from) >> <u8>to) & 1) != 0;
 }

@@ -128,7 +128,7 @@ export function ingest(slot: Slot, length: u32, nowMillis: f64): i32 {
     cursor.nextPosition = 0;
     cursor.nextEnd = 0;
   }
-  return goOn(slot);
+  return parseFromCursor(slot);
 }
 
 // Validates the first byte after the payload as soon as it arrives.
@@ -143,7 +143,7 @@ function waitForBody(slot: Slot): i32 {
 }
 
 /** Parses from the cursor until the input ends or the caller has to act. */
-function goOn(slot: Slot): i32 {
+function parseFromCursor(slot: Slot): i32 {
   while (true) {
     cursor.need = 0;
     const outcome = slot.kind == KIND_CLIENT ? parseOps(slot) : parseLinkOps(slot);
@@ -228,7 +228,7 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
     if (cursor.stalledBy != 0) {
       return reportStall();
     }
-    return goOn(slot);
+    return parseFromCursor(slot);
   }
   if (!(slot.flags & FLAG_HELD)) {
     return OUTCOME_DONE;
@@ -244,7 +244,7 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
   cursor.end = windowBase + length;
   cursor.nextPosition = 0;
   cursor.nextEnd = 0;
-  return goOn(slot);
+  return parseFromCursor(slot);
 }
 
 /** Gives up the unparsed input after OUTCOME_BEFORE_PUBLISH, and returns its address in the window. */

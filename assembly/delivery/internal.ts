@@ -79,19 +79,19 @@ export function deliverInternal(
   account: Account,
   parts: usize,
   subjectLength: u32,
-  shownLength: u32,
+  displayLength: u32,
   replyLength: u32,
   headerLength: u32,
   bodyLength: u32,
   isOnce: u32,
 ): u32 {
   const reply = parts + subjectLength;
-  return routeShown(
+  return routeWithDisplaySubject(
     account,
     parts,
     subjectLength,
     reply + replyLength,
-    shownLength,
+    displayLength,
     reply,
     replyLength,
     headerLength,
@@ -101,12 +101,12 @@ export function deliverInternal(
 }
 
 /** Routes a message whose payload directly follows the subject to present. It writes CRLF after the payload. */
-export function routeShown(
+export function routeWithDisplaySubject(
   account: Account,
   subject: usize,
   subjectLength: u32,
-  shown: usize,
-  shownLength: u32,
+  displaySubject: usize,
+  displayLength: u32,
   reply: usize,
   replyLength: u32,
   headerLength: u32,
@@ -114,11 +114,11 @@ export function routeShown(
   isOnce: u32,
 ): u32 {
   beginInternal(account, null, cursor.nowMillis);
-  const payload = shown + shownLength;
+  const payload = displaySubject + displayLength;
   message.subject = subject;
   message.subjectLength = subjectLength;
-  message.shown = shown;
-  message.shownLength = shownLength;
+  message.displaySubject = displaySubject;
+  message.displayLength = displayLength;
   message.reply = reply;
   message.replyLength = replyLength;
   message.payload = payload;
@@ -128,7 +128,7 @@ export function routeShown(
   message.isOnce = isOnce;
   compose();
   const receivers = finish(route());
-  message.shownLength = 0;
+  message.displayLength = 0;
   message.isOnce = 0;
   return receivers;
 }
@@ -157,11 +157,11 @@ export function forward(
   message.payload = from.header;
   message.headerLength = from.headerLength;
   message.payloadLength = from.headerLength + from.bodyLength;
-  message.shown = from.shown;
-  message.shownLength = from.shownLength;
+  message.displaySubject = from.displaySubject;
+  message.displayLength = from.displayLength;
   compose();
   const receivers = finish(routeImported(via));
-  message.shownLength = 0;
+  message.displayLength = 0;
   return receivers;
 }
 

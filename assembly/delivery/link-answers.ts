@@ -3,7 +3,7 @@
 
 import { Slot } from "../connection/slot";
 import { cursor } from "../protocol/op";
-import { mayAsk } from "../subject/link-advertising";
+import { mayPeerPublish } from "../subject/link-advertising";
 import {
   contains,
   hides,
@@ -17,25 +17,25 @@ import { WRAP_BYTES, wrapLength } from "./gateway-wrap";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";
 
-/** A quick check that an incoming message is permitted and needs no reply tracking. False means that `mayCome` must decide. */
-export function comesFreely(slot: Slot, subject: usize, length: usize): bool {
+/** A quick check that an incoming message is permitted and needs no reply tracking. False means that `mayAccept` must decide. */
+export function mayAcceptFast(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
     permissions == null ||
     ((permissions.hasResponses == 0 || slot.kind != KIND_HUB) &&
       wrapLength(subject, length) == 0 &&
-      mayAsk(slot, subject, length))
+      mayPeerPublish(slot, subject, length))
   );
 }
 
 /** Whether an incoming message is permitted. Gateway prefixes on a leaf node's subject are ignored. */
-export function mayCome(slot: Slot, subject: usize, length: usize): bool {
+export function mayAccept(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null) {
     return true;
   }
   if (slot.kind != KIND_LEAF) {
-    return mayAsk(slot, subject, length);
+    return mayPeerPublish(slot, subject, length);
   }
   let start = subject;
   let left = length;
@@ -43,7 +43,10 @@ export function mayCome(slot: Slot, subject: usize, length: usize): bool {
     start += WRAP_BYTES;
     left -= WRAP_BYTES;
   }
-  return mayAsk(slot, start, left) || mayPublish(slot, permissions, start, left, cursor.nowMillis);
+  return (
+    mayPeerPublish(slot, start, left) ||
+    mayPublish(slot, permissions, start, left, cursor.nowMillis)
+  );
 }
 
 function keepBare(slot: Slot, permissions: PermissionSet): void {
@@ -51,7 +54,9 @@ function keepBare(slot: Slot, permissions: PermissionSet): void {
   const reply = message.reply + wrap;
   const length = message.replyLength - wrap;
   const isFree =
-    slot.kind == KIND_HUB ? !hides(permissions, reply, length) : mayAsk(slot, reply, length);
+    slot.kind == KIND_HUB
+      ? !hides(permissions, reply, length)
+      : mayPeerPublish(slot, reply, length);
   if (!isFree) {
     keepReply(slot, permissions, reply, length, message.nowMillis);
   }

@@ -81,10 +81,10 @@ function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   if (hasReply) {
     copyBytes(target + toReply + 2, message.reply, message.replyLength + 1);
   }
-  const place = target + toSize + 2;
-  copyBytes(place, queueBytes(queue), queue.length);
-  store<u8>(place + queue.length, SPACE);
-  copyBytes(place + queue.length + 1, message.subject + toSize, rest - toSize);
+  const pointer = target + toSize + 2;
+  copyBytes(pointer, queueBytes(queue), queue.length);
+  store<u8>(pointer + queue.length, SPACE);
+  copyBytes(pointer + queue.length + 1, message.subject + toSize, rest - toSize);
 }
 
 /** Starts a frame. Returns false if the link has too many pending bytes. */
@@ -151,10 +151,10 @@ export function putReply(slot: Slot, hasQueues: bool): void {
     put(slot, wrap, WRAP_BYTES);
   }
   put(slot, message.reply, message.replyLength);
-  if (message.shownLength > 0) {
+  if (message.displayLength > 0) {
     // The subject to present to clients is appended to the reply, after an `@`.
     put(slot, at, 1);
-    put(slot, message.shown, message.shownLength);
+    put(slot, message.displaySubject, message.displayLength);
   }
   put(slot, space, 1);
 }

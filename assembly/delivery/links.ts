@@ -12,9 +12,9 @@ import { clearCollector, collect, collector, findMatch } from "../subject/match"
 import { isAcknowledgement } from "../subject/prefix-match";
 import {
   findQueueName,
-  giveQueueName,
   QueueName,
   queueBytes,
+  releaseQueueName,
   takeQueueName,
 } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
@@ -98,7 +98,7 @@ export function nameImportGroup(index: u32, name: usize, length: u32): void {
   const slot = slotAt(index);
   const before = slot.importGroup;
   if (before != null) {
-    giveQueueName(before);
+    releaseQueueName(before);
   }
   slot.importGroup = nameOf(name, length);
 }
@@ -123,7 +123,7 @@ export function leaveLinks(slot: Slot): void {
   nameImportGroup(slot.index, 0, 0);
   const cluster = slot.cluster;
   if (cluster != null) {
-    giveQueueName(cluster);
+    releaseQueueName(cluster);
     slot.cluster = null;
   }
 }
@@ -151,7 +151,7 @@ export function nameAccount(account: Account, name: usize, length: u32): void {
   const before = account.name;
   if (before != null) {
     before.account = null;
-    giveQueueName(before);
+    releaseQueueName(before);
   }
   const named = nameOf(name, length);
   if (named != null) {
@@ -178,19 +178,19 @@ export function setDedicatedRoute(account: Account, hasDedicatedRoute: u32): voi
 /** Marks the queue groups that the message names in a whitespace-separated list, and reads the keys of a held message. */
 function markQueues(slot: Slot, start: usize, length: usize): void {
   const end = start + length;
-  let place = start;
-  while (place < end) {
-    let stop = place;
+  let pointer = start;
+  while (pointer < end) {
+    let stop = pointer;
     while (stop < end && !isWhitespace(load<u8>(stop))) {
       stop++;
     }
-    const name = findQueueName(place, stop - place);
-    if (isHoldName(place, stop - place) && sendsKeys(slot)) {
-      readHoldName(place, stop - place);
+    const name = findQueueName(pointer, stop - pointer);
+    if (isHoldName(pointer, stop - pointer) && sendsKeys(slot)) {
+      readHoldName(pointer, stop - pointer);
     } else if (name != null) {
       name.namedBy = source.count;
     }
-    place = stop + 1;
+    pointer = stop + 1;
   }
 }
 
@@ -211,8 +211,8 @@ function splitReply(): void {
       dots++;
     } else if (byte == AT && dots >= ACK_DOTS) {
       message.replyLength = offset;
-      message.shown = start + offset + 1;
-      message.shownLength = length - offset - 1;
+      message.displaySubject = start + offset + 1;
+      message.displayLength = length - offset - 1;
       return;
     }
   }
@@ -308,7 +308,7 @@ export function deliverFromLink(
   source.isReturned = 0;
   source.skipsHub = 0;
   source.reroutedTo = null;
-  message.shownLength = 0;
+  message.displayLength = 0;
   message.wrapped = 0;
   return receivers + returned;
 }
@@ -335,7 +335,7 @@ function takeWrappedResponse(slot: Slot): u32 {
   rememberReply();
   compose();
   const receivers = route();
-  message.shownLength = 0;
+  message.displayLength = 0;
   message.wrapped = 0;
   return receivers;
 }

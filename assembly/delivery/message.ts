@@ -49,8 +49,8 @@ export class Message {
   /** The first receiver that exceeded the stall limit, or 0. */
   stalledBy: u32;
   /** The subject presented to receivers. Length 0 means the subject that is matched. */
-  shown: usize;
-  shownLength: usize;
+  displaySubject: usize;
+  displayLength: usize;
   /** The subject is used only once, so its match is not worth caching. */
   isOnce: u32;
   /** `wrapped` is the address of the reply's gateway prefix, or 0. `wrapsReply` adds this server's prefix on gateways. */
@@ -66,7 +66,7 @@ const composedMiddle: usize = composeBase + COMPOSE_BYTES;
 const strippedPrefix: usize = composeBase + 2 * COMPOSE_BYTES;
 const strippedMiddle: usize = composeBase + 2 * COMPOSE_BYTES + COMPOSE_BYTES / 2;
 /** Scratch space for the frame prefix of a transformed subject. */
-export const shownPrefix: usize = composeBase + 3 * COMPOSE_BYTES;
+export const displayPrefix: usize = composeBase + 3 * COMPOSE_BYTES;
 
 // "MSG " and "HMSG" as little-endian words.
 export const MSG_WORD: u32 = 0x2047534d;
@@ -84,9 +84,9 @@ export function writeVerb(target: usize, isHeader: bool): usize {
 }
 
 function writePrefix(target: usize, isHeader: bool): usize {
-  const isShown = message.shownLength > 0;
-  const subject = isShown ? message.shown : message.subject;
-  const length = isShown ? message.shownLength : message.subjectLength;
+  const hasDisplaySubject = message.displayLength > 0;
+  const subject = hasDisplaySubject ? message.displaySubject : message.subject;
+  const length = hasDisplaySubject ? message.displayLength : message.subjectLength;
   const verb = writeVerb(target, isHeader);
   copyBytes(target + verb, subject, length);
   store<u8>(target + verb + length, 32);
@@ -103,20 +103,20 @@ function writeSize(target: usize, text: usize, length: usize, value: u32): usize
 }
 
 function writeMiddle(target: usize, headerLength: u32, size: u32, isWhole: bool): usize {
-  let place = target;
-  store<u8>(place++, 32);
+  let pointer = target;
+  store<u8>(pointer++, 32);
   if (message.replyLength > 0) {
-    copyBytes(place, message.reply, message.replyLength);
-    place += message.replyLength;
-    store<u8>(place++, 32);
+    copyBytes(pointer, message.reply, message.replyLength);
+    pointer += message.replyLength;
+    store<u8>(pointer++, 32);
   }
   if (headerLength > 0) {
-    place += writeSize(place, message.headerText, message.headerTextLength, headerLength);
-    store<u8>(place++, 32);
+    pointer += writeSize(pointer, message.headerText, message.headerTextLength, headerLength);
+    store<u8>(pointer++, 32);
   }
-  place += writeSize(place, message.sizeText, isWhole ? message.sizeTextLength : 0, size);
-  store<u16>(place, 0x0a0d);
-  return place + 2 - target;
+  pointer += writeSize(pointer, message.sizeText, isWhole ? message.sizeTextLength : 0, size);
+  store<u16>(pointer, 0x0a0d);
+  return pointer + 2 - target;
 }
 
 /** Builds the prefix and middle from the message's parts. */

@@ -31,7 +31,7 @@ import { deliverWithLinks, source } from "./deliver-links";
 import { checkReplyInterest, respondByGateway, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { held } from "./holds";
-import { compose, message, shownPrefix } from "./message";
+import { compose, displayPrefix, message } from "./message";
 
 // Reserved subject prefixes as little-endian words.
 const R_REPLY: u32 = 0x2e5f525f; // _R_.
@@ -126,7 +126,7 @@ function setPublishOp(kind: u32): i32 {
 }
 
 /** Passes a traced or inspected message to TypeScript before it is processed. */
-export function handUpTraced(): i32 {
+export function yieldTraced(): i32 {
   return setPublishOp(OP_TRACED);
 }
 
@@ -284,29 +284,29 @@ function writeNoResponders(
 ): void {
   const size = <u32>(STATUS_LENGTH + subjectLength + 4);
   const sidLength: usize = listener.sidLength;
-  let place = shownPrefix;
-  store<u32>(place, 0x47534d48);
-  store<u8>(place, 32, 4);
-  place += 5;
-  memory.copy(place, reply, replyLength);
-  place += replyLength;
-  store<u8>(place++, 32);
-  memory.copy(place, sidBytes(listener), sidLength);
-  place += sidLength;
-  store<u8>(place++, 32);
-  place += writeDecimal(place, size);
-  store<u8>(place++, 32);
-  place += writeDecimal(place, size);
-  store<u16>(place, 0x0a0d);
-  place += 2;
-  memory.copy(place, statusText, STATUS_LENGTH);
-  place += STATUS_LENGTH;
-  memory.copy(place, subject, subjectLength);
-  place += subjectLength;
-  memory.copy(place, endText, END_TEXT_LENGTH);
-  place += END_TEXT_LENGTH;
+  let pointer = displayPrefix;
+  store<u32>(pointer, 0x47534d48);
+  store<u8>(pointer, 32, 4);
+  pointer += 5;
+  memory.copy(pointer, reply, replyLength);
+  pointer += replyLength;
+  store<u8>(pointer++, 32);
+  memory.copy(pointer, sidBytes(listener), sidLength);
+  pointer += sidLength;
+  store<u8>(pointer++, 32);
+  pointer += writeDecimal(pointer, size);
+  store<u8>(pointer++, 32);
+  pointer += writeDecimal(pointer, size);
+  store<u16>(pointer, 0x0a0d);
+  pointer += 2;
+  memory.copy(pointer, statusText, STATUS_LENGTH);
+  pointer += STATUS_LENGTH;
+  memory.copy(pointer, subject, subjectLength);
+  pointer += subjectLength;
+  memory.copy(pointer, endText, END_TEXT_LENGTH);
+  pointer += END_TEXT_LENGTH;
   if (hasRoom(slot)) {
-    writeControl(slot, shownPrefix, place - shownPrefix);
+    writeControl(slot, displayPrefix, pointer - displayPrefix);
   }
 }
 

@@ -11,9 +11,9 @@ import { maskOfByte } from "../memory/vector";
 import { Account } from "../subject/account";
 import {
   accountNamed,
-  giveQueueName,
   QueueName,
   queueBytes,
+  releaseQueueName,
   takeQueueName,
 } from "../subject/queue-name";
 import { KIND_HUB, KIND_LEAF } from "./hops";
@@ -36,7 +36,7 @@ let renamed: u32 = 0;
 export function setRemoteAccountName(known: Account, name: usize, length: u32): void {
   const before = known.beyond;
   if (before != null) {
-    giveQueueName(before);
+    releaseQueueName(before);
     known.beyond = null;
     renamed--;
   }
@@ -62,9 +62,9 @@ const renaming: Renaming = changetype<Renaming>(memory.data(offsetof<Renaming>()
 /** Returns the address of the text within the range, or 0 if it is not found. */
 function find(start: usize, end: usize, text: usize, length: usize): usize {
   const first = load<u8>(text);
-  for (let place = start; place + length <= end; place++) {
-    if (load<u8>(place) == first && equalBytes(place, text, length)) {
-      return place;
+  for (let pointer = start; pointer + length <= end; pointer++) {
+    if (load<u8>(pointer) == first && equalBytes(pointer, text, length)) {
+      return pointer;
     }
   }
   return 0;
@@ -83,10 +83,10 @@ export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
     return false;
   }
   const end = block + length;
-  for (let place = block; place + KEY_BYTES <= end; place += 16) {
-    let mask = inline.always(maskOfByte(place + BEFORE_RARE, RARE));
+  for (let pointer = block; pointer + KEY_BYTES <= end; pointer += 16) {
+    let mask = inline.always(maskOfByte(pointer + BEFORE_RARE, RARE));
     while (mask != 0) {
-      const at = place + <usize>ctz(mask);
+      const at = pointer + <usize>ctz(mask);
       if (at + KEY_BYTES <= end && equalBytes(at, key, KEY_BYTES)) {
         return true;
       }
@@ -107,8 +107,8 @@ function findName(): usize {
   while (stop < end && load<u8>(stop) != LINE_FEED) {
     stop++;
   }
-  const place = find(line, stop, account, ACCOUNT_BYTES);
-  return place == 0 ? 0 : place + ACCOUNT_BYTES;
+  const pointer = find(line, stop, account, ACCOUNT_BYTES);
+  return pointer == 0 ? 0 : pointer + ACCOUNT_BYTES;
 }
 
 /** Replaces `message` with the version for this link, until `endRenaming`. */

@@ -30,9 +30,9 @@ let firstSpill: u32 = 0;
 export function stage(length: usize): usize {
   const needed = (length + SLACK_BYTES + 15) & ~15;
   if (needed <= STAGING_BYTES - used) {
-    const place = stagingBase + used;
+    const pointer = stagingBase + used;
     used += needed;
-    return place;
+    return pointer;
   }
   return spill(length);
 }
@@ -53,14 +53,14 @@ function spill(length: usize): usize {
 
 /** Like `stage`, for data that ends in a payload and is not modified once it is delivered. `appendStaged` lends a large one. */
 export function stageLendable(length: usize): usize {
-  const place: usize = length < MIN_BORROWED_BYTES ? 0 : spill(length + TAIL_BYTES);
-  if (place == 0) {
+  const pointer: usize = length < MIN_BORROWED_BYTES ? 0 : spill(length + TAIL_BYTES);
+  if (pointer == 0) {
     return stage(length);
   }
   const header = changetype<Spill>(<usize>firstSpill);
   header.loan = <u32>beginLoan(firstSpill, header.bytes);
-  header.tail = <u32>(place + length);
-  return place;
+  header.tail = <u32>(pointer + length);
+  return pointer;
 }
 
 /** Appends a large range of the latest `stageLendable` without copying it. For any other range it does nothing and returns false. */
@@ -80,10 +80,10 @@ export function appendStaged(slot: Slot, start: usize, length: usize): bool {
   return true;
 }
 
-/** Frees `place`, which `stage` returned, and everything that was staged after it, except for overflow allocations. */
-export function unstageFrom(place: usize): void {
-  if (place - stagingBase < STAGING_BYTES) {
-    used = place - stagingBase;
+/** Frees `pointer`, which `stage` returned, and everything that was staged after it, except for overflow allocations. */
+export function unstageFrom(pointer: usize): void {
+  if (pointer - stagingBase < STAGING_BYTES) {
+    used = pointer - stagingBase;
   }
 }
 

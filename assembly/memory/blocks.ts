@@ -49,7 +49,7 @@ export function keepWarm(count: u32): u32 {
   return count > warmCount ? count - warmCount : 0;
 }
 
-export function giveBlock(block: usize): void {
+export function releaseBlock(block: usize): void {
   store<u32>(block, warmBlocks);
   warmBlocks = <u32>block;
   warmCount++;

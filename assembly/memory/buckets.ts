@@ -18,9 +18,9 @@ const FIRST_CAPACITY: u32 = 1024;
 /** Chains split per insertion. This rate finishes one doubling before the next is due. */
 const SPLIT_BATCH_SIZE: u32 = 2;
 
-/** Initializes a table at `place`, which is 16 bytes of static memory. */
-export function makeBuckets(place: usize): Buckets {
-  const buckets = changetype<Buckets>(place);
+/** Initializes a table at `pointer`, which is 16 bytes of static memory. */
+export function makeBuckets(pointer: usize): Buckets {
+  const buckets = changetype<Buckets>(pointer);
   const heads = alloc(4 * <usize>FIRST_CAPACITY);
   memory.fill(heads, 0, 4 * <usize>FIRST_CAPACITY);
   buckets.heads = heads;
@@ -83,11 +83,11 @@ export function grow(buckets: Buckets, linkOffset: usize, hashOffset: usize): vo
 
 /** Takes a record out of its chain. */
 export function unlink(buckets: Buckets, hash: u32, record: usize, linkOffset: usize): void {
-  let place = headOf(buckets, hash);
-  while (load<u32>(place) != <u32>record) {
-    place = <usize>load<u32>(place) + linkOffset;
+  let pointer = headOf(buckets, hash);
+  while (load<u32>(pointer) != <u32>record) {
+    pointer = <usize>load<u32>(pointer) + linkOffset;
   }
-  store<u32>(place, load<u32>(record + linkOffset));
+  store<u32>(pointer, load<u32>(record + linkOffset));
   buckets.count--;
 }
 

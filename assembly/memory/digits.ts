@@ -35,9 +35,9 @@ export function writeNumber(target: usize, value: u64): usize {
   }
   const high = value / HUNDRED_MILLION;
   const top = high / HUNDRED_MILLION;
-  const place =
+  const pointer =
     top == 0
       ? writeShort(target, high)
       : writeEightDigits(writeShort(target, top), high - top * HUNDRED_MILLION);
-  return writeEightDigits(place, value - high * HUNDRED_MILLION);
+  return writeEightDigits(pointer, value - high * HUNDRED_MILLION);
 }

@@ -50,7 +50,7 @@ export function maskOfLetters(at: usize, first: u8, second: u8, distance: usize)
   return scalarMask(at, first, CASE_BIT) & scalarMask(at + distance, second, CASE_BIT);
 }
 
-export function isAmong64(at: usize, byte: u8): bool {
+export function containsByte64(at: usize, byte: u8): bool {
   if (ASC_FEATURE_SIMD) {
     const wanted = i8x16.splat(byte);
     const first = v128.or(i8x16.eq(v128.load(at), wanted), i8x16.eq(v128.load(at, 16), wanted));

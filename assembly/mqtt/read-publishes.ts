@@ -48,7 +48,7 @@ export function mqttFrameBytes(): u32 {
 
 /** Writes the subject of a topic. Returns the address after it, or 0 if the topic has a byte that TypeScript must look at. */
 function writeSubject(target: usize, topic: usize, end: usize): usize {
-  let place = target;
+  let pointer = target;
   let level = target;
   for (let at = topic; at < end; at++) {
     const byte = load<u8>(at);
@@ -56,27 +56,27 @@ function writeSubject(target: usize, topic: usize, end: usize): usize {
       return 0;
     }
     if (byte > SLASH) {
-      store<u8>(place++, byte);
+      store<u8>(pointer++, byte);
     } else if (byte == SLASH) {
-      if (place == level) {
-        store<u8>(place++, SLASH);
+      if (pointer == level) {
+        store<u8>(pointer++, SLASH);
       }
-      store<u8>(place++, DOT);
-      level = place;
+      store<u8>(pointer++, DOT);
+      level = pointer;
     } else if (byte == DOT) {
-      store<u8>(place++, SLASH);
-      store<u8>(place++, SLASH);
+      store<u8>(pointer++, SLASH);
+      store<u8>(pointer++, SLASH);
     } else if (byte == SPACE) {
-      store<u32>(place, ESCAPED_SPACE);
-      place += 3;
+      store<u32>(pointer, ESCAPED_SPACE);
+      pointer += 3;
     } else {
-      store<u8>(place++, byte);
+      store<u8>(pointer++, byte);
     }
   }
-  if (place == level) {
-    store<u8>(place++, SLASH);
+  if (pointer == level) {
+    store<u8>(pointer++, SLASH);
   }
-  return place;
+  return pointer;
 }
 
 /** Writes the frame for a packet's bytes after its fixed header. Returns the address after it, or 0 if the packet is not common. */
@@ -101,19 +101,19 @@ function writeFrame(slot: Slot, target: usize, start: usize, end: usize, version
   }
   store<u32>(target, HPUB_WORD);
   store<u8>(target, SPACE, 4);
-  let place = writeSubject(target + 5, topic, topicEnd);
-  if (place == 0) {
+  let pointer = writeSubject(target + 5, topic, topicEnd);
+  if (pointer == 0) {
     return 0;
   }
-  store<u32>(place, HEADER_SIZE_WORD);
-  place += 4;
-  place += writeDecimal(place, size);
-  store<u16>(place, CRLF);
-  copyBytes(place + 2, PLAIN_HEADER, PLAIN_HEADER_BYTES);
-  place += 2 + PLAIN_HEADER_BYTES;
-  copyBytes(place, payload, length);
-  store<u16>(place + length, CRLF);
-  return place + length + 2;
+  store<u32>(pointer, HEADER_SIZE_WORD);
+  pointer += 4;
+  pointer += writeDecimal(pointer, size);
+  store<u16>(pointer, CRLF);
+  copyBytes(pointer + 2, PLAIN_HEADER, PLAIN_HEADER_BYTES);
+  pointer += 2 + PLAIN_HEADER_BYTES;
+  copyBytes(pointer, payload, length);
+  store<u16>(pointer + length, CRLF);
+  return pointer + length + 2;
 }
 
 /**

@@ -57,7 +57,7 @@ function unescaped(at: usize): u8 {
 
 /** Writes the topic of a subject. Returns its length, or 0 if TypeScript must decide. */
 function writeTopic(subject: usize, end: usize): usize {
-  let place = topic;
+  let pointer = topic;
   for (let at = subject; at < end; at++) {
     let byte = load<u8>(at);
     if (byte == DOT) {
@@ -75,16 +75,16 @@ function writeTopic(subject: usize, end: usize): usize {
     } else if (!isTopicByte(byte)) {
       return 0;
     }
-    store<u8>(place++, byte);
+    store<u8>(pointer++, byte);
   }
-  return place - topic;
+  return pointer - topic;
 }
 
 function isCommon(): bool {
   const headerLength = <usize>message.headerLength;
   return (
     message.replyLength == 0 &&
-    message.shownLength == 0 &&
+    message.displayLength == 0 &&
     message.subjectLength <= MAX_TOPIC_BYTES &&
     message.payloadLength <= MAX_BODY_BYTES &&
     load<u8>(message.subject) != DOLLAR &&
@@ -119,8 +119,8 @@ function encodeHead(version: u32, bodyLength: usize): void {
   let remaining = <u32>(end - (topic - 2) + bodyLength);
   const start = topic - 3 - <usize>((38 - clz<u32>(remaining)) / 7);
   store<u8>(start, PUBLISH);
-  for (let place = start + 1; place < topic - 2; place++) {
-    store<u8>(place, remaining > 0x7f ? remaining | 0x80 : remaining);
+  for (let pointer = start + 1; pointer < topic - 2; pointer++) {
+    store<u8>(pointer, remaining > 0x7f ? remaining | 0x80 : remaining);
     remaining >>= 7;
   }
   head.version = version;

@@ -131,28 +131,28 @@ function isArgumentByte(byte: u8): bool {
 // Splits the line into at most four arguments; the fourth is only counted.
 function splitLine(): void {
   line.count = 0;
-  let place = line.start;
+  let pointer = line.start;
   while (true) {
-    while (place < line.stop && !isArgumentByte(load<u8>(place))) {
-      place++;
+    while (pointer < line.stop && !isArgumentByte(load<u8>(pointer))) {
+      pointer++;
     }
-    if (place >= line.stop || line.count == 4) {
+    if (pointer >= line.stop || line.count == 4) {
       return;
     }
-    const start = place;
-    while (place < line.stop && isArgumentByte(load<u8>(place))) {
-      place++;
+    const start = pointer;
+    while (pointer < line.stop && isArgumentByte(load<u8>(pointer))) {
+      pointer++;
     }
     line.count++;
     if (line.count == 1) {
       line.first = start;
-      line.firstStop = place;
+      line.firstStop = pointer;
     } else if (line.count == 2) {
       line.second = start;
-      line.secondStop = place;
+      line.secondStop = pointer;
     } else if (line.count == 3) {
       line.third = start;
-      line.thirdStop = place;
+      line.thirdStop = pointer;
     }
   }
 }

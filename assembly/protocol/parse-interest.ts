@@ -47,17 +47,17 @@ function lengthOf(word: u32): u32 {
 /** Splits the line into arguments. Returns their count, or MAX_ARGUMENTS + 1 if there are too many. */
 function splitWords(start: usize, stop: usize): u32 {
   let count: u32 = 0;
-  let place = skipWhitespace(start, stop);
-  while (place < stop && count < MAX_ARGUMENTS) {
-    store<u32>(words + ((<usize>count) << 3), <u32>place);
-    while (place < stop && !isWhitespace(load<u8>(place))) {
-      place++;
+  let pointer = skipWhitespace(start, stop);
+  while (pointer < stop && count < MAX_ARGUMENTS) {
+    store<u32>(words + ((<usize>count) << 3), <u32>pointer);
+    while (pointer < stop && !isWhitespace(load<u8>(pointer))) {
+      pointer++;
     }
-    store<u32>(words + ((<usize>count) << 3), <u32>place, 4);
+    store<u32>(words + ((<usize>count) << 3), <u32>pointer, 4);
     count++;
-    place = skipWhitespace(place, stop);
+    pointer = skipWhitespace(pointer, stop);
   }
-  return place < stop ? MAX_ARGUMENTS + 1 : count;
+  return pointer < stop ? MAX_ARGUMENTS + 1 : count;
 }
 
 /** Adds the interest in the split line. `subject` is the index of the subject, which follows the cluster and account. */

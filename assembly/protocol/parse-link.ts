@@ -12,7 +12,7 @@ import { fastLinkMessage } from "../delivery/fast-link";
 import { NOT_TAKEN } from "../delivery/fast-publish";
 import { rowCount } from "../delivery/handoff";
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "../delivery/hops";
-import { mayCome } from "../delivery/link-answers";
+import { mayAccept } from "../delivery/link-answers";
 import { deliverFromLink } from "../delivery/links";
 import { message } from "../delivery/message";
 import { beginInternal } from "../delivery/publish";
@@ -88,28 +88,28 @@ function messageVerb(start: usize, stop: usize): u8 {
 }
 
 function wordStop(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end && !isWhitespace(load<u8>(place))) {
-    place++;
+  let pointer = start;
+  while (pointer < end && !isWhitespace(load<u8>(pointer))) {
+    pointer++;
   }
-  return place;
+  return pointer;
 }
 
 /** Returns the start of the last argument before `stop`. Trailing whitespace must already be trimmed. */
 function lastWord(start: usize, stop: usize): usize {
-  let place = stop;
-  while (place > start && !isWhitespace(load<u8>(place - 1))) {
-    place--;
+  let pointer = stop;
+  while (pointer > start && !isWhitespace(load<u8>(pointer - 1))) {
+    pointer--;
   }
-  return place;
+  return pointer;
 }
 
 function withoutWhitespace(start: usize, stop: usize): usize {
-  let place = stop;
-  while (place > start && isWhitespace(load<u8>(place - 1))) {
-    place--;
+  let pointer = stop;
+  while (pointer > start && isWhitespace(load<u8>(pointer - 1))) {
+    pointer--;
   }
-  return place;
+  return pointer;
 }
 
 /** Parses the reply and queue groups between the subject and the sizes. Returns false if they are malformed. */
@@ -150,17 +150,17 @@ function readArguments(slot: Slot, verb: u8, start: usize, end: usize): bool {
     found.header = readNumber(header, stop);
     stop = withoutWhitespace(start, header);
   }
-  let place = skipWhitespace(start, stop);
-  found.cluster = place;
-  found.clusterStop = advertisesCluster ? wordStop(place, stop) : place;
-  place = skipWhitespace(found.clusterStop, stop);
-  found.account = place;
-  found.accountStop = slot.linkFlags & LINK_NAMES_ACCOUNT ? wordStop(place, stop) : place;
-  place = skipWhitespace(found.accountStop, stop);
-  found.subject = place;
-  found.subjectStop = wordStop(place, stop);
+  let pointer = skipWhitespace(start, stop);
+  found.cluster = pointer;
+  found.clusterStop = advertisesCluster ? wordStop(pointer, stop) : pointer;
+  pointer = skipWhitespace(found.clusterStop, stop);
+  found.account = pointer;
+  found.accountStop = slot.linkFlags & LINK_NAMES_ACCOUNT ? wordStop(pointer, stop) : pointer;
+  pointer = skipWhitespace(found.accountStop, stop);
+  found.subject = pointer;
+  found.subjectStop = wordStop(pointer, stop);
   return (
-    found.subjectStop > place &&
+    found.subjectStop > pointer &&
     found.size >= 0 &&
     found.header >= 0 &&
     readTargets(skipWhitespace(found.subjectStop, stop), stop)
@@ -206,7 +206,7 @@ function isMapped(slot: Slot): bool {
   return contains(mapped, found.subject, found.subjectStop - found.subject);
 }
 
-function handUp(kind: u32, payload: usize): i32 {
+function yieldOp(kind: u32, payload: usize): i32 {
   setOp(kind);
   op.subject = <u32>found.subject;
   op.subjectLength = <u32>(found.subjectStop - found.subject);
@@ -256,7 +256,7 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
     return setError(ERROR_PAYLOAD, start, stop);
   }
   cursor.position = payloadEnd + 2;
-  if (!mayCome(slot, found.subject, found.subjectStop - found.subject)) {
+  if (!mayAccept(slot, found.subject, found.subjectStop - found.subject)) {
     setOp(OP_PUBLISH_DENIED);
     op.subject = <u32>found.subject;
     op.subjectLength = <u32>(found.subjectStop - found.subject);
@@ -268,17 +268,17 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
     return OUTCOME_NEXT;
   }
   if (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) {
-    return handUp(OP_TRACED, payload);
+    return yieldOp(OP_TRACED, payload);
   }
   const isRequest = found.header > 0 && found.replyStop > found.reply;
   if (isMapped(slot) || (isRequest && claimsRequester(slot, payload, <usize>found.header))) {
-    return handUp(OP_MAPPED, payload);
+    return yieldOp(OP_MAPPED, payload);
   }
   deliverFound(slot, account, payload);
   return OUTCOME_NEXT;
 }
 
-function handUpLine(start: usize, stop: usize): i32 {
+function yieldLine(start: usize, stop: usize): i32 {
   setOp(OP_LINK_LINE);
   op.body = <u32>start;
   op.bodyLength = <u32>(stop - start);
@@ -298,7 +298,7 @@ function parseLine(slot: Slot, start: usize, end: usize): i32 {
   if (verb == 0) {
     cursor.position = lineEnd + 1;
     const taken = slot.flags & FLAG_CONNECTED ? parseInterest(slot, start, stop) : OUTCOME_DONE;
-    return taken == OUTCOME_DONE ? handUpLine(start, stop) : taken;
+    return taken == OUTCOME_DONE ? yieldLine(start, stop) : taken;
   }
   if (!(slot.flags & FLAG_CONNECTED)) {
     setOp(OP_EARLY);

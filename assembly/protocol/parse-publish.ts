@@ -11,7 +11,7 @@ import {
 } from "../connection/slot";
 import { needsInspection } from "../delivery/inspection";
 import { compose, message, writeVerb } from "../delivery/message";
-import { handUpTraced, publish, writeControl } from "../delivery/publish";
+import { publish, writeControl, yieldTraced } from "../delivery/publish";
 import { hasNoEmptyToken, hasWildcard } from "../subject/trie";
 import {
   cursor,
@@ -86,23 +86,23 @@ function endsLine(stop: usize, end: usize): bool {
 
 // Parses one or two sizes followed by CRLF at `start`. Returns false if the input has another form.
 function readSizes(start: usize, end: usize, isHeader: bool): bool {
-  let place = start;
+  let pointer = start;
   if (isHeader) {
-    const stop = shortDigits(place, end);
+    const stop = shortDigits(pointer, end);
     if (stop == 0 || load<u8>(stop) != SPACE) {
       return false;
     }
-    line.header = readShortNumber(place, stop);
-    line.headerText = place;
+    line.header = readShortNumber(pointer, stop);
+    line.headerText = pointer;
     line.headerTextStop = stop;
-    place = stop + 1;
+    pointer = stop + 1;
   }
-  const stop = shortDigits(place, end);
+  const stop = shortDigits(pointer, end);
   if (stop == 0 || !endsLine(stop, end)) {
     return false;
   }
-  line.size = readShortNumber(place, stop);
-  line.sizeText = place;
+  line.size = readShortNumber(pointer, stop);
+  line.sizeText = pointer;
   line.sizeTextStop = stop;
   line.stop = stop;
   line.payload = stop + 2;
@@ -155,15 +155,15 @@ function readAny(start: usize, end: usize, isHeader: bool): i32 {
   line.payload = lineEnd + 1;
   line.isCommon = 0;
   let count: u32 = 0;
-  let place = skipWhitespace(start, stop);
-  while (place < stop && count < MORE_THAN_ENOUGH) {
-    store<u32>(starts + ((<usize>count) << 2), <u32>place);
-    while (place < stop && !isWhitespace(load<u8>(place))) {
-      place++;
+  let pointer = skipWhitespace(start, stop);
+  while (pointer < stop && count < MORE_THAN_ENOUGH) {
+    store<u32>(starts + ((<usize>count) << 2), <u32>pointer);
+    while (pointer < stop && !isWhitespace(load<u8>(pointer))) {
+      pointer++;
     }
-    store<u32>(stops + ((<usize>count) << 2), <u32>place);
+    store<u32>(stops + ((<usize>count) << 2), <u32>pointer);
     count++;
-    place = skipWhitespace(place, stop);
+    pointer = skipWhitespace(pointer, stop);
   }
   const min: u32 = isHeader ? 3 : 2;
   if (count != min && count != min + 1) {
@@ -288,7 +288,7 @@ export function parsePublish(
   slot.flags &= ~(FLAG_COMPLAINED | FLAG_ALLOWED);
   const isTraced = isHeader && wantsTrace(slot.account, line.payload, <usize>line.header);
   if (isTraced || needsInspection(slot.permissions)) {
-    return handUpTraced();
+    return yieldTraced();
   }
   const outcome = publish(slot);
   return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? reportStall() : outcome;

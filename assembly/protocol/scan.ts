@@ -13,11 +13,11 @@ export function isWhitespace(byte: u8): bool {
 
 /** Returns the first space, tab, CR or LF at or after `start`, or `end`. */
 export function tokenStop(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end) {
-    let mask = inline.always(maskOfWhitespace(place));
+  let pointer = start;
+  while (pointer < end) {
+    let mask = inline.always(maskOfWhitespace(pointer));
     while (mask != 0) {
-      const found = place + <usize>ctz(mask);
+      const found = pointer + <usize>ctz(mask);
       if (found >= end) {
         return end;
       }
@@ -27,39 +27,39 @@ export function tokenStop(start: usize, end: usize): usize {
       }
       mask &= mask - 1;
     }
-    place += 16;
+    pointer += 16;
   }
   return end;
 }
 
 /** Returns the first LF at or after `start`, or `end`. */
 export function lineStop(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end) {
-    const mask = inline.always(maskOfByte(place, LF));
+  let pointer = start;
+  while (pointer < end) {
+    const mask = inline.always(maskOfByte(pointer, LF));
     if (mask != 0) {
-      return min(place + <usize>ctz(mask), end);
+      return min(pointer + <usize>ctz(mask), end);
     }
-    place += 16;
+    pointer += 16;
   }
   return end;
 }
 
 export function skipWhitespace(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end && isWhitespace(load<u8>(place))) {
-    place++;
+  let pointer = start;
+  while (pointer < end && isWhitespace(load<u8>(pointer))) {
+    pointer++;
   }
-  return place;
+  return pointer;
 }
 
 /** The end of the digits at `start`. */
 export function digitsStop(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end && load<u8>(place) - 48 <= 9) {
-    place++;
+  let pointer = start;
+  while (pointer < end && load<u8>(pointer) - 48 <= 9) {
+    pointer++;
   }
-  return place;
+  return pointer;
 }
 
 /** Parses one to nine digits. Returns -1 for any other input. */
@@ -68,8 +68,8 @@ export function readNumber(start: usize, stop: usize): i64 {
     return -1;
   }
   let value: u64 = 0;
-  for (let place = start; place < stop; place++) {
-    const digit = load<u8>(place) - 48;
+  for (let pointer = start; pointer < stop; pointer++) {
+    const digit = load<u8>(pointer) - 48;
     if (digit > 9) {
       return -1;
     }
@@ -81,8 +81,8 @@ export function readNumber(start: usize, stop: usize): i64 {
 /** Parses at most nine bytes that are already known to be digits. */
 export function readShortNumber(start: usize, stop: usize): u32 {
   let value: u32 = 0;
-  for (let place = start; place < stop; place++) {
-    value = value * 10 + (load<u8>(place) - 48);
+  for (let pointer = start; pointer < stop; pointer++) {
+    value = value * 10 + (load<u8>(pointer) - 48);
   }
   return value;
 }

@@ -1,7 +1,7 @@
 // Detects whether a header block may request a message trace. It only searches for the names Nats-Trace-Dest and traceparent;
 // TypeScript parses the block. On a server with MQTT, a block that names Nmqtt-Retain takes the same path.
 
-import { isAmong64, maskOfByte, maskOfLetters } from "../memory/vector";
+import { containsByte64, maskOfByte, maskOfLetters } from "../memory/vector";
 import { Account } from "../subject/account";
 
 // Little-endian words of the two names.
@@ -30,10 +30,10 @@ export function setReportsRetained(isOn: u32): void {
 
 // Searches for Nmqtt-Retain, using its q as the filter.
 function holdsRetain(start: usize, end: usize): bool {
-  for (let place = start; place + RETAIN_LENGTH <= end; place += 16) {
-    let mask = inline.always(maskOfByte(place + 2, 113));
+  for (let pointer = start; pointer + RETAIN_LENGTH <= end; pointer += 16) {
+    let mask = inline.always(maskOfByte(pointer + 2, 113));
     while (mask != 0) {
-      const at = place + <usize>ctz(mask);
+      const at = pointer + <usize>ctz(mask);
       if (at + RETAIN_LENGTH <= end && load<u64>(at) == NMQTT_RE && load<u32>(at, 8) == TAIN) {
         return true;
       }
@@ -52,10 +52,10 @@ function isParent(at: usize): bool {
 }
 
 // Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only where one is found.
-function isAmong(place: usize, last: usize): bool {
-  let mask = inline.always(maskOfByte(place, 68));
+function holdsDest16(pointer: usize, last: usize): bool {
+  let mask = inline.always(maskOfByte(pointer, 68));
   while (mask != 0) {
-    const at = place + <usize>ctz(mask);
+    const at = pointer + <usize>ctz(mask);
     if (at < last && isDest(at - BEFORE_D)) {
       return true;
     }
@@ -66,13 +66,13 @@ function isAmong(place: usize, last: usize): bool {
 
 // Scans a long block 64 bytes at a time. It reads up to 64 bytes past the block.
 function holdsDestFar(start: usize, last: usize): bool {
-  for (let place = start; place < last; place += 64) {
+  for (let pointer = start; pointer < last; pointer += 64) {
     if (
-      inline.always(isAmong64(place, 68)) &&
-      (isAmong(place, last) ||
-        isAmong(place + 16, last) ||
-        isAmong(place + 32, last) ||
-        isAmong(place + 48, last))
+      inline.always(containsByte64(pointer, 68)) &&
+      (holdsDest16(pointer, last) ||
+        holdsDest16(pointer + 16, last) ||
+        holdsDest16(pointer + 32, last) ||
+        holdsDest16(pointer + 48, last))
     ) {
       return true;
     }
@@ -82,12 +82,12 @@ function holdsDestFar(start: usize, last: usize): bool {
 
 function holdsDest(start: usize, end: usize): bool {
   const last = end - BEHIND_D;
-  let place = start + BEFORE_D;
-  if (place + 64 < last) {
-    return holdsDestFar(place, last);
+  let pointer = start + BEFORE_D;
+  if (pointer + 64 < last) {
+    return holdsDestFar(pointer, last);
   }
-  for (; place < last; place += 16) {
-    if (isAmong(place, last)) {
+  for (; pointer < last; pointer += 16) {
+    if (holdsDest16(pointer, last)) {
       return true;
     }
   }
@@ -96,10 +96,10 @@ function holdsDest(start: usize, end: usize): bool {
 
 // Searches for traceparent in any case, using its t and p as the filter.
 function holdsParent(start: usize, end: usize): bool {
-  for (let place = start; place + PARENT_LENGTH <= end; place += 16) {
-    let mask = inline.always(maskOfLetters(place, 116, 112, 5));
+  for (let pointer = start; pointer + PARENT_LENGTH <= end; pointer += 16) {
+    let mask = inline.always(maskOfLetters(pointer, 116, 112, 5));
     while (mask != 0) {
-      const at = place + <usize>ctz(mask);
+      const at = pointer + <usize>ctz(mask);
       if (at + PARENT_LENGTH <= end && isParent(at)) {
         return true;
       }

@@ -41,11 +41,11 @@ export function addStripes(sum: Sum, start: usize, length: usize): void {
   let third = sum.third;
   let fourth = sum.fourth;
   const end = start + length;
-  for (let place = start; place < end; place += 32) {
-    first = round(first, load<u64>(place));
-    second = round(second, load<u64>(place, 8));
-    third = round(third, load<u64>(place, 16));
-    fourth = round(fourth, load<u64>(place, 24));
+  for (let pointer = start; pointer < end; pointer += 32) {
+    first = round(first, load<u64>(pointer));
+    second = round(second, load<u64>(pointer, 8));
+    third = round(third, load<u64>(pointer, 16));
+    fourth = round(fourth, load<u64>(pointer, 24));
   }
   sum.first = first;
   sum.second = second;
@@ -74,17 +74,17 @@ export function finishSum(sum: Sum, start: usize, length: usize): u64 {
   const stripes = length & ~31;
   addStripes(sum, start, stripes);
   let hash = gathered(sum) + sum.total + <u64>(length - stripes);
-  let place = start + stripes;
+  let pointer = start + stripes;
   const end = start + length;
-  for (; place + 8 <= end; place += 8) {
-    hash = rotl<u64>(hash ^ round(0, load<u64>(place)), 27) * PRIME_1 + PRIME_4;
+  for (; pointer + 8 <= end; pointer += 8) {
+    hash = rotl<u64>(hash ^ round(0, load<u64>(pointer)), 27) * PRIME_1 + PRIME_4;
   }
-  if (place + 4 <= end) {
-    hash = rotl<u64>(hash ^ (<u64>load<u32>(place) * PRIME_1), 23) * PRIME_2 + PRIME_3;
-    place += 4;
+  if (pointer + 4 <= end) {
+    hash = rotl<u64>(hash ^ (<u64>load<u32>(pointer) * PRIME_1), 23) * PRIME_2 + PRIME_3;
+    pointer += 4;
   }
-  for (; place < end; place++) {
-    hash = rotl<u64>(hash ^ (<u64>load<u8>(place) * PRIME_5), 11) * PRIME_1;
+  for (; pointer < end; pointer++) {
+    hash = rotl<u64>(hash ^ (<u64>load<u8>(pointer) * PRIME_5), 11) * PRIME_1;
   }
   hash ^= hash >> 33;
   hash *= PRIME_2;

@@ -148,7 +148,7 @@ export function bumpGeneration(account: Account, start: usize, length: usize): v
     account.generation++;
     return;
   }
-  const place =
+  const counter =
     changetype<usize>(account) + offsetof<Account>() + (generationBucket(start, length) << 2);
-  store<u32>(place, load<u32>(place) + 1);
+  store<u32>(counter, load<u32>(counter) + 1);
 }

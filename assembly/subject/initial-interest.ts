@@ -100,12 +100,12 @@ function advertiseEntries(slot: Slot, chain: u32): void {
 
 /** Advertises a trie node and the chain of `*` nodes below it, which are not in the hash table. */
 function advertiseNode(slot: Slot, account: Account, record: usize): void {
-  let place = record;
-  while (place != 0) {
-    const node = changetype<TrieNode>(place);
+  let pointer = record;
+  while (pointer != 0) {
+    const node = changetype<TrieNode>(pointer);
     advertiseList(slot, account, node.firstHere);
     advertiseList(slot, account, node.firstTail);
-    place = node.star;
+    pointer = node.star;
   }
 }
 

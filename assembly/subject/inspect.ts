@@ -345,12 +345,12 @@ function collectChain(first: u32, limit: u32): void {
 
 // Collects a trie node and the chain of `*` nodes below it, which are not in the hash table.
 function collectNode(record: usize, limit: u32): void {
-  let place = record;
-  while (place != 0) {
-    const node = changetype<TrieNode>(place);
+  let pointer = record;
+  while (pointer != 0) {
+    const node = changetype<TrieNode>(pointer);
     collectChain(node.firstHere, limit);
     collectChain(node.firstTail, limit);
-    place = node.star;
+    pointer = node.star;
   }
 }
 

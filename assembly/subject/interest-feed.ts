@@ -10,7 +10,7 @@ import { MAX_INTEREST_CHANGES } from "../memory/layout";
 import { Account } from "./account";
 import { countOf, firstOf, originOf, sourceOf } from "./interest-weight";
 import { advertiseToLinks, isAdvertised } from "./link-advertising";
-import { giveQueueName, QueueName, queueBytes } from "./queue-name";
+import { QueueName, queueBytes, releaseQueueName } from "./queue-name";
 import { Subscription } from "./subscription";
 
 /** TypeScript reads the first eight words in this order. */
@@ -48,8 +48,8 @@ class ChangeList {
   last: u32;
 }
 
-function makeList(place: usize, changes: Buckets): ChangeList {
-  const list = changetype<ChangeList>(place);
+function makeList(pointer: usize, changes: Buckets): ChangeList {
+  const list = changetype<ChangeList>(pointer);
   list.changes = changes;
   return list;
 }
@@ -209,11 +209,11 @@ export function noteDeparture(
 function freeChange(change: InterestChange): void {
   const queue = change.queueName;
   if (queue != null) {
-    giveQueueName(queue);
+    releaseQueueName(queue);
   }
   const origin = change.origin;
   if (origin != null) {
-    giveQueueName(origin);
+    releaseQueueName(origin);
   }
   free(changetype<usize>(change), offsetof<InterestChange>() + <usize>change.subjectLength);
 }

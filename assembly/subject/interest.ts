@@ -8,7 +8,7 @@ import { isFollowed, noteArrival, noteDeparture } from "./interest-feed";
 import { clearCollector, collect, collector } from "./match";
 import { freePatternSet, PatternSet } from "./permission";
 import { isKeptByPrefix } from "./prefix-match";
-import { giveQueueName, takeQueueName } from "./queue-name";
+import { releaseQueueName, takeQueueName } from "./queue-name";
 import { Extension, freeExtension, newExtension } from "./shadow";
 import {
   detachMatch,
@@ -173,7 +173,7 @@ export function insert(
   if (!isLinked) {
     const name = subscription.queue;
     if (name != null) {
-      giveQueueName(name);
+      releaseQueueName(name);
     }
     freeSubscription(subscription);
     return false;
@@ -308,8 +308,8 @@ function bumpOfNode(account: Account, record: usize, _isTail: bool): void {
     return;
   }
   const bucket = generationBucket(tokenBytes(node), node.tokenLength);
-  const place = changetype<usize>(account) + offsetof<Account>() + (bucket << 2);
-  store<u32>(place, load<u32>(place) + 1);
+  const counter = changetype<usize>(account) + offsetof<Account>() + (bucket << 2);
+  store<u32>(counter, load<u32>(counter) + 1);
 }
 
 /** Removes and frees a subscription and its shadows. */
@@ -342,7 +342,7 @@ export function removeSubscription(subscription: Subscription): void {
   }
   const name = subscription.queue;
   if (name != null) {
-    giveQueueName(name);
+    releaseQueueName(name);
   }
   account.subscriptions--;
   totals.subscriptions--;

@@ -8,7 +8,7 @@ import { append, noteAppended } from "../connection/outbox";
 import { Slot, slotAt } from "../connection/slot";
 import { Account } from "./account";
 import { SOURCE_GATEWAY } from "./interest-weight";
-import { giveQueueName, QueueName, queueBytes, takeQueueName } from "./queue-name";
+import { QueueName, queueBytes, releaseQueueName, takeQueueName } from "./queue-name";
 
 const BEGINS: u8 = 50;
 const IS_COMPLETE: u8 = 51;
@@ -30,7 +30,7 @@ export function nameIntroduction(start: usize, length: u32): void {
   const before = beginning;
   beginning = takeQueueName(start, length);
   if (before != null) {
-    giveQueueName(before);
+    releaseQueueName(before);
   }
 }
 

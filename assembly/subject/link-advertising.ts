@@ -144,7 +144,7 @@ function isExempt(slot: Slot, subject: usize, length: usize): bool {
 }
 
 /** Whether the remote side may publish to the subject, which also permits advertising interest in it. */
-export function mayAsk(slot: Slot, subject: usize, length: usize): bool {
+export function mayPeerPublish(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
     permissions == null ||
@@ -156,7 +156,7 @@ export function mayAsk(slot: Slot, subject: usize, length: usize): bool {
 /** Also allows a wildcard on a leaf node link if only part of it is permitted. The remote side sends only the permitted part. */
 function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
-  if (permissions == null || mayAsk(slot, subject, length)) {
+  if (permissions == null || mayPeerPublish(slot, subject, length)) {
     return true;
   }
   if (permissions.hasResponses != 0 && slot.kind == SOURCE_LEAF) {

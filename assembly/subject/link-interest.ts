@@ -16,7 +16,13 @@ import {
 import { isFollowed, noteDeparture } from "./interest-feed";
 import { firstOf, originCluster } from "./interest-weight";
 import { hidesAny } from "./permission";
-import { findQueueName, giveQueueName, QueueName, queueBytes, takeQueueName } from "./queue-name";
+import {
+  findQueueName,
+  QueueName,
+  queueBytes,
+  releaseQueueName,
+  takeQueueName,
+} from "./queue-name";
 import { Extension, freeExtension, newExtension } from "./shadow";
 import { nextWithSid, SUB_FILTERS_DENIED, SUB_LINK, Subscription } from "./subscription";
 import { isValidPattern } from "./trie";
@@ -107,10 +113,10 @@ export function subscribeLink(
     made = make(slot, account, subject, length, group, weight, behind);
   }
   if (group != null) {
-    giveQueueName(group);
+    releaseQueueName(group);
   }
   if (behind != null) {
-    giveQueueName(behind);
+    releaseQueueName(behind);
   }
   return made == null ? 0 : changetype<usize>(made);
 }

@@ -185,7 +185,7 @@ function sortByAge(): void {
 function mergeRuns(from: usize, to: usize, start: u32, middle: u32, end: u32): void {
   let left = start;
   let right = middle;
-  for (let place = start; place < end; place++) {
+  for (let position = start; position < end; position++) {
     let takesLeft = left < middle;
     if (takesLeft && right < end) {
       const a = changetype<Subscription>(<usize>load<u32>(from + ((<usize>left) << 2)));
@@ -193,7 +193,7 @@ function mergeRuns(from: usize, to: usize, start: u32, middle: u32, end: u32): v
       takesLeft = a.order <= b.order;
     }
     const source = takesLeft ? left++ : right++;
-    store<u32>(to + ((<usize>place) << 2), load<u32>(from + ((<usize>source) << 2)));
+    store<u32>(to + ((<usize>position) << 2), load<u32>(from + ((<usize>source) << 2)));
   }
 }
 
@@ -247,7 +247,7 @@ function compile(): usize {
   if (groups == 0) {
     copyExactly(matchItems(match), items, 4 * <usize>count);
   } else {
-    placeGroups(match, items);
+    layOutGroups(match, items);
   }
   return record;
 }
@@ -261,22 +261,22 @@ function copyExactly(target: usize, source: usize, length: usize): void {
 }
 
 // Arranges the subscriptions by queue group with a stable counting sort.
-function placeGroups(match: Match, items: usize): void {
+function layOutGroups(match: Match, items: usize): void {
   const table = matchGroups(match);
   memory.fill(table, 0, 8 * <usize>match.groups);
   for (let index: u32 = 0; index < match.total; index++) {
     const name = changetype<Subscription>(<usize>load<u32>(items + ((<usize>index) << 2))).queue;
     if (name != null) {
-      const place = table + ((<usize>name.group) << 3) + 4;
-      store<u32>(place, load<u32>(place) + 1);
+      const groupEntry = table + ((<usize>name.group) << 3) + 4;
+      store<u32>(groupEntry, load<u32>(groupEntry) + 1);
     }
   }
   let start = match.plain;
   for (let group: u32 = 0; group < match.groups; group++) {
-    const place = table + ((<usize>group) << 3);
-    store<u32>(place, start);
-    start += load<u32>(place, 4);
-    store<u32>(place + 4, 0);
+    const groupEntry = table + ((<usize>group) << 3);
+    store<u32>(groupEntry, start);
+    start += load<u32>(groupEntry, 4);
+    store<u32>(groupEntry + 4, 0);
   }
   let plain: u32 = 0;
   const target = matchItems(match);
@@ -287,9 +287,9 @@ function placeGroups(match: Match, items: usize): void {
       store<u32>(target + ((<usize>plain) << 2), record);
       plain++;
     } else {
-      const place = table + ((<usize>name.group) << 3);
-      const member = load<u32>(place) + load<u32>(place, 4);
-      store<u32>(place + 4, load<u32>(place, 4) + 1);
+      const groupEntry = table + ((<usize>name.group) << 3);
+      const member = load<u32>(groupEntry) + load<u32>(groupEntry, 4);
+      store<u32>(groupEntry + 4, load<u32>(groupEntry, 4) + 1);
       store<u32>(target + ((<usize>member) << 2), record);
     }
   }
@@ -319,9 +319,9 @@ function bucketGeneration(account: Account, bucket: u8): u32 {
 
 // Whether the doorkeeper has seen this subject hash before. If not, it is recorded.
 function isKnown(hash: u32): bool {
-  const place = doorkeeperBase + <usize>((hash & (DOORKEEPER_BITS - 1)) >> 3);
+  const pointer = doorkeeperBase + <usize>((hash & (DOORKEEPER_BITS - 1)) >> 3);
   const bit: u8 = 1 << (<u8>(hash & 7));
-  const bits = load<u8>(place);
+  const bits = load<u8>(pointer);
   if (bits & bit) {
     return true;
   }
@@ -329,7 +329,7 @@ function isKnown(hash: u32): bool {
     doorkeeperCount = 0;
     memory.fill(doorkeeperBase, 0, DOORKEEPER_BITS / 8);
   }
-  store<u8>(place, load<u8>(place) | bit);
+  store<u8>(pointer, load<u8>(pointer) | bit);
   return false;
 }
 

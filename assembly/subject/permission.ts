@@ -151,8 +151,8 @@ function endOfTokens(start: usize, end: usize, count: u32): usize {
 
 function countTokens(start: usize, end: usize): u32 {
   let count: u32 = 1;
-  for (let place = start; place < end; place++) {
-    count += load<u8>(place) == DOT ? 1 : 0;
+  for (let pointer = start; pointer < end; pointer++) {
+    count += load<u8>(pointer) == DOT ? 1 : 0;
   }
   return count;
 }

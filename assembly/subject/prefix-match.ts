@@ -29,7 +29,7 @@ class PrefixMatch {
   // 16: then the prefix, including its last dot
 }
 
-const places: usize = memory.data(64 * 120);
+const cacheEntries: usize = memory.data(64 * 120);
 
 if (
   <usize>CAPACITY * ENTRY_BYTES != 64 * 120 ||
@@ -51,15 +51,15 @@ export function isAcknowledgement(start: usize, length: usize): bool {
 function sharedLength(start: usize, length: usize): usize {
   let left: u32 = isAcknowledgement(start, length) ? ACK_TOKENS : 1;
   let behind = DOT;
-  for (let place = start + length; place > start; place--) {
-    const byte = load<u8>(place - 1);
+  for (let pointer = start + length; pointer > start; pointer--) {
+    const byte = load<u8>(pointer - 1);
     if (byte == DOT) {
       if (behind == DOT) {
         return 0;
       }
       left--;
       if (left == 0) {
-        return place - start;
+        return pointer - start;
       }
     }
     behind = byte;
@@ -68,13 +68,13 @@ function sharedLength(start: usize, length: usize): usize {
 }
 
 function generationOfBucket(account: Account, bucket: u16): u32 {
-  const place = changetype<usize>(account) + offsetof<Account>() + ((<usize>bucket) << 2);
-  return account.generation + load<u32>(place);
+  const counter = changetype<usize>(account) + offsetof<Account>() + ((<usize>bucket) << 2);
+  return account.generation + load<u32>(counter);
 }
 
-function placeOf(account: Account, start: usize, length: usize): PrefixMatch {
+function cacheEntryOf(account: Account, start: usize, length: usize): PrefixMatch {
   const hash = hashBytes(start, length, account.id);
-  return changetype<PrefixMatch>(places + ENTRY_BYTES * <usize>(hash & (CAPACITY - 1)));
+  return changetype<PrefixMatch>(cacheEntries + ENTRY_BYTES * <usize>(hash & (CAPACITY - 1)));
 }
 
 /** Returns the cached match for a subject without an entry in the subject table, or 0 on a miss. */
@@ -83,7 +83,7 @@ export function matchOfPrefix(account: Account, start: usize, length: usize): us
   if (prefix == 0 || prefix > MAX_PREFIX_BYTES) {
     return 0;
   }
-  const known = placeOf(account, start, prefix);
+  const known = cacheEntryOf(account, start, prefix);
   return known.match != 0 &&
     <usize>known.length == prefix &&
     known.accountId == account.id &&
@@ -109,7 +109,7 @@ export function rememberPrefix(
   if (prefix == 0 || prefix > MAX_PREFIX_BYTES || match.bytes > MAX_MATCH_BYTES || depends) {
     return;
   }
-  const known = placeOf(account, start, prefix);
+  const known = cacheEntryOf(account, start, prefix);
   if (known.match != 0) {
     free(known.match, changetype<Match>(<usize>known.match).bytes);
   }

@@ -83,7 +83,7 @@ export function accountNamed(start: usize, length: usize): Account | null {
   return name == null ? null : name.account;
 }
 
-export function giveQueueName(name: QueueName): void {
+export function releaseQueueName(name: QueueName): void {
   if (--name.users > 0) {
     return;
   }

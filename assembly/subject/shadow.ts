@@ -2,7 +2,7 @@
 // accounts (stream imports), the template that transforms the delivered subject, and a per-subscription deny list.
 
 import { alloc, free } from "../memory/arena";
-import { giveQueueName, QueueName } from "./queue-name";
+import { QueueName, releaseQueueName } from "./queue-name";
 import { STAR, TAIL, tokenEnd } from "./trie";
 
 @unmanaged
@@ -40,7 +40,7 @@ export function newExtension(): Extension | null {
 export function freeExtension(extension: Extension): void {
   const cluster = extension.cluster;
   if (cluster != null) {
-    giveQueueName(cluster);
+    releaseQueueName(cluster);
   }
   if (extension.show != 0) {
     free(extension.show, extension.showBytes);
@@ -82,11 +82,11 @@ function placeholder(token: usize, stop: usize): u32 {
     return 0;
   }
   let number: u32 = 0;
-  for (let place = token + 1; place < stop; place++) {
-    if (!isDigit(load<u8>(place))) {
+  for (let pointer = token + 1; pointer < stop; pointer++) {
+    if (!isDigit(load<u8>(pointer))) {
       return 0;
     }
-    number = number * 10 + load<u8>(place) - 48;
+    number = number * 10 + load<u8>(pointer) - 48;
   }
   return number;
 }
@@ -147,13 +147,13 @@ function tokenAt(subject: usize, end: usize, wanted: u32): usize {
   return token;
 }
 
-/** Returns the length that `writeShown` would write. */
-export function shownLengthOf(extension: Extension, subject: usize, length: usize): u64 {
+/** Returns the length that `writeDisplaySubject` would write. */
+export function displayLengthOf(extension: Extension, subject: usize, length: usize): u64 {
   return applyTemplate(extension, subject, length, 0);
 }
 
 /** Writes the transformed subject and returns its length. */
-export function writeShown(
+export function writeDisplaySubject(
   extension: Extension,
   subject: usize,
   length: usize,

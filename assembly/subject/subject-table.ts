@@ -23,7 +23,7 @@ export class SubjectEntry {
   match: u32;
   generation: u32;
   // 32: the position in the ring plus one, or 0 if the entry is not in it
-  ringPlace: u32;
+  ringPosition: u32;
   spare: u32;
   // then the subject
 }
@@ -151,9 +151,9 @@ export function dropMatch(entry: SubjectEntry): void {
 /** Removes the entry from the ring and frees its match. */
 function uncache(entry: SubjectEntry): void {
   dropMatch(entry);
-  if (entry.ringPlace != 0) {
-    store<u32>(cacheRingBase + ((<usize>(entry.ringPlace - 1)) << 2), 0);
-    entry.ringPlace = 0;
+  if (entry.ringPosition != 0) {
+    store<u32>(cacheRingBase + ((<usize>(entry.ringPosition - 1)) << 2), 0);
+    entry.ringPosition = 0;
     cachedEntries--;
   }
 }
@@ -166,20 +166,20 @@ export function dropEntry(entry: SubjectEntry): void {
 }
 
 // Advances the clock hand to a position that is empty or was not used since the last pass, and frees it. Never evicts `kept`.
-function freePlace(kept: SubjectEntry): u32 {
+function freeRingPosition(kept: SubjectEntry): u32 {
   while (true) {
-    const place = ringHand;
+    const position = ringHand;
     ringHand = (ringHand + 1) & (CACHE_CAPACITY - 1);
-    const record: usize = load<u32>(cacheRingBase + ((<usize>place) << 2));
+    const record: usize = load<u32>(cacheRingBase + ((<usize>position) << 2));
     if (record == 0) {
-      return place;
+      return position;
     }
     const entry = changetype<SubjectEntry>(record);
     if (entry.isUsed || entry == kept) {
       entry.isUsed = 0;
     } else {
       evict(entry);
-      return place;
+      return position;
     }
   }
 }
@@ -199,21 +199,21 @@ export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): v
   entry.isUsed = 1;
   match.entry = <u32>changetype<usize>(entry);
   cachedBytes += match.bytes;
-  if (entry.ringPlace == 0) {
-    const place = freePlace(entry);
-    store<u32>(cacheRingBase + ((<usize>place) << 2), <u32>changetype<usize>(entry));
-    entry.ringPlace = place + 1;
+  if (entry.ringPosition == 0) {
+    const position = freeRingPosition(entry);
+    store<u32>(cacheRingBase + ((<usize>position) << 2), <u32>changetype<usize>(entry));
+    entry.ringPosition = position + 1;
     cachedEntries++;
   }
   while (cachedBytes > MAX_CACHE_BYTES && cachedEntries > 1) {
-    freePlace(entry);
+    freeRingPosition(entry);
   }
 }
 
 /** Drops all cached entries of an account that has no subscriptions left, so that it can be closed. */
 export function dropCachedOf(account: Account): void {
-  for (let place: u32 = 0; place < CACHE_CAPACITY && cachedEntries > 0; place++) {
-    const record: usize = load<u32>(cacheRingBase + ((<usize>place) << 2));
+  for (let position: u32 = 0; position < CACHE_CAPACITY && cachedEntries > 0; position++) {
+    const record: usize = load<u32>(cacheRingBase + ((<usize>position) << 2));
     if (record != 0 && changetype<SubjectEntry>(record).account == account) {
       dropEntry(changetype<SubjectEntry>(record));
     }

@@ -173,11 +173,11 @@ export function linkSid(slot: Slot, subscription: Subscription): void {
 
 export function unlinkSid(slot: Slot, subscription: Subscription): void {
   const address = <u32>changetype<usize>(subscription);
-  let place = headOf(sids, sidHash(slot, sidBytes(subscription), subscription.sidLength));
-  while (load<u32>(place) != address) {
-    place = <usize>load<u32>(place) + offsetof<Subscription>("nextOfSid");
+  let pointer = headOf(sids, sidHash(slot, sidBytes(subscription), subscription.sidLength));
+  while (load<u32>(pointer) != address) {
+    pointer = <usize>load<u32>(pointer) + offsetof<Subscription>("nextOfSid");
   }
-  store<u32>(place, subscription.nextOfSid);
+  store<u32>(pointer, subscription.nextOfSid);
   sids.count--;
 }
 

@@ -66,20 +66,20 @@ export function newTrie(owner: usize): usize {
 
 /** End of the token that begins at `start`. */
 export function tokenEnd(start: usize, end: usize): usize {
-  let place = start;
-  while (place < end && load<u8>(place) != DOT) {
-    place++;
+  let pointer = start;
+  while (pointer < end && load<u8>(pointer) != DOT) {
+    pointer++;
   }
-  return place;
+  return pointer;
 }
 
 /** Returns the start of the token that ends at `stop`, in the subject that begins at `start`. */
 export function tokenStart(start: usize, stop: usize): usize {
-  let place = stop;
-  while (place > start && load<u8>(place - 1) != DOT) {
-    place--;
+  let pointer = stop;
+  while (pointer > start && load<u8>(pointer - 1) != DOT) {
+    pointer--;
   }
-  return place;
+  return pointer;
 }
 
 export function parentOf(node: TrieNode): TrieNode {
@@ -215,13 +215,13 @@ export function writePattern(record: usize, target: usize): usize {
   for (let node = changetype<TrieNode>(record); node.parent != 0; node = parentOf(node)) {
     length += <usize>node.tokenLength + <usize>(length > 0);
   }
-  let place = target + length;
+  let pointer = target + length;
   for (let node = changetype<TrieNode>(record); node.parent != 0; node = parentOf(node)) {
-    place -= node.tokenLength;
-    memory.copy(place, tokenBytes(node), node.tokenLength);
-    if (place > target) {
-      place--;
-      store<u8>(place, DOT);
+    pointer -= node.tokenLength;
+    memory.copy(pointer, tokenBytes(node), node.tokenLength);
+    if (pointer > target) {
+      pointer--;
+      store<u8>(pointer, DOT);
     }
   }
   return length;

@@ -25,7 +25,7 @@ export class PassingMessage {
   readonly #subjects: ByteTextCache = new ByteTextCache();
   #row = 0;
   #subject: string | null = null;
-  #isShown = false;
+  #isSubjectOverridden = false;
   #reply: string | null = null;
 
   constructor(rows: HandoffRows) {
@@ -35,7 +35,7 @@ export class PassingMessage {
   /** Only the router may call this. */
   moveTo(row: number): void {
     this.#row = row;
-    this.#isShown = false;
+    this.#isSubjectOverridden = false;
     this.#subject = null;
     this.#reply = null;
   }
@@ -46,9 +46,9 @@ export class PassingMessage {
   }
 
   /** Overrides `subject` for this delivery of an imported message. The row's bytes keep the published subject. */
-  showAs(subject: string): void {
+  overrideSubject(subject: string): void {
     this.#subject = subject;
-    this.#isShown = true;
+    this.#isSubjectOverridden = true;
   }
 
   /** The published subject of any row. */
@@ -61,9 +61,9 @@ export class PassingMessage {
     return this.#subjects.at(this.rows.bytes, start, length);
   }
 
-  /** Whether `showAs` overrode the subject for this delivery. */
-  get isShown(): boolean {
-    return this.#isShown;
+  /** Whether `overrideSubject` was called for this delivery. */
+  get isSubjectOverridden(): boolean {
+    return this.#isSubjectOverridden;
   }
 
   /** The row number, as needed by fabric.forward. */
@@ -105,11 +105,11 @@ export class PassingMessage {
   }
 
   /** The subject that an internal sender chose to show to receivers, or else `subject`. */
-  get shownSubject(): string {
-    const length = this.rows.shownLength(this.#row);
+  get displaySubject(): string {
+    const length = this.rows.displayLength(this.#row);
     return length === 0
       ? this.subject
-      : byteTextAt(this.rows.bytes, this.rows.shownStart(this.#row), length);
+      : byteTextAt(this.rows.bytes, this.rows.displayStart(this.#row), length);
   }
 
   // --- the same fields as ranges of `bytes`, for receivers that avoid creating strings

@@ -156,8 +156,8 @@ export interface HandoffRows {
   bodyStart(row: number): number;
   bodyLength(row: number): number;
   /** The subject that clients see instead of the matched one; a length of 0 means none. */
-  shownStart(row: number): number;
-  shownLength(row: number): number;
+  displayStart(row: number): number;
+  displayLength(row: number): number;
   /**
    * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong to the same subscription, have at most
    * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). All or
@@ -665,7 +665,7 @@ export interface Fabric {
   openAnswers(account: AccountIndex, onLeft: () => void): Answers;
   /**
    * Republishes a row's message in another account or under another subject, using its headers and body in place and keeping its
-   * shown subject. `headers`, if given, replaces the header block (empty removes it). Shadows do not receive the message, because
+   * display subject. `headers`, if given, replaces the header block (empty removes it). Shadows do not receive the message, because
    * stream imports do not pass on what came through a service import. `via` is the connection that a request arrived on; if that
    * is a hub, the request does not return there.
    */

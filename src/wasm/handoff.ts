@@ -97,11 +97,11 @@ export class WasmRows implements HandoffRows {
     return this.#word(row, 11);
   }
 
-  shownStart(row: number): number {
+  displayStart(row: number): number {
     return this.#word(row, 12);
   }
 
-  shownLength(row: number): number {
+  displayLength(row: number): number {
     return this.#word(row, 13);
   }
 

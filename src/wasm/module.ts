@@ -117,7 +117,7 @@ export interface FabricExports {
     account: number,
     parts: number,
     subjectLength: number,
-    shownLength: number,
+    displayLength: number,
     replyLength: number,
     headerLength: number,
     bodyLength: number,

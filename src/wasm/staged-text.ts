@@ -80,8 +80,10 @@ export class Stage {
   /** Stages the parts of an outgoing message contiguously, with space for a final CRLF. Outboxes borrow a large payload. */
   outgoing(message: OutgoingMessage): number {
     const { toLength, subjectLength, replyLength, headerLength, bodyLength } = message;
-    const shownLength = subjectLength + headerLength + bodyLength;
-    const start = allocated(this.#exports.stageLendable(toLength + replyLength + shownLength + 2));
+    const contentLength = subjectLength + headerLength + bodyLength;
+    const start = allocated(
+      this.#exports.stageLendable(toLength + replyLength + contentLength + 2),
+    );
     let offset = start;
     if (isReplyAdjacent(message)) {
       this.copy(offset, message.toBytes, message.toStart, toLength + replyLength);
@@ -91,7 +93,7 @@ export class Stage {
     }
     offset += toLength + replyLength;
     if (isOnePiece(message)) {
-      this.copy(offset, message.subjectBytes, message.subjectStart, shownLength);
+      this.copy(offset, message.subjectBytes, message.subjectStart, contentLength);
       return start;
     }
     this.copy(offset, message.subjectBytes, message.subjectStart, subjectLength);

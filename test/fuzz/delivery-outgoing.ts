@@ -7,7 +7,7 @@ import { bytes } from "../contract/fabric/fabric-stage.ts";
 
 export function outgoing(
   to: string,
-  shown: string,
+  displaySubject: string,
   reply: string,
   headers: Uint8Array,
   body: Uint8Array,
@@ -16,16 +16,16 @@ export function outgoing(
   message.toBytes = bytes(`x${to}`);
   message.toStart = 1;
   message.toLength = to.length;
-  message.subjectBytes = bytes(`xy${shown}z`);
+  message.subjectBytes = bytes(`xy${displaySubject}z`);
   message.subjectStart = 2;
-  message.subjectLength = shown.length;
+  message.subjectLength = displaySubject.length;
   message.replyBytes = bytes(reply);
   message.replyLength = reply.length;
   message.headerBytes = headers;
   message.headerLength = headers.length;
   message.bodyBytes = body;
   message.bodyLength = body.length;
-  if ((body.length + shown.length) % 2 === 0) {
+  if ((body.length + displaySubject.length) % 2 === 0) {
     layInOnePiece(message);
   }
   if ((body.length + reply.length) % 3 === 0) {

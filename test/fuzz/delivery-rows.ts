@@ -62,7 +62,7 @@ export class DeliveryRows {
     const reply = part(rows.replyStart(index), rows.replyLength(index));
     const headers = part(rows.headerStart(index), rows.headerLength(index));
     const body = part(rows.bodyStart(index), rows.bodyLength(index));
-    const shown = part(rows.shownStart(index), rows.shownLength(index));
+    const displaySubject = part(rows.displayStart(index), rows.displayLength(index));
     const [receiver, origin] = [rows.receiver(index), rows.origin(index)];
     const account = rows.account(index);
     const isKnown = this.receivers.get(receiver) === rows.subscription(index);
@@ -71,7 +71,9 @@ export class DeliveryRows {
       accountName: this.#transcript.accountName(account),
     };
     const names = `${receiver} ${isKnown} ${slotName} ${accountName}`;
-    this.#transcript.note(`row ${names} [${subject}] [${reply}] [${headers}] [${body}] [${shown}]`);
+    this.#transcript.note(
+      `row ${names} [${subject}] [${reply}] [${headers}] [${body}] [${displaySubject}]`,
+    );
     this.#transcript.note(
       `${rows.plainRows(index, 50, 1000)} plain, ${rows.plainRows(index, 500, 2)} of two`,
     );

@@ -340,8 +340,8 @@ export class DeliveryRunner {
     const account = this.#transcript.account(step.account);
     const origin = this.#transcript.players.get(step.client)?.slot ?? noSlot;
     const [headers, body] = [bytes(step.headers), bytes(step.body)];
-    if (step.shown !== undefined) {
-      const message = outgoing(subject, step.shown, reply, headers, body);
+    if (step.displaySubject !== undefined) {
+      const message = outgoing(subject, step.displaySubject, reply, headers, body);
       this.#transcript.note(`delivery reached ${this.#fabric.deliver(account, message)}`);
       return;
     }

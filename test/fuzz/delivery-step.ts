@@ -69,7 +69,7 @@ export type Step =
       readonly headers: string;
       readonly body: string;
       /** If set, the message is delivered rather than published, and subscribers see this subject. "" shows the real subject. */
-      readonly shown?: string;
+      readonly displaySubject?: string;
     }
   | {
       readonly kind: "noResponders";
@@ -145,7 +145,7 @@ function publishStep(dice: Dice): Step {
     reply: replySubject(dice),
     headers: dice.onceIn(3) ? headerBlock(dice) : "",
     body: body(dice),
-    ...(dice.onceIn(3) ? { shown: dice.onceIn(3) ? "" : literalSubject(dice) } : {}),
+    ...(dice.onceIn(3) ? { displaySubject: dice.onceIn(3) ? "" : literalSubject(dice) } : {}),
   };
 }
 

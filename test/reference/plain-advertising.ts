@@ -246,7 +246,7 @@ export class PlainAdvertising {
     const mayAskPart =
       (isOfLeaf(link) && isPattern && permissions?.allowsPartOf(subject)) ||
       (link.kind === linkKind.leaf && permissions?.spec.responses);
-    if (!mayAsk(this.#state, slot, link, subject) && !mayAskPart) {
+    if (!mayPeerPublish(this.#state, slot, link, subject) && !mayAskPart) {
       return;
     }
     const { mappedSubjects } = this.#state.account(account);
@@ -285,7 +285,7 @@ export function isOfLeaf({ kind }: LinkOptions): boolean {
 }
 
 /** Whether interest in the subject may be advertised, which is the case if the peer may publish to it. */
-export function mayAsk(
+export function mayPeerPublish(
   state: PlainState,
   slot: PlainSlot,
   link: LinkOptions,

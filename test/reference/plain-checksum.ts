@@ -17,13 +17,13 @@ const merge = (accumulator: bigint, value: bigint): bigint =>
 
 export function plainChecksum(bytes: Uint8Array): bigint {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  let place = 0;
+  let position = 0;
   let hash = prime5;
   if (bytes.length >= 32) {
     const lanes = [cut(prime1 + prime2), prime2, 0n, cut(-prime1)];
-    for (; place + 32 <= bytes.length; place += 32) {
+    for (; position + 32 <= bytes.length; position += 32) {
       lanes.forEach((lane, index) => {
-        lanes[index] = round(lane, view.getBigUint64(place + index * 8, true));
+        lanes[index] = round(lane, view.getBigUint64(position + index * 8, true));
       });
     }
     const turns = [1n, 7n, 12n, 18n];
@@ -31,17 +31,17 @@ export function plainChecksum(bytes: Uint8Array): bigint {
     hash = lanes.reduce(merge, hash);
   }
   hash = cut(hash + BigInt(bytes.length));
-  for (; place + 8 <= bytes.length; place += 8) {
-    hash ^= round(0n, view.getBigUint64(place, true));
+  for (; position + 8 <= bytes.length; position += 8) {
+    hash ^= round(0n, view.getBigUint64(position, true));
     hash = cut(rotate(hash, 27n) * prime1 + prime4);
   }
-  if (place + 4 <= bytes.length) {
-    hash ^= cut(BigInt(view.getUint32(place, true)) * prime1);
+  if (position + 4 <= bytes.length) {
+    hash ^= cut(BigInt(view.getUint32(position, true)) * prime1);
     hash = cut(rotate(hash, 23n) * prime2 + prime3);
-    place += 4;
+    position += 4;
   }
-  for (; place < bytes.length; place++) {
-    hash ^= cut(BigInt(view.getUint8(place)) * prime5);
+  for (; position < bytes.length; position++) {
+    hash ^= cut(BigInt(view.getUint8(position)) * prime5);
     hash = cut(rotate(hash, 11n) * prime1);
   }
   hash = cut((hash ^ (hash >> 33n)) * prime2);

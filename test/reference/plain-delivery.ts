@@ -3,7 +3,7 @@
 
 import { holdRole } from "../../src/base/holds.ts";
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
-import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
+import { displaySubjectOf, type PlainSubscription, primaryOf } from "./plain-interest.ts";
 import {
   fromHere,
   LinkDelivery,
@@ -102,7 +102,7 @@ function offer(
   if (subscription.isRemoved || (message.skipsShadows === true && subscription.primary !== null)) {
     return false;
   }
-  const subject = shownSubject(subscription, message.subject);
+  const subject = displaySubjectOf(subscription, message.subject);
   if (subscription.receiver !== null) {
     primaryOf(subscription).delivered += 1;
     state.rows.add({
@@ -127,14 +127,14 @@ function offer(
   if (state.refusesFrames(slot)) {
     return false;
   }
-  const seen = message.shown ?? subject;
+  const seen = message.displaySubject ?? subject;
   if (primaryOf(subscription).handedTo === undefined) {
     writeFrame(state, slot, message, seen, subscription.sid);
   } else {
     handOver(
       state,
       slot,
-      subscription.show === null ? message : { ...message, shown: seen },
+      subscription.show === null ? message : { ...message, displaySubject: seen },
       primaryOf(subscription),
     );
   }

@@ -57,7 +57,10 @@ import { Counters, type Message, PlainAccount, PlainSlot, PlainState } from "./p
 import { storedReplyOf } from "./plain-stored-reply.ts";
 import { isSubscribable } from "./plain-subject.ts";
 
-type Address = Pick<Message, "account" | "origin" | "subject" | "reply" | "skipsShadows" | "shown">;
+type Address = Pick<
+  Message,
+  "account" | "origin" | "subject" | "reply" | "skipsShadows" | "displaySubject"
+>;
 
 export class PlainFabric implements Fabric {
   readonly #state: PlainState;
@@ -471,12 +474,12 @@ export class PlainFabric implements Fabric {
     const text = (from: Uint8Array, start: number, length: number): string =>
       textOf(from.subarray(start, start + length));
     const subject = text(message.toBytes, message.toStart, message.toLength);
-    const shown = text(message.subjectBytes, message.subjectStart, message.subjectLength);
+    const displaySubject = text(message.subjectBytes, message.subjectStart, message.subjectLength);
     const reply = text(message.replyBytes, message.replyStart, message.replyLength);
     const headers = text(message.headerBytes, message.headerStart, message.headerLength);
     const body = text(message.bodyBytes, message.bodyStart, message.bodyLength);
-    const isShown = shown === "" ? {} : { shown };
-    return this.#deliver({ account, origin: noSlot, subject, reply, ...isShown }, headers, body);
+    const display = displaySubject === "" ? {} : { displaySubject };
+    return this.#deliver({ account, origin: noSlot, subject, reply, ...display }, headers, body);
   }
 
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number {
@@ -510,9 +513,11 @@ export class PlainFabric implements Fabric {
   ): number {
     const original = this.#state.rows.row(row);
     const block = headers === undefined ? original.headers : textOf(headers);
-    const isShown =
-      headers === undefined && original.shown !== undefined ? { shown: original.shown } : {};
-    const address = { account, origin, subject, reply, skipsShadows: true, ...isShown };
+    const display =
+      headers === undefined && original.displaySubject !== undefined
+        ? { displaySubject: original.displaySubject }
+        : {};
+    const address = { account, origin, subject, reply, skipsShadows: true, ...display };
     const link = this.#state.slots.get(via)?.link;
     const from =
       link?.kind === linkKind.hub

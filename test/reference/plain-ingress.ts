@@ -16,7 +16,7 @@ import {
 } from "../../src/wasm/fabric.ts";
 import { isOfLeaf } from "./plain-advertising.ts";
 import { deliver } from "./plain-delivery.ts";
-import { claimsRequester, mayCome } from "./plain-link-answers.ts";
+import { claimsRequester, mayAccept } from "./plain-link-answers.ts";
 import {
   type ParsedInterest,
   type RoutedMessage,
@@ -148,7 +148,7 @@ export class PlainIngress {
         return this.#takeLinkLine(slot, link, op);
       case "message":
         slot.input = slot.input.slice(op.length);
-        if (!mayCome(this.#state, slot, link, op.message.subject)) {
+        if (!mayAccept(this.#state, slot, link, op.message.subject)) {
           return this.#report({ kind: opKind.publishDenied, subject: op.message.subject });
         }
         if (this.#wantsTrace(slot, link, op.message)) {

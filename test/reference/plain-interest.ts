@@ -73,7 +73,7 @@ export function primaryOf(subscription: PlainSubscription): PlainSubscription {
 }
 
 /** Returns the subject that the subscriber sees. */
-export function shownSubject(subscription: PlainSubscription, published: string): string {
+export function displaySubjectOf(subscription: PlainSubscription, published: string): string {
   if (subscription.show === null) {
     return published;
   }
@@ -138,9 +138,9 @@ export class PlainInterest {
       this.remove(shadow);
     }
     const siblings = subscription.primary?.shadows;
-    const place = siblings?.indexOf(subscription) ?? -1;
-    if (place >= 0) {
-      siblings?.splice(place, 1);
+    const position = siblings?.indexOf(subscription) ?? -1;
+    if (position >= 0) {
+      siblings?.splice(position, 1);
     }
   }
 

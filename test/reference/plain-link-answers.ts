@@ -2,7 +2,7 @@
 // would deny them.
 
 import { type LinkOptions, linkKind } from "../../src/wasm/fabric.ts";
-import { mayAsk } from "./plain-advertising.ts";
+import { mayPeerPublish } from "./plain-advertising.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
@@ -32,19 +32,19 @@ export function claimsRequester(
 }
 
 /** Whether the link may send this server a message on the subject. */
-export function mayCome(
+export function mayAccept(
   state: PlainState,
   slot: PlainSlot,
   link: LinkOptions,
   subject: string,
 ): boolean {
   if (link.kind !== linkKind.leaf) {
-    return mayAsk(state, slot, link, subject);
+    return mayPeerPublish(state, slot, link, subject);
   }
   const judged = barest(subject);
   const responses = state.permissionsOf(slot)?.spec.responses ?? null;
   return (
-    mayAsk(state, slot, link, judged) ||
+    mayPeerPublish(state, slot, link, judged) ||
     (responses !== null && slot.replies.use(judged, state.now, responses))
   );
 }
@@ -85,7 +85,7 @@ export function noteSent(
     if (permissions.deniesDelivery(bare(subject))) {
       slot.replies.use(bare(subject), state.now, responses);
     }
-  } else if (reply !== "" && !mayAsk(state, slot, link, bare(reply))) {
+  } else if (reply !== "" && !mayPeerPublish(state, slot, link, bare(reply))) {
     slot.replies.remember(bare(reply), state.now);
   }
 }

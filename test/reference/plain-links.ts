@@ -23,10 +23,10 @@ import { checkedText, textOf } from "./plain-bytes.ts";
 import { HeldMessage, heldKeysIn, isHoldName } from "./plain-held-message.ts";
 import {
   detailOf,
+  displaySubjectOf,
   isLeafShadow,
   type PlainSubscription,
   primaryOf,
-  shownSubject,
 } from "./plain-interest.ts";
 import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
@@ -124,7 +124,7 @@ export class LinkDelivery {
 
   /** The message as the link of this subscription receives it. */
   #messageFor(one: PlainSubscription): Message {
-    return { ...this.#message, subject: shownSubject(one, this.#message.subject) };
+    return { ...this.#message, subject: displaySubjectOf(one, this.#message.subject) };
   }
 
   /** Returns the number of receivers and links that got the message. */
@@ -227,7 +227,7 @@ export class LinkDelivery {
     return link;
   }
 
-  #goesBack(one: PlainSubscription): boolean {
+  #returnsToOrigin(one: PlainSubscription): boolean {
     const { cluster } = this.#from;
     return (
       cluster !== "" &&
@@ -262,7 +262,7 @@ export class LinkDelivery {
       (!this.#held.isReleased ||
         (this.#held.namesFor(this.#link(one)).length > 0 && this.#from.isLocal !== true)) &&
       one.slot !== this.#message.origin &&
-      !this.#goesBack(one) &&
+      !this.#returnsToOrigin(one) &&
       !isDenied &&
       !this.#hasOwnCopy(this.#link(one)) &&
       !(this.#link(one).isIsolated === true && one.primary === null && this.#isOfLeaf) &&
@@ -287,7 +287,7 @@ export class LinkDelivery {
     }
     if (this.#from.kind === route && kind === route) {
       const choice = this.#link(one).isNatsServer === true ? 7 : 3;
-      return this.#goesBack(one) ? 0 : choice;
+      return this.#returnsToOrigin(one) ? 0 : choice;
     }
     if (!this.#mayHave(one)) {
       return 0;
@@ -435,12 +435,12 @@ export class LinkDelivery {
   }
 
   #replyFor(link: LinkOptions | null): string {
-    const { reply, shown = "", wrap = "" } = this.#message;
+    const { reply, displaySubject = "", wrap = "" } = this.#message;
     if (reply === "") {
       return "";
     }
     const isWrapped = this.#message.isWrapped === true || link?.kind === gateway;
-    return `${isWrapped ? wrap : ""}${reply}${shown === "" ? "" : `@${shown}`}`;
+    return `${isWrapped ? wrap : ""}${reply}${displaySubject === "" ? "" : `@${displaySubject}`}`;
   }
 
   #frame(
@@ -533,9 +533,9 @@ function takeWrapped(
 }
 
 /** Splits an acknowledgement subject at `@`. The part after it is the subject that clients see. */
-function splitReply(reply: string): Pick<Message, "reply" | "shown"> {
+function splitReply(reply: string): Pick<Message, "reply" | "displaySubject"> {
   const found = /^(\$JS\.ACK\.(?:[^.]*\.){6}.*?)@(.+)$/s.exec(reply);
-  return found === null ? { reply } : { reply: found[1] ?? "", shown: found[2] ?? "" };
+  return found === null ? { reply } : { reply: found[1] ?? "", displaySubject: found[2] ?? "" };
 }
 
 export class PlainLinks implements Links {

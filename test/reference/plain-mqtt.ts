@@ -82,9 +82,12 @@ export class PlainMqttPackets implements MqttPackets {
 
 /** Returns the packet for this slot, or null if the message must become a row. */
 export function packetFor(state: PlainState, slot: PlainSlot, message: Message): string | null {
-  const { subject, reply, headers, body, shown = "" } = message;
+  const { subject, reply, headers, body, displaySubject = "" } = message;
   const isCommon =
-    isCommonText(subject) && reply === "" && shown === "" && ["", plainHeader].includes(headers);
+    isCommonText(subject) &&
+    reply === "" &&
+    displaySubject === "" &&
+    ["", plainHeader].includes(headers);
   const topic = isCommon ? topicOfSubject(subject) : null;
   const takesPackets =
     slot.mqttVersion !== 0 && slot.index !== message.origin && !state.handedSlots.has(slot.index);

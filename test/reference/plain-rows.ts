@@ -21,7 +21,7 @@ export interface PlainRow {
   readonly headers: string;
   readonly body: string;
   /** The subject that external subscribers see instead of the real one. */
-  readonly shown?: string;
+  readonly displaySubject?: string;
 }
 
 const idLine = /\nNats-Msg-Id: ([^ \n][^\n]*)\r(?=\n)/d;
@@ -48,7 +48,9 @@ export class PlainRows implements HandoffRows {
   }
 
   add(row: PlainRow): void {
-    const added = bytesOf(row.subject + row.reply + row.headers + row.body + (row.shown ?? ""));
+    const added = bytesOf(
+      row.subject + row.reply + row.headers + row.body + (row.displaySubject ?? ""),
+    );
     const end = this.#length + added.length;
     if (end > this.#bytes.length) {
       const grown = new Uint8Array(end * 2);
@@ -119,12 +121,12 @@ export class PlainRows implements HandoffRows {
     return this.row(row).body.length;
   }
 
-  shownStart(row: number): number {
+  displayStart(row: number): number {
     return this.bodyStart(row) + this.bodyLength(row);
   }
 
-  shownLength(row: number): number {
-    return this.row(row).shown?.length ?? 0;
+  displayLength(row: number): number {
+    return this.row(row).displaySubject?.length ?? 0;
   }
 
   plainRows(row: number, longest: number, max: number): number {

@@ -16,7 +16,7 @@ export function plainSum(bytes: Uint8Array): number {
 /** Reads little-endian numbers. Past the end it returns NaN, which fails every comparison. */
 class Reader {
   readonly bytes: Uint8Array;
-  place = 0;
+  position = 0;
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
@@ -25,14 +25,14 @@ class Reader {
   number(count: number): number {
     let value = 0;
     for (let index = 0; index < count; index++) {
-      value += (this.bytes[this.place + index] ?? Number.NaN) * 256 ** index;
+      value += (this.bytes[this.position + index] ?? Number.NaN) * 256 ** index;
     }
-    this.place += count;
+    this.position += count;
     return value;
   }
 
   get isAtEnd(): boolean {
-    return this.place >= this.bytes.length;
+    return this.position >= this.bytes.length;
   }
 }
 
@@ -76,10 +76,10 @@ function readElement(reader: Reader, lastOffset: number): Element | null {
   switch (tag & 3) {
     case 0: {
       const length = 1 + (value < 60 ? value : reader.number(value - 59));
-      const start = reader.place;
-      reader.place += length;
-      return reader.place <= reader.bytes.length
-        ? reader.bytes.subarray(start, reader.place)
+      const start = reader.position;
+      reader.position += length;
+      return reader.position <= reader.bytes.length
+        ? reader.bytes.subarray(start, reader.position)
         : null;
     }
     case 1: {
@@ -168,32 +168,32 @@ export function plainEncode(bytes: Uint8Array): Uint8Array | null {
   const known: Map<number, number> = new Map();
   const out = varint(bytes.length);
   let rest = 0;
-  let place = 0;
+  let position = 0;
   let offset = 0;
   let missed = 0;
-  while (place + 8 <= bytes.length) {
-    const key = keyAt(place);
+  while (position + 8 <= bytes.length) {
+    const key = keyAt(position);
     const from = known.get(key) ?? Number.NEGATIVE_INFINITY;
-    known.set(key, place);
-    if (place - from > 65_535 || view.getUint32(from, true) !== view.getUint32(place, true)) {
-      place += 1 + (missed >> 5);
+    known.set(key, position);
+    if (position - from > 65_535 || view.getUint32(from, true) !== view.getUint32(position, true)) {
+      position += 1 + (missed >> 5);
       missed += 1;
       continue;
     }
-    const distance = place - from;
-    place -= alike(bytes, from - 1, place - 1, -1, place - rest);
-    if (out.length + (place - rest) + 20 > max) {
+    const distance = position - from;
+    position -= matchLength(bytes, from - 1, position - 1, -1, position - rest);
+    if (out.length + (position - rest) + 20 > max) {
       return null;
     }
-    out.push(...literal(bytes.subarray(rest, place)));
-    const length = alike(bytes, place - distance, place, 1, bytes.length - place);
+    out.push(...literal(bytes.subarray(rest, position)));
+    const length = matchLength(bytes, position - distance, position, 1, bytes.length - position);
     out.push(...(distance === offset ? repeat(length) : copy(distance, length)));
     offset = distance;
-    place += length;
-    rest = place;
+    position += length;
+    rest = position;
     missed = 0;
-    if (place + 8 <= bytes.length) {
-      known.set(keyAt(place - 2), place - 2);
+    if (position + 8 <= bytes.length) {
+      known.set(keyAt(position - 2), position - 2);
     }
   }
   if (out.length + (bytes.length - rest) + 10 > max) {
@@ -203,7 +203,13 @@ export function plainEncode(bytes: Uint8Array): Uint8Array | null {
 }
 
 /** Counts the bytes that match at the two positions, moving forwards or backwards. */
-function alike(bytes: Uint8Array, from: number, to: number, step: 1 | -1, max: number): number {
+function matchLength(
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+  step: 1 | -1,
+  max: number,
+): number {
   let count = 0;
   while (
     count < max &&

@@ -68,7 +68,7 @@ export interface Message {
   /** Set if the message came through a service import, so that shadows do not receive it. */
   readonly skipsShadows?: boolean;
   /** The subject that subscribers see. Matching, shadow templates and deny filters still use `subject`. */
-  readonly shown?: string;
+  readonly displaySubject?: string;
   /** The prefix for the reply subject on links: on all links if the message arrived with it, and otherwise only on gateways. */
   readonly wrap?: string;
   /** Whether the message arrived with the reply prefix, which all links then receive. */

@@ -7,7 +7,7 @@ import type { AccountIndex, Fabric, InternalSource, SubscriptionRef } from "../.
 import type { PassingMessage } from "../message.ts";
 import type { Router } from "../router.ts";
 import type { Subscriber } from "../subscriber.ts";
-import { type ShadowSpec, shownSubject } from "./stream-imports.ts";
+import { displaySubject, type ShadowSpec } from "./stream-imports.ts";
 
 /** A shadow subscription and the exporting account in which it is created. */
 export interface InternalShadow {
@@ -130,7 +130,7 @@ class ShowingSubscriber implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
-    message.showAs(shownSubject(this.#shadow, message.subject));
+    message.overrideSubject(displaySubject(this.#shadow, message.subject));
     this.#inner.deliver(message);
   }
 }

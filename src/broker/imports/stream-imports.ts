@@ -68,11 +68,16 @@ function shadowFor(one: StreamImport, seen: string): ShadowSpec {
       : { exporter, subject: from, show: to, allowsTrace };
   }
   const subject = seen === to ? from : (transform.reversed()?.rewrite(seen) ?? from);
-  return { exporter, subject, show: shownAs(transform.destination, from, subject), allowsTrace };
+  return {
+    exporter,
+    subject,
+    show: displayTemplate(transform.destination, from, subject),
+    allowsTrace,
+  };
 }
 
 /** Returns the subject that the client sees for a message that matches the shadow subscription. Both subjects are byte text. */
-export function shownSubject({ subject, show }: ShadowSpec, published: string): string {
+export function displaySubject({ subject, show }: ShadowSpec, published: string): string {
   if (show === null) {
     return published;
   }
@@ -92,7 +97,7 @@ export function shownSubject({ subject, show }: ShadowSpec, published: string): 
 }
 
 /** Rewrites the import's destination, whose $n refer to the wildcards of `from`, to refer to those of the narrower `subject`. */
-function shownAs(destination: string, from: string, subject: string): string {
+function displayTemplate(destination: string, from: string, subject: string): string {
   const fromTokens = tokensOf(from);
   const filled = tokensOf(withPlaceholders(subject));
   const tailPosition = tokensOf(subject).filter((token) => token === anyToken).length + 1;

@@ -244,10 +244,10 @@ function sizeOf({ headerLength, bodyLength }: OutgoingMessage): number {
 
 function copyOf(message: PassingMessage): OutgoingMessage {
   const copy = new OutgoingMessage();
-  const isShown = message.rows.shownLength(message.row) > 0;
+  const hasDisplaySubject = message.rows.displayLength(message.row) > 0;
   copy.toBytes = bytesOfText(message.subject);
   copy.toLength = copy.toBytes.length;
-  copy.subjectBytes = bytesOfText(isShown ? message.shownSubject : "");
+  copy.subjectBytes = bytesOfText(hasDisplaySubject ? message.displaySubject : "");
   copy.subjectLength = copy.subjectBytes.length;
   copy.replyBytes = bytesOfText(message.reply);
   copy.replyLength = copy.replyBytes.length;

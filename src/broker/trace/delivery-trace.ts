@@ -19,7 +19,7 @@ import {
   type ServiceImportForwarder,
   type TracedStep,
 } from "../imports/service-import-forwarder.ts";
-import { type ShadowSpec, shownSubject } from "../imports/stream-imports.ts";
+import { displaySubject, type ShadowSpec } from "../imports/stream-imports.ts";
 import type { PermissionSet } from "../session/permission-sets.ts";
 import type { Link } from "../session/session.ts";
 import type { Subscriber } from "../subscriber.ts";
@@ -351,7 +351,7 @@ export class DeliveryTrace implements ImportTrace {
     if (leg.isImported || shadowSpec === null || receiver === null) {
       return null;
     }
-    const deliveredSubject = shownSubject(shadowSpec, leg.subject);
+    const deliveredSubject = displaySubject(shadowSpec, leg.subject);
     this.#record.exported(receiver.connection.account, readableText(deliveredSubject));
     return shadowSpec.allowsTrace ? deliveredSubject : null;
   }

@@ -47,10 +47,10 @@ export class RowMessages {
 
   /** The result is valid while the row is. */
   read(row: PassingMessage): ArrivedMessage {
-    const { shownSubject, reply, round, bodyStart } = row;
+    const { displaySubject, reply, round, bodyStart } = row;
     const last = this.#last;
     if (
-      last?.subject === shownSubject &&
+      last?.subject === displaySubject &&
       last.reply === reply &&
       this.#round === round &&
       this.#bodyStart === bodyStart
@@ -61,7 +61,7 @@ export class RowMessages {
     this.#bodyStart = bodyStart;
     this.#kept = null;
     this.#last = arrivedMessage(
-      shownSubject,
+      displaySubject,
       reply,
       blockText(row.headers),
       row.body,

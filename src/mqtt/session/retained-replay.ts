@@ -1,7 +1,11 @@
 // Sends the retained messages for a client's new subscriptions, one page at a time and no faster than the client takes them.
 
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
-import { type ShadowSpec, shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
+import {
+  displaySubject,
+  type ShadowSpec,
+  shadowsFor,
+} from "../../broker/imports/stream-imports.ts";
 import { matches } from "../../subjects/overlap.ts";
 import type { Message } from "../message/message.ts";
 import { type Subscription, termsOf } from "../message/subscription.ts";
@@ -159,7 +163,7 @@ export class RetainedReplay {
       this.#acknowledge();
     }
     for (const message of messages) {
-      const subject = job.shadow ? shownSubject(job.shadow, message.subject) : message.subject;
+      const subject = job.shadow ? displaySubject(job.shadow, message.subject) : message.subject;
       if (!isHiddenFrom(job.subscription.subject, subject)) {
         this.#send({ ...message, subject }, job.subscription);
       }

@@ -4,7 +4,7 @@ import type { Account } from "../../accounts/account.ts";
 import { exportedSubject } from "../../accounts/destinations.ts";
 import type { ServiceImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
-import { shadowsFor, shownSubject } from "../../broker/imports/stream-imports.ts";
+import { displaySubject, shadowsFor } from "../../broker/imports/stream-imports.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isJsonObject } from "../../formats/json-fields.ts";
 import { matches } from "../../subjects/overlap.ts";
@@ -99,7 +99,7 @@ export class CapturingStreams {
           for (const shadow of shadowsFor(one.to, [one])) {
             copies.push({
               account: importer,
-              subject: shownSubject(shadow, subject),
+              subject: displaySubject(shadow, subject),
               isRequest: false,
             });
           }

@@ -80,7 +80,7 @@ describeFabrics("batches", (implementation) => {
         const shown: string[] = [];
         const { rows } = here.fabric;
         here.onRow = (_, row): void => {
-          shown.push(text(rows.bytes, rows.shownStart(row), rows.shownLength(row)));
+          shown.push(text(rows.bytes, rows.displayStart(row), rows.displayLength(row)));
         };
         here.fabric.deliverBatch(here.account, batchOf(store, filter));
         here.routeRows();

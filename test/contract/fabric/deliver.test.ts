@@ -105,7 +105,7 @@ describeFabrics("deliver", (implementation) => {
     here.fabric.deliver(here.account, message({ to: "_R_.x", subject: "orders", body: "hi" }));
     expect(rows.count).toBe(1);
     expect(text(rows.bytes, rows.subjectStart(0), rows.subjectLength(0))).toBe("_R_.x");
-    expect(text(rows.bytes, rows.shownStart(0), rows.shownLength(0))).toBe("orders");
+    expect(text(rows.bytes, rows.displayStart(0), rows.displayLength(0))).toBe("orders");
     here.fabric.forward(0, here.account, noSlot, "inbox", "");
     here.fabric.clearRows();
     expect(client.received()).toBe("MSG orders 1 2\r\nhi\r\n");

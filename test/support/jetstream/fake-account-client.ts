@@ -185,8 +185,8 @@ export function passingMessage(subject: string, body: Uint8Array, reply = ""): P
     headerLength: zero,
     bodyStart: (): number => bodyStart,
     bodyLength: (): number => body.length,
-    shownStart: zero,
-    shownLength: zero,
+    displayStart: zero,
+    displayLength: zero,
     readAcks: zero,
   };
   return new PassingMessage(rows as unknown as Rows);

@@ -114,7 +114,7 @@ export class Ingest implements Subscriber {
     const { bytes } = rows;
     draft.clear();
     draft.round = message.round;
-    if (message.isShown) {
+    if (message.isSubjectOverridden) {
       draft.subject = message.subject;
     } else {
       draft.subjectBytes.point(bytes, rows.subjectStart(row), rows.subjectLength(row));
@@ -155,14 +155,14 @@ export class Ingest implements Subscriber {
 
 /** Adds the rows after the delivered one to the draft, until it has `total` messages. */
 function extendRun(draft: MessageDraft, message: PassingMessage, total: number): void {
-  const { rows, row: firstRow, isShown } = message;
+  const { rows, row: firstRow, isSubjectOverridden } = message;
   const { bytes } = rows;
   let subject = draft.subjectBytes.start;
   let subjectLength = draft.subjectBytes.length;
   lastSubject.point(bytes, rows.subjectStart(firstRow), rows.subjectLength(firstRow));
   for (let row = firstRow + 1; row < firstRow + total; row++) {
     if (!lastSubject.equalsAt(bytes, rows.subjectStart(row), rows.subjectLength(row))) {
-      if (isShown) {
+      if (isSubjectOverridden) {
         // An import has renamed only the first subject.
         return;
       }

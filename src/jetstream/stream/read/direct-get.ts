@@ -320,7 +320,7 @@ export class DirectGet {
 
 /** Whether the request is only a literal subject appended to the API subject, as in a key-value get. It then needs no strings. */
 function isPlainGet(passing: PassingMessage, lastOfStart: number): boolean {
-  if (passing.headerLength > 0 || passing.bodyLength > 0 || passing.isShown) {
+  if (passing.headerLength > 0 || passing.bodyLength > 0 || passing.isSubjectOverridden) {
     return false;
   }
   const { bytes, subjectStart, subjectLength } = passing;

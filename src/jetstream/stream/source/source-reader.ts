@@ -520,7 +520,7 @@ export class SourceReader implements Subscriber {
       this.#reconnect();
       return;
     }
-    const refusal = this.#sink.store(message, delivery, this.#rewritten(message.shownSubject));
+    const refusal = this.#sink.store(message, delivery, this.#rewritten(message.displaySubject));
     if (refusal !== null) {
       this.#lag.messages = pending + 1;
       this.#refused(refusal, streamSequence);

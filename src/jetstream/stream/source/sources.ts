@@ -140,7 +140,7 @@ class Source implements OriginSink {
     const header = sourceHeader(
       readableText(this.#indexName),
       delivery.streamSequence,
-      readableText(message.shownSubject),
+      readableText(message.displaySubject),
       this.identity,
     );
     // If the origin sourced the message itself, its header is replaced.

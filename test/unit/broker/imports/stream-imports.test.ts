@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { AccountRegistry } from "../../../../src/accounts/account-registry.ts";
 import type { StreamImport } from "../../../../src/accounts/imports.ts";
-import { shadowsFor, shownSubject } from "../../../../src/broker/imports/stream-imports.ts";
+import { displaySubject, shadowsFor } from "../../../../src/broker/imports/stream-imports.ts";
 import type { ImportOptions } from "../../../../src/config/options/options.ts";
 import {
   account,
@@ -91,6 +91,6 @@ describe("the subject that a shadow delivers", () => {
   ];
   test.each(shows)("%s as %s shows %s as %s", (subject, show, published, expected) => {
     const shadowSpec = { exporter: "A", subject, show, allowsTrace: false };
-    expect(shownSubject(shadowSpec, published)).toBe(expected);
+    expect(displaySubject(shadowSpec, published)).toBe(expected);
   });
 });

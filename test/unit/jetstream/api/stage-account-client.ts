@@ -38,8 +38,8 @@ export function passing(
     headerLength: () => headerLength,
     bodyStart: () => headerStart + headerLength,
     bodyLength: () => body.length,
-    shownStart: () => 0,
-    shownLength: () => 0,
+    displayStart: () => 0,
+    displayLength: () => 0,
   };
   return new PassingMessage(rows as unknown as ConstructorParameters<typeof PassingMessage>[0]);
 }

@@ -335,7 +335,7 @@ function receivedOf(message: PassingMessage): Received {
   const [deliveries = 0, stream = 0, consumer = 0, , pending = 0] = numbers;
   return {
     status: code === 0 ? "" : `${code} ${description}`,
-    subject: message.shownSubject,
+    subject: message.displaySubject,
     body: decoder.decode(message.body),
     reply,
     headers: Object.fromEntries(headerEntries(message.headers)),
