@@ -1,5 +1,5 @@
 // Damages each kind of file that a clustered server writes, in each way, and checks that the server recovers without an operator. The
-// table in docs/storage.md describes the same kinds.
+// table in docs/internals/storage.md describes the same kinds.
 
 import { expect, test } from "bun:test";
 import { untilHealthy } from "./server-health.ts";
