@@ -49,8 +49,8 @@ class Source implements MessageSource {
     this.#subjects[sequence] = "";
   }
 
-  reload(): void {
-    const source = new BytesSource(bytesOf(this.index.snapshot()));
+  reload(bytes = bytesOf(this.index.snapshot())): void {
+    const source = new BytesSource(bytes);
     this.index = new MessageIndex(null, 1);
     expect(atOnce(this.index.load(source))).toBe(true);
   }
@@ -127,4 +127,29 @@ test("a checkpoint's totals omit a subject whose messages are removed", () => {
   expect(source.index.ranges.subjects).toContain("s.2.0");
   expect(source.index.ranges.subjects).not.toContain("s.2.secret");
   source.fill(2).expectExact(60_000);
+}, 60_000);
+
+/** The compressed index that commit 635b3c41 wrote for the messages of the next test. */
+const secondFormatIndex = `
+H4sIAAAAAAAAA5XWS0hUURjA8U9HSXDRdTVtFIsWQTGMbWoTXjWkYCAQgolAWgwEs5oKBoKhhkFk3Ix3MatBMFrUrhYFRREZkjGkOFo+yl72cqzG
+11jqSpE5Tl35f4vO4p57fud/OXd5ROK3Dh7Jtsj2CK/brlmWmv+ur15wDu1rK7lI3173ujQazXe7x27/z/XAzfL/4Lmnem30k/3sl2+zt95l77nH
+fukB+7nH7C1P0ePpZ+zJQfbYc/bIC/ZQlj34kj0wwm6PotuZHHt6jD01zp58xZ54zR6bYI9Oskem2MPT7KE37J1v2YMz7B3v2APv2ds/sNsf0Rvr
+P7FnFPfOsqcVr/vMnlK89gt7UvHqr+wJxTcVj31j31A8+p29qHhkjr2geDjPPqd4aJ59VvHOH+wzigd/sk8o3vGLfVTxQIE9q3j7Avug4vYi+xN2
+q34J3TnPbmWUflrpvcvcn2W30ko/rvR1K9yfYbdSSj+s9LVF7k+zW0mlH1L66lXu29ithNIPKP2m0p/4zX2M3Xmk9BtKf+wP91F2577SF5W+aY37
+CLtzR+kLSn94ne8ncnznnnXd7WYdbzX7NWb2ue+JcrF8b8t7RCrMvDOu+Pw+v3mvlEpjIv4mEUtEvCKyX0RyXaVvb3RvP81J/tJePi4y7xHJXeO9
+sT0iDxPuvQMi4pGqf847Wj6vwXRbxgqyVAgLAAA=
+`;
+
+test("a long stream's MIX2 checkpoint loads without totals, and later messages get them", () => {
+  const source = new Source();
+  for (let run = 0; run < 100; run++) {
+    source.add(`s.${run % 3}.0`, 1000);
+  }
+  source.reload(Bun.gunzipSync(Buffer.from(secondFormatIndex, "base64")));
+  expect([source.index.state.messages, source.index.ranges.isEmpty]).toEqual([100_000, true]);
+  source.expectExact(40_000);
+  source.fill(3).reload();
+  expect(source.index.ranges.isEmpty).toBe(false);
+  source.expectExact(90_000);
+  source.expectExact(120_000);
 }, 60_000);
