@@ -3,6 +3,7 @@
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import type { ApplySlices } from "./apply-slices.ts";
 import { Election } from "./election.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
@@ -43,6 +44,7 @@ export class RaftNode {
   readonly #repair: Repair;
   readonly #draw: IntegerSource;
   readonly #paths: Paths;
+  readonly #slices: ApplySlices | null;
   readonly #silent: Set<MemberId> = new Set();
   #leader: MemberId = noMember;
   /** It belongs to the current term, in which this member voted for itself. */
@@ -73,7 +75,9 @@ export class RaftNode {
     draw: IntegerSource,
     stateIndex: number = saved.log.snapshotPoint.index,
     paths: Paths = localPaths,
+    slices: ApplySlices | null = null,
   ) {
+    this.#slices = slices;
     this.#paths = paths;
     this.id = id;
     this.#store = new MemberStore(saved);
@@ -664,10 +668,17 @@ export class RaftNode {
 
   /**
    * Applies only entries that are locally durable, even if more are committed, so that the state is never ahead of the log after
-   * a restart.
+   * a restart. A serving leader takes no slices, because its state must show entries that commit together all at once.
    */
   #apply(actions: Action[]): void {
-    const upTo = Math.min(this.committed, this.#store.storedIndex);
+    const end = Math.min(this.committed, this.#store.storedIndex);
+    const upTo =
+      this.#slices === null ||
+      this.#leadership?.isServing ||
+      this.lacksState ||
+      this.log.damaged > 0
+        ? end
+        : this.#slices.take(this.log, this.#applied, end, this.hasCaughtUp);
     const entries: Entry[] = [];
     while (this.#applied < upTo) {
       const entry = this.log.at(this.#applied + 1);

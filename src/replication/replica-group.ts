@@ -4,6 +4,7 @@ import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { clearList } from "../base/lists.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
+import { ApplySlices } from "../raft/apply-slices.ts";
 import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -34,6 +35,7 @@ export interface GroupOwner extends PeerLevels, MemberPaths {
   readonly monotonicMillis: number;
   /** Schedules the group's pending work for the end of the turn. */
   touch(group: ReplicaGroup): void;
+  nextTurn(work: () => void): void;
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   requestSnapshot(group: ReplicaGroup, from: MemberId): void;
@@ -72,6 +74,7 @@ export class ReplicaGroup {
   /** True while the group is in the replicator's list of pending work. */
   isTouched = false;
   readonly linger: Linger = new Linger();
+  readonly #slices: ApplySlices | null;
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
   #node: RaftNode;
@@ -123,7 +126,10 @@ export class ReplicaGroup {
     this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.snapshotPoint.index : 0;
-    this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex, this.paths);
+    this.#slices = state.appliesInSlices
+      ? new ApplySlices((resume) => owner.nextTurn(() => this.withNode(resume)))
+      : null;
+    this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex, this.paths, this.#slices);
   }
 
   // --- interface for the state machine
@@ -171,6 +177,11 @@ export class ReplicaGroup {
 
   get applied(): number {
     return this.#node.applied;
+  }
+
+  /** True between the slices of a backlog. After a restart, parts of the state may then be ahead of `applied`. */
+  get isBetweenSlices(): boolean {
+    return this.hasUnapplied && this.#slices?.hasRest(this.applied) === true;
   }
 
   get committed(): number {
@@ -411,7 +422,14 @@ export class ReplicaGroup {
     this.#compactedBytes = 0;
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
-    this.#node = new RaftNode(this.id, saved, this.#owner.draw, stateIndex, this.paths);
+    this.#node = new RaftNode(
+      this.id,
+      saved,
+      this.#owner.draw,
+      stateIndex,
+      this.paths,
+      this.#slices,
+    );
     this.#owner.touch(this);
   }
 
@@ -629,7 +647,7 @@ export class ReplicaGroup {
   /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
   currentSnapshotPoint(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
-    return lacksState || this.error !== null || this.#stateIndex !== applied
+    return lacksState || this.error !== null || this.#stateIndex !== applied || this.isBetweenSlices
       ? null
       : { index: applied, term: log.termAt(applied), members: log.membersAt(applied) };
   }

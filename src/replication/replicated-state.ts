@@ -37,6 +37,8 @@ export interface SnapshotTarget {
 }
 
 export interface ReplicatedState {
+  /** If true, a replica that is catching up applies its backlog over several turns. */
+  readonly appliesInSlices?: boolean;
   /**
    * The state is durable up to this index, so the log can be compacted up to it. It is an index that was passed to `apply` or
    * `receiveSnapshot`, and 0 before the first such call.

@@ -350,6 +350,10 @@ export class Replicator {
     }
   }
 
+  nextTurn(work: () => void): void {
+    this.#options.storage.timers.after(0, () => this.#isStopped || work());
+  }
+
   change(group: ReplicaGroup, changes: Changes): void {
     const { change } = changes;
     const ticket = this.#journal.change(group.name, changes);

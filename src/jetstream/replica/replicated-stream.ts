@@ -76,6 +76,7 @@ const maxErasures = 10_000;
 const savedBytesPerSecond = 512 * 1024;
 
 export class ReplicatedStream implements ReplicatedState {
+  readonly appliesInSlices = true;
   readonly stream: Stream;
   readonly replica: StreamReplica;
   /** Set once the replica has joined its Raft group. */
@@ -94,6 +95,8 @@ export class ReplicatedStream implements ReplicatedState {
   /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
   #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
+  /** The log index of the consumers that were loaded at the start. They must not be saved under a lower one. */
+  #recoveredIndex = 0;
   /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
   #stored = 0;
   #storedSequence = 0;
@@ -143,6 +146,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   /** Loads the saved consumers and source positions. It must end before the replica joins its group. */
   *recoverEntries({ entries, index }: SavedProgress): Gradual<void> {
+    this.#recoveredIndex = index;
     try {
       yield* this.replica.take(entries, index);
     } catch (error) {
@@ -360,7 +364,8 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   makeDurable(): void {
-    if (!this.#isSaving && this.#bytesUntilSave <= 0) {
+    const isReplaying = this.#applied < this.#recoveredIndex && this.group?.isBetweenSlices;
+    if (!isReplaying && !this.#isSaving && this.#bytesUntilSave <= 0) {
       this.#save(() => undefined);
     }
   }

@@ -28,6 +28,7 @@ export function encodePut(put: Put): Uint8Array {
 }
 
 export class KeyValueState implements ReplicatedState {
+  readonly appliesInSlices = true;
   readonly values: Map<string, string> = new Map();
   index = 0;
   durableIndex = 0;

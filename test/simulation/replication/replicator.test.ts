@@ -1,6 +1,7 @@
 // Tests replicas of a key-value store on simulated machines, step by step: normal operation and recovery from failures.
 
 import { expect, test } from "bun:test";
+import { maxSliceEntries } from "../../../src/raft/apply-slices.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "./key-value-state.ts";
@@ -214,4 +215,34 @@ test("a killed leader is replaced within 700 ms, and catches up after it restart
   trio.advance(2000);
   expect(trio.values("one")).toEqual(["1", "1", "1"]);
   expect(trio.values("two")).toEqual(["2", "2", "2"]);
+});
+
+test("restarted replicas apply their logs in slices, and offer no snapshot between them", () => {
+  const trio = new Trio(1);
+  trio.advance(3000);
+  const slices = trio.servers.map((server) => {
+    const taken: [entries: number, offersSnapshot: boolean][] = [];
+    // An unsaved state keeps the whole log.
+    Object.assign(server.running?.states.get("numbers") ?? {}, { makeDurable: () => undefined });
+    server.onState = (name, state) => {
+      state.onApplied = ({ length }) =>
+        length > 0 && taken.push([length, server.group(name)?.currentSnapshotPoint() !== null]);
+    };
+    return taken;
+  });
+  const count = 2.5 * maxSliceEntries;
+  for (let value = 1; value <= count; value++) {
+    trio.put("one", `${value}`);
+  }
+  trio.advance(1000);
+  for (const server of trio.servers) {
+    server.end(true);
+    server.begin();
+  }
+  trio.advance(5000);
+  expect(trio.values("one")).toEqual(addresses.map(() => `${count}`));
+  for (const taken of slices) {
+    expect(Math.max(...taken.map(([entries]) => entries))).toBe(maxSliceEntries);
+    expect(taken.map(([, offersSnapshot]) => offersSnapshot)).toEqual([false, false, true]);
+  }
 });

@@ -1,0 +1,52 @@
+// Divides the committed backlog of a member that is catching up into slices, so that applying it does not make one turn long.
+
+import type { RaftLog } from "./log.ts";
+
+/** A slice ends with the entry that reaches either limit. */
+export const maxSliceEntries = 512;
+export const maxSliceBytes: number = 256 * 1024;
+
+export class ApplySlices {
+  readonly #onPaused: (resume: () => void) => void;
+  #isPaused = false;
+  /** The end of the backlog when the last slice was taken. */
+  #backlogEnd = 0;
+
+  /** `onPaused` must call `resume` in a later turn, and then take the member's actions. */
+  constructor(onPaused: (resume: () => void) => void) {
+    this.#onPaused = onPaused;
+  }
+
+  /** Whether the last slice has left entries after `applied`. */
+  hasRest(applied: number): boolean {
+    return applied < this.#backlogEnd;
+  }
+
+  /** Returns the index up to which to apply now, between `applied` and `end`. */
+  take(log: RaftLog, applied: number, end: number, hasCaughtUp: boolean): number {
+    if (hasCaughtUp && !this.hasRest(applied)) {
+      return end;
+    }
+    if (this.#isPaused) {
+      return applied;
+    }
+    // Live entries extend the slice, so that the backlog shrinks at any publish rate.
+    let index = applied + (hasCaughtUp ? Math.max(0, end - this.#backlogEnd) : 0);
+    const last = Math.min(end, index + maxSliceEntries);
+    for (let bytes = 0; index < last && bytes < maxSliceBytes; ) {
+      bytes += log.at(++index)?.bytes.length ?? 0;
+    }
+    this.#backlogEnd = end;
+    if (index < end) {
+      this.#pause();
+    }
+    return index;
+  }
+
+  #pause(): void {
+    this.#isPaused = true;
+    this.#onPaused(() => {
+      this.#isPaused = false;
+    });
+  }
+}
