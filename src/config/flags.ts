@@ -164,7 +164,7 @@ export const flagSections: Readonly<Record<string, readonly FlagDefinition[]>> =
     option("logtime_utc", "use UTC for timestamps", "logTimeUtc"),
     option("D,debug", "enable debug logging", "debug"),
     option("V,trace", "trace the protocol", "trace"),
-    option("VV", "trace the protocol, including the system account", "trace", "traceVerbose"),
+    option("VV", "the same as -V", "trace", "traceVerbose"),
     option("DV", "-D with -V", "debug", "trace"),
     option("DVV", "-D with -VV", "debug", "trace", "traceVerbose"),
     option("log_size_limit NUMBER", "rotate the log file above this many bytes", "logSizeLimit"),
