@@ -73,8 +73,10 @@ export class HoldingService implements Service {
     broker.internals.closeListeners.add((client) =>
       this.holding.dropAccount(this.#names.get(client) ?? "", client),
     );
-    this.#deps.leafnodes.leafnodes.onNotice = (link, notice): void =>
-      this.holding.onLinkNotice(link, notice);
+    const { leafnodes } = this.#deps.leafnodes;
+    leafnodes.onJoined = (link): void => this.holding.onLinkJoined(link);
+    leafnodes.onLeft = (link): void => this.holding.onLinkLeft(link);
+    leafnodes.onNotice = (link, notice): void => this.holding.onLinkNotice(link, notice);
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
     }

@@ -88,7 +88,7 @@ export class Holding implements NoticeListener, Disposable {
 
   /** See `LedStreams.stopped`. */
   stopped(stream: StreamName, hasSuccessor: boolean): void {
-    this.#hubs.ended(stream);
+    this.#hubs.stopped(stream);
     if (!this.#reopening.has(idOf(stream))) {
       this.#led.stopped(stream, hasSuccessor);
     }
@@ -100,8 +100,7 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   resume(stream: StreamName): void {
-    this.#hubs.ended(stream);
-    this.#hubs.serving(stream);
+    this.#hubs.resume(stream);
     this.#led.resume(stream);
   }
 
@@ -147,6 +146,23 @@ export class Holding implements NoticeListener, Disposable {
       this.#leaves.onLeaving(link, notice.stream, notice.round);
     } else if (notice?.kind === "leading" && !link.isSpoke) {
       this.#leaves.onLeading(link, notice.id);
+    } else if (notice?.kind === "serving" && !link.isSpoke) {
+      this.#leaves.onServing(link, notice.stream);
+    } else if (notice?.kind === "stopped" && !link.isSpoke) {
+      this.#leaves.onStopped(link, notice.id);
+    }
+  }
+
+  onLinkJoined(link: NoticeLink): void {
+    if (link.isSpoke) {
+      this.#hubs.onLinked(link);
+    }
+  }
+
+  /** Call in the turn in which the link's subscription interest ends. */
+  onLinkLeft(link: NoticeLink): void {
+    if (!this.#resources.disposed) {
+      this.#leaves.onUnlinked(link);
     }
   }
 

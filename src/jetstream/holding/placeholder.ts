@@ -4,7 +4,9 @@
 
 import { holdRole } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
+import { refusePublish } from "./refusals.ts";
 
 export function openPlaceholder(client: InternalClient, stream: HeldStream): Disposable {
   const subscriptions = new DisposableStack();
@@ -14,6 +16,23 @@ export function openPlaceholder(client: InternalClient, stream: HeldStream): Dis
     holding: { role: holdRole.observer, key: 0 },
   };
   for (const pattern of [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)]) {
+    subscriptions.use(client.subscribe(pattern, subscriber));
+  }
+  return subscriptions;
+}
+
+/** For a hub, whose servers make up for nothing: it refuses the publishes that no gate with `key` has taken. */
+export function openRefusingPlaceholder(
+  client: InternalClient,
+  stream: HeldStream,
+  key: number,
+): Disposable {
+  const subscriptions = new DisposableStack();
+  const subscriber = {
+    deliver: ({ reply }: PassingMessage): void => refusePublish(client, stream, reply),
+    holding: { role: holdRole.stream, key },
+  };
+  for (const pattern of stream.subjects) {
     subscriptions.use(client.subscribe(pattern, subscriber));
   }
   return subscriptions;

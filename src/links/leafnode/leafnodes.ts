@@ -17,6 +17,8 @@ interface JoinedLink {
 export class Leafnodes<Link extends JoinedLink> {
   /** Receives the notices about held messages. */
   onNotice: ((link: Link, notice: Uint8Array) => void) | null = null;
+  onJoined: ((link: Link) => void) | null = null;
+  onLeft: ((link: Link) => void) | null = null;
   readonly #random: Random;
   readonly #joined: Set<Link> = new Set();
   readonly #dialled: Set<Link> = new Set();
@@ -48,12 +50,14 @@ export class Leafnodes<Link extends JoinedLink> {
     if (session.isDialled) {
       this.#dialled.add(session);
     }
+    this.onJoined?.(session);
   }
 
   leave(session: Link): void {
     this.#joined.delete(session);
     this.#dialled.delete(session);
     this.#toHubs.delete(session);
+    this.onLeft?.(session);
   }
 
   countOf(account: Account): number {

@@ -21,6 +21,7 @@ export class HubRequests {
   readonly #requests: Map<number, Request> = new Map();
   /** The ids of the streams that this server is handing over. */
   readonly #leaving: Set<string> = new Set();
+  readonly #served: Map<string, HeldStream> = new Map();
   #lastRound = 0;
 
   constructor(deps: HoldingDeps) {
@@ -56,18 +57,50 @@ export class HubRequests {
     request?.onDone(isHeld);
   }
 
-  /** The notice follows the stream's subscription interest, which is written at the end of the turn. */
-  serving(stream: StreamName): void {
-    const { hubLinksOf, timers } = this.#deps;
-    const id = idOf(stream);
-    for (const link of hubLinksOf(stream.account)) {
-      const notice = encode(linkNoticeCodec, { kind: "leading", id });
-      timers.after(0, () => this.#leaving.has(id) || link.sendNotice(notice));
+  serving(stream: HeldStream): void {
+    this.#served.set(idOf(stream), stream);
+    for (const link of this.#deps.hubLinksOf(stream.account)) {
+      this.#announce(link, idOf(stream));
     }
   }
 
-  /** The handover has ended, with or without success. */
-  ended(stream: StreamName): void {
-    this.#leaving.delete(idOf(stream));
+  /** The handover has failed. */
+  resume(name: StreamName): void {
+    const stream = this.#served.get(idOf(name));
+    this.#leaving.delete(idOf(name));
+    if (stream !== undefined) {
+      this.serving(stream);
+    }
+  }
+
+  stopped(stream: StreamName): void {
+    const id = idOf(stream);
+    this.#leaving.delete(id);
+    for (const link of this.#served.delete(id) ? this.#deps.hubLinksOf(stream.account) : []) {
+      link.sendNotice(encode(linkNoticeCodec, { kind: "stopped", id }));
+    }
+  }
+
+  onLinked(link: NoticeLink): void {
+    for (const [id, { account }] of this.#served) {
+      if (account === link.account?.name) {
+        this.#announce(link, id);
+      }
+    }
+  }
+
+  /** The notices follow the stream's subscription interest, which is written at the end of the turn. */
+  #announce(link: NoticeLink, id: string): void {
+    const { timers, routedServers, isSupported } = this.#deps;
+    timers.after(0, () => {
+      const stream = this.#served.get(id);
+      if (stream !== undefined && !this.#leaving.has(id)) {
+        link.sendNotice(encode(linkNoticeCodec, { kind: "leading", id }));
+        // A single server has no successor, and an older one would not end the hold.
+        if (routedServers().length > 0 && isSupported()) {
+          link.sendNotice(encode(linkNoticeCodec, { kind: "serving", stream }));
+        }
+      }
+    });
   }
 }

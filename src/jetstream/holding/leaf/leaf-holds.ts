@@ -1,5 +1,5 @@
-// On the servers of a hub, holds the messages for a stream in a leaf cluster during a planned change of its leader. The server that has
-// the link passes the notices (link-notices.ts) on to the others. A hub keeps nothing about such a stream at other times.
+// On the servers of a hub, holds the messages for a stream in a leaf cluster during a change of its leader. The server that has
+// the link passes the notices (link-notices.ts) on to the others. It also has them hold when the leader's link closes.
 
 import { unreachable } from "../../../base/assert.ts";
 import { byteTextOf } from "../../../base/byte-text.ts";
@@ -11,7 +11,9 @@ import { holdKeyOf, idOf } from "../../stream/stream-name.ts";
 import { ackPatternsOf, type HeldStream, heldStreamCodec, pullPatternOf } from "../held-stream.ts";
 import { type Sender, senderCodec } from "../hold-notices.ts";
 import type { HoldingDeps } from "../holding-deps.ts";
+import { openRefusingPlaceholder } from "../placeholder.ts";
 import { maxHoldMillis, StreamHold } from "../stream-hold.ts";
+import { LeafLeaders } from "./leaf-leaders.ts";
 import { linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
 
 /** Followed by a server id. Servers of older releases do not subscribe. */
@@ -20,6 +22,8 @@ const prefix = "$MIDGE.LEAFHOLD.";
 const maxLeafSubjects = 20_000;
 /** Without a notice of the next leader, the messages are forwarded anyway, and those that find no receiver are refused this much later. */
 const lastAttemptMillis = 500;
+/** The round of a hold that no leader has asked for. */
+const failureRound = 0;
 
 interface Order {
   readonly kind: "hold";
@@ -34,7 +38,9 @@ interface Order {
 type Message =
   | Order
   | { readonly kind: "holding"; readonly id: string; readonly round: number }
-  | { readonly kind: "release"; readonly id: string };
+  | { readonly kind: "release"; readonly id: string }
+  /** Like "release", from a server that does not have the leader's link. */
+  | { readonly kind: "cancel"; readonly id: string };
 
 const codec = record<{ readonly from: Sender; readonly message: Message }>({
   from: senderCodec,
@@ -51,6 +57,7 @@ const codec = record<{ readonly from: Sender; readonly message: Message }>({
     ],
     holding: [1, { id: text(), round: number }],
     release: [2, { id: text() }],
+    cancel: [3, { id: text() }],
   }),
 });
 
@@ -61,6 +68,8 @@ interface Held {
   timer: Disposable | null;
   /** On the server that has the link: the servers that have yet to confirm. */
   confirmation: { readonly awaited: Set<string>; readonly send: () => void } | null;
+  /** On the server whose link has closed, until all servers have confirmed. */
+  placeholder: Disposable | null;
 }
 
 export class LeafHolds implements Disposable {
@@ -68,6 +77,7 @@ export class LeafHolds implements Disposable {
   readonly #servers: ReadonlySet<string>;
   readonly #total: { bytes: number };
   readonly #held: Map<string, Held> = new Map();
+  readonly #leaders: LeafLeaders = new LeafLeaders();
   #subjects = 0;
   #systemClient: InternalClient | null = null;
   #subscription: Disposable | null = null;
@@ -101,33 +111,59 @@ export class LeafHolds implements Disposable {
   // --- notices of a leaf node
 
   onLeaving(link: NoticeLink, stream: HeldStream, round: number): void {
-    const { isSilent, self } = this.#deps;
     const respond = (isHeld: boolean): unknown =>
       link.sendNotice(encode(linkNoticeCodec, { kind: "holding", round, isHeld }));
+    const held = this.#holdFor(link, stream, round);
+    held === null ? respond(false) : this.#spread(held, () => respond(true));
+  }
+
+  /** Another server may still have the former leader's link. */
+  onLeading(link: NoticeLink, streamId: string): void {
+    const id = idAtLink(link, streamId);
+    const held = this.#held.get(id);
+    this.#leaders.delete(id);
+    this.#send(this.#servers, { kind: "release", id });
+    if (held !== undefined) {
+      forward(held);
+    }
+  }
+
+  onServing(link: NoticeLink, stream: HeldStream): void {
+    this.#leaders.add(link, idAtLink(link, idOf(stream)), stream);
+  }
+
+  onStopped(link: NoticeLink, streamId: string): void {
+    this.#leaders.delete(idAtLink(link, streamId), link);
+  }
+
+  onUnlinked(link: NoticeLink): void {
+    for (const stream of this.#leaders.take(link).values()) {
+      const held = this.#holdFor(link, stream, failureRound);
+      const client = held && this.#deps.clientOf(held.order.account);
+      if (held !== null && client !== null) {
+        held.placeholder = openRefusingPlaceholder(client, stream, keyOf(held.order));
+        this.#spread(held, () => closePlaceholder(held));
+      }
+    }
+  }
+
+  #holdFor(link: NoticeLink, stream: HeldStream, round: number): Held | null {
     const [account, cluster] = [link.account?.name ?? "", link.remoteCluster];
     const isAllowed = this.isSupported && cluster !== "" && mayHold(link, stream);
     const takesPulls = isAllowed && link.maySendAll(pullPatternOf(stream));
     const order: Order = { kind: "hold", account, cluster, stream, takesPulls, round };
-    const id = idAtHub(account, cluster, idOf(stream));
     const fits = this.#subjects + stream.subjects.length < maxLeafSubjects;
-    const held = isAllowed && fits ? this.#hold(id, order) : null;
-    if (held === null) {
-      respond(false);
-      return;
-    }
-    const awaited = new Set([self().id, ...this.#servers].filter((server) => !isSilent(server)));
-    held.confirmation = { awaited, send: (): unknown => respond(true) };
-    this.#send(this.#servers, order);
-    this.#confirm(self(), id, round);
+    return isAllowed && fits ? this.#hold(idAtLink(link, idOf(stream)), order) : null;
   }
 
-  onLeading(link: NoticeLink, streamId: string): void {
-    const id = idAtHub(link.account?.name ?? "", link.remoteCluster, streamId);
-    const held = this.#held.get(id);
-    if (held !== undefined) {
-      this.#send(this.#servers, { kind: "release", id });
-      held.hold.forward();
-    }
+  /** Has the other servers hold too. */
+  #spread(held: Held, onConfirmed: () => void): void {
+    const { isSilent, self } = this.#deps;
+    const { account, cluster, stream, round } = held.order;
+    const awaited = new Set([self().id, ...this.#servers].filter((server) => !isSilent(server)));
+    held.confirmation = { awaited, send: onConfirmed };
+    this.#send(this.#servers, held.order);
+    this.#confirm(self(), idAtHub(account, cluster, idOf(stream)), round);
   }
 
   // --- between the servers of the hub
@@ -153,15 +189,30 @@ export class LeafHolds implements Disposable {
       case "holding":
         this.#confirm(from, message.id, message.round);
         break;
-      case "release": {
-        const held = this.#held.get(message.id);
-        const order = held?.order;
-        flushLinks(from, () => held?.order === order && held?.hold.forward());
+      case "release":
+        this.#leaders.delete(message.id);
+        this.#release(from, message.id);
         break;
-      }
+      case "cancel":
+        this.#release(from, message.id);
+        break;
       default:
         unreachable(message);
     }
+  }
+
+  #release(from: Sender, id: string): void {
+    const held = this.#held.get(id);
+    if (held === undefined) {
+      return;
+    }
+    const { order, placeholder } = held;
+    if (placeholder !== null) {
+      // Some servers may get this server's order after the release.
+      closePlaceholder(held);
+      this.#send(this.#servers, { kind: "cancel", id });
+    }
+    this.#deps.flushLinks(from, () => held.order === order && forward(held));
   }
 
   /** The last messages of another cluster may still be on a route of this one. */
@@ -181,10 +232,14 @@ export class LeafHolds implements Disposable {
     if (held !== null) {
       held.order = order;
       held.confirmation = null;
+      closePlaceholder(held);
       held.hold.hold();
+      if (order.round === failureRound) {
+        held.hold.leaderFailed();
+      }
       held.timer?.[Symbol.dispose]();
       held.timer = timers.after(maxHoldMillis, () => {
-        held.hold.forward();
+        forward(held);
         held.timer = timers.after(lastAttemptMillis, () => this.#end(id));
       });
     }
@@ -203,7 +258,7 @@ export class LeafHolds implements Disposable {
       client,
       // The followers continue to serve direct gets.
       stream: { ...stream, allowsDirect: false },
-      key: leafHoldKey(holdKeyOf(stream), byteTextOf(cluster)),
+      key: keyOf(order),
       isReopening: false,
       skipsPulls: !takesPulls,
       skips: (message) => {
@@ -221,6 +276,7 @@ export class LeafHolds implements Disposable {
       order,
       timer: null,
       confirmation: null,
+      placeholder: null,
     };
     this.#held.set(id, held);
     this.#subjects += held.subjects;
@@ -233,6 +289,7 @@ export class LeafHolds implements Disposable {
       this.#held.delete(id);
       this.#subjects -= held.subjects;
       held.timer?.[Symbol.dispose]();
+      closePlaceholder(held);
       held.hold.abandon();
     }
   }
@@ -251,6 +308,24 @@ export class LeafHolds implements Disposable {
       this.#end(id);
     }
   }
+}
+
+function closePlaceholder(held: Held): void {
+  held.placeholder?.[Symbol.dispose]();
+  held.placeholder = null;
+}
+
+function forward(held: Held): void {
+  closePlaceholder(held);
+  held.hold.forward();
+}
+
+function keyOf({ stream, cluster }: Order): number {
+  return leafHoldKey(holdKeyOf(stream), byteTextOf(cluster));
+}
+
+function idAtLink(link: NoticeLink, streamId: string): string {
+  return idAtHub(link.account?.name ?? "", link.remoteCluster, streamId);
 }
 
 function idAtHub(account: string, cluster: string, streamId: string): string {

@@ -1,9 +1,11 @@
-// Defines the notices with which a stream's leader in a leaf cluster has its hub hold the stream's messages during a planned change.
+// Defines the notices with which a stream's leader in a leaf cluster has its hub hold the stream's messages.
 //
 //   leaf cluster                            hub
 //   wants to hand over      -- leaving -->  all its servers hold the stream's messages
 //                          <-- holding --   after all earlier messages
 //   the next leader serves  -- leading -->  all its servers release them
+//                           -- serving -->  they will hold them if this link closes
+//   no longer leads         -- stopped -->  they will not
 
 import { type Codec, flag, number, text, variants } from "../../codec.ts";
 import { type HeldStream, heldStreamCodec } from "../held-stream.ts";
@@ -13,12 +15,16 @@ export type LinkNotice =
   | { readonly kind: "leaving"; readonly stream: HeldStream; readonly round: number }
   /** Without `isHeld`, the hub cannot hold the messages. */
   | { readonly kind: "holding"; readonly round: number; readonly isHeld: boolean }
-  | { readonly kind: "leading"; readonly id: string };
+  | { readonly kind: "leading"; readonly id: string }
+  | { readonly kind: "serving"; readonly stream: HeldStream }
+  | { readonly kind: "stopped"; readonly id: string };
 
 export const linkNoticeCodec: Codec<LinkNotice> = variants<LinkNotice>({
   leaving: [0, { stream: heldStreamCodec, round: number }],
   holding: [1, { round: number, isHeld: flag }],
   leading: [2, { id: text() }],
+  serving: [3, { stream: heldStreamCodec }],
+  stopped: [4, { id: text() }],
 });
 
 /** Either end of a leaf node link. */

@@ -1,0 +1,90 @@
+// Checks the responses that clients get when the server that has their stream fails.
+
+import { expect, test } from "bun:test";
+import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
+import type { Received } from "../host/simulated-client.ts";
+import { untilHealthy } from "./server-health.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+async function create(cluster: StreamCluster, home: string): Promise<void> {
+  const config = {
+    name: "S",
+    subjects: ["s.*"],
+    allow_direct: true,
+    num_replicas: 3,
+    placement: { cluster: home },
+  };
+  await cluster.ask(0, "$JS.API.STREAM.CREATE.S", config, succeeded);
+  await untilHealthy(cluster);
+  await cluster.pause(1500);
+}
+
+async function stateOf(cluster: StreamCluster): Promise<{ leader: number; messages: number }> {
+  const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded));
+  return { leader: cluster.at(info.cluster.leader), messages: info.state.messages };
+}
+
+function hubWithLeafCluster(seed: number): StreamCluster {
+  const regions = ["C", "C", "C", "L", "L", "L"];
+  return new StreamCluster(seed, [...regions.keys()], {}, regions, "leafnodes");
+}
+
+test("a hub holds publishes after each crash of a leader in a leaf cluster", async () => {
+  const cluster = hubWithLeafCluster(594);
+  await cluster.play(async () => {
+    await create(cluster, "L");
+    const clients = [0, 1, 2].map((at) => cluster.client(at));
+    for (let round = 0; round < 2; round++) {
+      const { leader, messages } = await stateOf(cluster);
+      cluster.kill(leader);
+      const publishers = clients.map(async (client) => {
+        const requests: Promise<Received | null>[] = [];
+        for (let count = 0; count < 100; count++) {
+          requests.push(client.request("s.a", "x", "", 3000));
+          await cluster.pause(count < 20 ? 1 : 10);
+        }
+        return Promise.all(requests);
+      });
+      let stored = 0;
+      for (const replies of await Promise.all(publishers)) {
+        expect(replies.filter((reply) => reply?.headers.includes("503"))).toEqual([]);
+        const sequences = replies.map((reply) => JSON.parse(reply?.body ?? "{}").seq ?? 0);
+        // The first ones are sent before the hub knows of the crash.
+        expect(sequences.slice(20)).not.toContain(0);
+        expect(sequences).toEqual(sequences.toSorted((one, other) => one - other));
+        stored += sequences.filter((sequence) => sequence > 0).length;
+      }
+      expect((await stateOf(cluster)).messages).toBe(messages + stored);
+      cluster.start(leader);
+      await untilHealthy(cluster);
+    }
+  });
+}, 120_000);
+
+test.each(["kept", "deleted"])(
+  "a hub reports no responders for a %s stream of a leaf cluster that is offline",
+  async (fate) => {
+    const cluster = hubWithLeafCluster(595);
+    await cluster.play(async () => {
+      await create(cluster, "L");
+      const client = cluster.client(0);
+      if (fate === "deleted") {
+        await cluster.ask(client, "$JS.API.STREAM.DELETE.S", "", succeeded);
+      }
+      await cluster.pause(200);
+      for (const at of [3, 4, 5]) {
+        cluster.kill(at);
+      }
+      await cluster.pause(100);
+      if (fate === "kept") {
+        expect((await client.request("s.a", "x", "", maxHoldMillis + 1000))?.body).toContain(
+          "10008",
+        );
+        await cluster.pause(100);
+      }
+      expect((await client.request("s.a", "x", "", 100))?.headers).toContain("503");
+    });
+  },
+  120_000,
+);
