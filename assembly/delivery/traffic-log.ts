@@ -15,7 +15,7 @@ const SLACK_BYTES: u32 = 64;
 const MAX_SUBJECT_BYTES: usize = 1024;
 /** The longest body of an acknowledgement that is logged: `+TERM`. */
 const MAX_BODY_BYTES: u32 = 5;
-/** A direct get with a longer body is not logged. */
+/** The body of a direct get is cut off here. It matches `maxLoggedGetBytes` in src/base/holds.ts. */
 const MAX_GET_BYTES: u32 = 256;
 
 // Text as little-endian words.
@@ -25,6 +25,9 @@ const DIRECT: u64 = 0x472e544345524944; // DIRECT.G
 const STORED: u64 = 0x6d6165727473227b; // {"stream
 const REFUSED: u64 = 0x22726f727265227b; // {"error"
 const UNDERSCORE: u8 = 95;
+const SPACE: u8 = 32;
+/** The length of `NATS/1.0`, after which a space begins a status. */
+const VERSION_BYTES: u32 = 8;
 
 /** The subject, the reply subject and the body follow, padded to a multiple of eight bytes. Read by src/wasm/wasm-holds.ts. */
 @unmanaged
@@ -34,7 +37,8 @@ class Entry {
   subjectLength: u16;
   replyLength: u16;
   bodyLength: u32;
-  isResponse: u32;
+  /** 0 for a request, 2 for a status, and 1 for any other response. */
+  kind: u32;
 }
 
 let current: usize = 0;
@@ -66,7 +70,7 @@ export function trafficLogPosition(): f64 {
   return <f64>total;
 }
 
-function add(replyLength: usize, bodyLength: u32, isResponse: u32): void {
+function add(replyLength: usize, bodyLength: u32, kind: u32): void {
   const subjectLength = message.subjectLength;
   if (subjectLength > MAX_SUBJECT_BYTES || replyLength > MAX_SUBJECT_BYTES) {
     return;
@@ -89,7 +93,7 @@ function add(replyLength: usize, bodyLength: u32, isResponse: u32): void {
   entry.subjectLength = <u16>subjectLength;
   entry.replyLength = <u16>replyLength;
   entry.bodyLength = bodyLength;
-  entry.isResponse = isResponse;
+  entry.kind = kind;
   const subject = changetype<usize>(entry) + offsetof<Entry>();
   copyBytes(subject, message.subject, subjectLength);
   if (replyLength > 0) {
@@ -110,10 +114,7 @@ export function logForwarded(): void {
       add(replyLength, bodyLength, 0);
     }
   } else if (replyLength > 0 && (replyLength < 4 || load<u32>(message.reply) != STREAMS)) {
-    const logged: u32 = isDirectGet() ? bodyLength : 0;
-    if (logged <= MAX_GET_BYTES) {
-      add(replyLength, logged, 0);
-    }
+    add(replyLength, isDirectGet() ? min(bodyLength, MAX_GET_BYTES) : 0, 0);
   }
 }
 
@@ -133,7 +134,7 @@ function logDelivery(): void {
   const last = latest;
   const isRepeated =
     last != null &&
-    last.isResponse != 0 &&
+    last.kind != 0 &&
     last.account == message.account.index &&
     <usize>last.subjectLength == message.subjectLength &&
     equalBytes(changetype<usize>(last) + offsetof<Entry>(), subject, message.subjectLength);
@@ -153,6 +154,8 @@ export function logArrived(): void {
   const isForInbox =
     (bodyLength == 0 || message.headerLength > 0) && load<u8>(message.subject) == UNDERSCORE;
   if (opening == STORED || opening == REFUSED || isForInbox) {
-    add(0, 0, 1);
+    const isStatus =
+      message.headerLength > VERSION_BYTES && load<u8>(message.payload + VERSION_BYTES) == SPACE;
+    add(0, 0, isStatus ? 2 : 1);
   }
 }

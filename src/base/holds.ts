@@ -40,12 +40,17 @@ export function leafHoldKey(key: number, cluster: string): number {
 /** The traffic log keeps between one and two times this many bytes of the latest messages. */
 export const maxTrafficLogBytes: number = 1024 * 1024;
 
+/** The traffic log cuts the body of a direct get off at this length. */
+export const maxLoggedGetBytes = 256;
+
 /** A request or acknowledgement that was forwarded to another server, or a response from one. Strings are byte text. */
 export interface LoggedMessage {
   readonly position: number;
   /** The monotonic time of the last input before the message. */
   readonly millis: number;
   readonly isResponse: boolean;
+  /** The response has a status code, as the last one of a batch does. */
+  readonly isStatus: boolean;
   readonly subject: string;
   readonly reply: string;
   /** Empty except for an acknowledgement or a direct get. */

@@ -7,6 +7,7 @@ import type { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
 const entryHeadBytes = 24;
+const statusKind = 2;
 
 export interface WasmHoldsDeps {
   readonly exports: FabricExports;
@@ -63,6 +64,7 @@ export class WasmHolds implements Holds {
             position,
             millis: view.getFloat64(at, true),
             isResponse: view.getUint32(at + 20, true) !== 0,
+            isStatus: view.getUint32(at + 20, true) === statusKind,
             subject: byteTextAt(bytes, subject, reply - subject),
             reply: byteTextAt(bytes, reply, body - reply),
             body: byteTextAt(bytes, body, stop - body),

@@ -1,11 +1,10 @@
 // Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
 // entries take in the WASM fabric.
 
-import { type LoggedMessage, maxTrafficLogBytes } from "../../src/base/holds.ts";
+import { type LoggedMessage, maxLoggedGetBytes, maxTrafficLogBytes } from "../../src/base/holds.ts";
 
 const entryHeadBytes = 24;
 const maxSubjectBytes = 1024;
-const maxGetBytes = 256;
 
 interface Seen {
   readonly account: number;
@@ -30,9 +29,7 @@ export class PlainTrafficLog {
       }
     } else if (reply !== "" && !reply.startsWith("$JS.")) {
       const logged = subject.startsWith("$JS.API.DIRECT.G") ? body : "";
-      if (logged.length <= maxGetBytes) {
-        this.#add({ ...message, body: logged }, millis, false);
-      }
+      this.#add({ ...message, body: logged.slice(0, maxLoggedGetBytes) }, millis, false);
     }
   }
 
@@ -49,7 +46,7 @@ export class PlainTrafficLog {
       reply === "" &&
       (isJson || ((body === "" || message.headers !== "") && subject.startsWith("_")))
     ) {
-      this.#add({ ...message, body: "" }, millis, true);
+      this.#add({ ...message, body: "" }, millis, true, message.headers["NATS/1.0".length] === " ");
     }
   }
 
@@ -59,7 +56,12 @@ export class PlainTrafficLog {
       .map(({ account: _, ...logged }) => logged);
   }
 
-  #add({ account, subject, reply, body }: Seen, millis: number, isResponse: boolean): void {
+  #add(
+    { account, subject, reply, body }: Seen,
+    millis: number,
+    isResponse: boolean,
+    isStatus = false,
+  ): void {
     if (subject.length > maxSubjectBytes || reply.length > maxSubjectBytes) {
       return;
     }
@@ -70,6 +72,6 @@ export class PlainTrafficLog {
       this.#older = this.#current;
       this.#current = [];
     }
-    this.#current.push({ account, position, millis, isResponse, subject, reply, body });
+    this.#current.push({ account, position, millis, isResponse, isStatus, subject, reply, body });
   }
 }

@@ -172,7 +172,7 @@ describeFabrics("holds", ({ create }) => {
     expect(reached).toEqual([[], [stream], [stream]]);
   });
 
-  test("the log has the body of a direct get unless it is long, and the response", () => {
+  test("the log has the start of the body of a direct get, and tells a status from other responses", () => {
     const { holds } = here.fabric;
     const [other, client] = [link(route, ">"), here.client()];
     holds.setLogsTraffic(here.account, true);
@@ -181,7 +181,13 @@ describeFabrics("holds", ({ create }) => {
       client.send(`PUB $JS.API.DIRECT.GET.S _r ${body.length}\r\n${body}\r\n`);
     }
     other.send("HMSG A _r 12 13\r\nNATS/1.0\r\n\r\nx\r\n");
-    expect(holds.readLog(here.account, 0)).toMatchObject([{ body: "{}" }, { isResponse: true }]);
+    other.send("HMSG A _r 16 16\r\nNATS/1.0 204\r\n\r\n\r\n");
+    expect(holds.readLog(here.account, 0)).toMatchObject([
+      { body: "{}" },
+      { body: "x".repeat(256) },
+      { isResponse: true, isStatus: false },
+      { isResponse: true, isStatus: true },
+    ]);
   });
 
   test("the log has one entry for consecutive deliveries to an inbox", () => {

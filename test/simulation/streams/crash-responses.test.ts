@@ -88,3 +88,52 @@ test.each(["kept", "deleted"])(
   },
   120_000,
 );
+
+test.each(["kill", "freeze"])(
+  "every batched direct get ends once after the %s of a replica",
+  async (fault) => {
+    const cluster = new StreamCluster(596);
+    await cluster.play(async () => {
+      await create(cluster, "C");
+      for (const subject of ["s.a", "s.b"]) {
+        await cluster.ask(0, subject, "x", succeeded);
+      }
+      const follower = ((await stateOf(cluster)).leader + 1) % 3;
+      cluster.start(3);
+      const client = cluster.client(3);
+      await untilHealthy(cluster);
+      cluster.delayAll(20);
+      const requests = [
+        { seq: 1, batch: 5 },
+        { multi_last: ["s.*"] },
+        { multi_last: ["s.a", "s.b", `s.${"c".repeat(300)}`] },
+      ];
+      const responses: string[][] = [];
+      const get = (subject: string): void => {
+        const [at, received] = [responses.length, [] as string[]];
+        responses.push(received);
+        client.subscribe(`_INBOX.${at}`, ({ body, headers }) =>
+          received.push(body || headers.slice(9, 12)),
+        );
+        client.publish(subject, JSON.stringify(requests[at % 3]), `_INBOX.${at}`);
+      };
+      // A client stands in for a replica that has sent a part of its batch.
+      const replica = cluster.client(follower);
+      replica.subscribe("$JS.API.DIRECT.GET.PART", ({ reply }) =>
+        replica.publish(reply, '{"stream'),
+      );
+      await cluster.pause(200);
+      get("$JS.API.DIRECT.GET.PART");
+      for (let at = 0; at < 100; at++) {
+        get("$JS.API.DIRECT.GET.S");
+        await cluster.pause(2);
+        if (at === 70) {
+          fault === "kill" ? cluster.kill(follower) : cluster.machine(follower).freeze();
+        }
+      }
+      await cluster.pause(fault === "kill" ? 1000 : 4000);
+      expect(new Set(responses.map(String))).toEqual(new Set(['{"stream,503', "x,x,204", "503"]));
+    });
+  },
+  120_000,
+);

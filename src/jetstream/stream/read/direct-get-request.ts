@@ -92,6 +92,11 @@ export function readLastRequest(
   return selectsOther ? badRequest : { ...request, last_by_subj: subject };
 }
 
+/** Whether the response is any number of messages and then a status. */
+export function isBatch(request: DirectGetRequest): boolean {
+  return request.multi_last.length > 0 || request.batch > 0;
+}
+
 function undecodable(reason: string, log: Log): string {
   if (isContainedError(reason)) {
     log.error(`JetStream direct get: ${loggable(reason)}`);

@@ -25,6 +25,7 @@ import { serveMany, startOf } from "./direct-batch.ts";
 import {
   badRequest,
   type DirectGetRequest,
+  isBatch,
   readLastRequest,
   readRequest,
 } from "./direct-get-request.ts";
@@ -225,7 +226,7 @@ export class DirectGet {
       lastOf === null ? readRequest(passing.body, log) : readLastRequest(passing.body, lastOf, log);
     if (typeof request === "string") {
       this.#responder.sendStatus(passing, request);
-    } else if (request.multi_last.length > 0 || request.batch > 0) {
+    } else if (isBatch(request)) {
       serveMany(this.#responder, passing, request);
     } else {
       this.#serveOne(passing, request);
