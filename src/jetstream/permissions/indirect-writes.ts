@@ -27,7 +27,12 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
 import { narrowRequest } from "./granted-requests.ts";
 
-type HeaderRule = (permissions: Permissions, value: string) => boolean;
+/** What a user may do with the subjects of the stream that stores a message. */
+type StreamRights = Pick<Permissions, "mayPublishAll" | "mayReadAll">;
+type HeaderRule = (rights: StreamRights, value: string, permissions: Permissions) => boolean;
+
+/** A user's permissions name the subjects of the user's own account, and grant nothing in an exporter's streams. */
+const noRights: StreamRights = { mayPublishAll: () => false, mayReadAll: () => false };
 
 /** The headers that reach beyond the message's own subject, each with the condition under which a confined user may send it. */
 const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>([
@@ -41,8 +46,11 @@ const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>
   ["Nats-Expected-Last-Subject-Sequence-Subject", mayKnow],
   // The error for a wrong id contains the id of the stream's last message.
   ["Nats-Expected-Last-Msg-Id", (user) => user.mayReadAll(">")],
-  ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayTraceTo(subject)],
-  ["Nmqtt-Reply", (user, subject) => user.mayDirectTo(subject)],
+  [
+    "Nats-Trace-Dest",
+    (_, subject, user) => subject === tracingDisabled || user.mayTraceTo(subject),
+  ],
+  ["Nmqtt-Reply", (_, subject, user) => user.mayDirectTo(subject)],
 ]);
 
 /** Returns why the request is denied, or null. */
@@ -81,8 +89,9 @@ export function inspectForJetStream(
 ): Inspection {
   const subject = readableText(publish.subject);
   const grants = permissions.grantsBehind(subject);
-  let error = permissions.isConfined ? headersError(permissions, publish.headers) : null;
-  if (permissions.isConfined && isFastBatchReply(publish.reply) && !mayBatch(permissions)) {
+  const rights = aliases?.length === 1 ? permissions : noRights;
+  let error = permissions.isConfined ? headersError(rights, permissions, publish.headers) : null;
+  if (permissions.isConfined && isFastBatchReply(publish.reply) && !mayBatch(rights)) {
     error ??= "a fast batch is not permitted";
   }
   // A grant opens no other request that writes, and `narrowRequest` limits what it reveals.
@@ -101,7 +110,7 @@ export function inspectForJetStream(
 }
 
 /** All publishers of a stream share its batch ids and its limit on open batches. */
-function mayBatch(permissions: Permissions): boolean {
+function mayBatch(permissions: StreamRights): boolean {
   return permissions.mayPublishAll(">");
 }
 
@@ -113,9 +122,14 @@ function wildcardError(permissions: Permissions, subject: string): string | null
 }
 
 /** Every occurrence of a header is checked, so that the result does not depend on which one a server reads. */
-function headersError(permissions: Permissions, block: Uint8Array): string | null {
+function headersError(
+  rights: StreamRights,
+  permissions: Permissions,
+  block: Uint8Array,
+): string | null {
   const broken = headerEntries(block).find(
-    ([name, value]) => value !== "" && headerRules.get(name)?.(permissions, value) === false,
+    ([name, value]) =>
+      value !== "" && headerRules.get(name)?.(rights, value, permissions) === false,
   );
   return broken === undefined
     ? null
@@ -123,7 +137,7 @@ function headersError(permissions: Permissions, block: Uint8Array): string | nul
 }
 
 /** Whether the user may learn which of these subjects have messages. */
-function mayKnow(permissions: Permissions, pattern: string): boolean {
+function mayKnow(permissions: StreamRights, pattern: string): boolean {
   return permissions.mayReadAll(pattern) || permissions.mayPublishAll(pattern);
 }
 

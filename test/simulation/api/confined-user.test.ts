@@ -207,6 +207,39 @@ describe("a consumer request under another subject", () => {
   });
 });
 
+test.each([
+  ["Nats-Schedule-Target: orders.ann.x", true],
+  ["Nats-Scheduler: orders.ann.x", true],
+  ["Nats-Expected-Last-Subject-Sequence-Subject: orders.ann.x", true],
+  ["Nats-Rollup: sub", false],
+])("the header %s is denied through an import: %p", async (header, isDenied) => {
+  const servers = new ConfiguredServers();
+  servers.start(
+    0,
+    `accounts {
+    DATA { exports: [{ service: "orders.>" }] }
+    APP {
+      imports: [{ service: { account: DATA, subject: "orders.app.k" }, to: "orders.ann.imported" }]
+      users: [{ user: ann, password: ann, permissions: ${listsOfAnn(true)} }]
+    }
+  }`,
+  );
+  await servers.run(500);
+  const ann = dial(servers, 4222);
+  const block = `NATS/1.0\r\n${header}\r\n\r\n`;
+  const publish = (key: string): string =>
+    `HPUB orders.ann.${key} ${block.length} ${block.length}\r\n${block}\r\n`;
+  await ann.follow(servers, [
+    20,
+    connect({ user: "ann", pass: "ann", headers: true }),
+    publish("own"),
+    100,
+  ]);
+  expect(ann.received).not.toContain("-ERR");
+  await ann.follow(servers, [publish("imported"), 100]);
+  expect(ann.received.includes("Permissions Violation")).toBe(isDenied);
+});
+
 test("a user with a grant cannot have the rollup of another publisher stored again", async () => {
   const { world, admin } = await TenantWorld.start(1, listsOfAnn(true));
   await world.json(admin, "orders.ann.k", "reset", "Nats-Rollup: all\r\n");
