@@ -49,6 +49,8 @@ export const LINK_TAKES_TRACES: u32 = 16;
 export const LINK_IS_NATS_SERVER: u32 = 32;
 /** On this leaf node link, the frames from the hub carry the keys of held messages. */
 export const LINK_TAKES_HOLDS: u32 = 64;
+/** A leaf node link that carries the keys of moving streams, in both directions. */
+export const LINK_TAKES_MOVES: u32 = 128;
 
 /**
  * A connection. `pending` is the number of bytes in its outbox. `kept` buffers incomplete input; when `bodyNeed` is not 0, that

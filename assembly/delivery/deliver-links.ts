@@ -8,7 +8,6 @@ import {
   FLAG_STUCK,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
-  LINK_TAKES_HOLDS,
   Slot,
   slotAt,
 } from "../connection/slot";
@@ -43,7 +42,9 @@ import {
   held,
   isHeldForLeaf,
   isHoldGroup,
+  isMoveGate,
   isWithheld,
+  leafLinkSendsKeys,
   offerToGate,
 } from "./holds";
 import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayForward } from "./hops";
@@ -246,7 +247,7 @@ function getsKeys(slot: Slot): bool {
 
 /** Whether the keys in a frame from this link count. */
 export function sendsKeys(slot: Slot): bool {
-  return isOfMesh(slot) || (slot.kind == KIND_HUB && (slot.linkFlags & LINK_TAKES_HOLDS) != 0);
+  return isOfMesh(slot) || leafLinkSendsKeys(slot);
 }
 
 function mayHave(subscription: Subscription, slot: Slot): bool {
@@ -715,11 +716,16 @@ function deliverToGroups(match: Match): u32 {
 }
 
 /** Returns how many gates took the message. */
-function offerToGates(items: usize, plain: u32): u32 {
+function offerToGates(items: usize, plain: u32, areOfMoves: bool): u32 {
   let taken: u32 = 0;
   for (let index: u32 = 0; index < plain && source.isReturned == 0 && !isForLinksOnly(); index++) {
     const subscription = memberAt(items, index);
-    taken += subscription.flags & SUB_GATE && offerToGate(subscription, source.kind) ? 1 : 0;
+    taken +=
+      subscription.flags & SUB_GATE &&
+      isMoveGate(subscription) == areOfMoves &&
+      offerToGate(subscription, source.kind)
+        ? 1
+        : 0;
   }
   return taken;
 }
@@ -759,7 +765,10 @@ export function deliverWithLinks(match: Match): u32 {
   clearCollector();
   source.chosenCount = 0;
   const plain: u32 = source.reroutedTo == null ? match.plain : 0;
-  let receivers: u32 = match.links & SUB_GATE ? offerToGates(items, plain) : 0;
+  let receivers: u32 =
+    match.links & SUB_GATE
+      ? offerToGates(items, plain, true) + offerToGates(items, plain, false)
+      : 0;
   for (let index: u32 = 0; index < plain; index++) {
     const subscription = memberAt(items, index);
     const slot = subscription.slot;

@@ -1,13 +1,15 @@
 // Keeps a message from a stream while a gate holds a copy of it, and later delivers the copy to that stream alone. A stream is known
 // by its key. Frames to routes and gateways carry the keys in the list of queue groups, as `$HELD.<key>`, and a released copy also
-// carries `$HELD.0`. Frames to a leaf node carry only the keys of streams in leaf clusters.
+// carries `$HELD.0`. Frames to a leaf node carry only the keys of streams in leaf clusters. The key of a moving stream crosses
+// the leaf node links that share a JetStream, in both directions.
 
-import { LINK_TAKES_HOLDS, Slot } from "../connection/slot";
+import { LINK_TAKES_HOLDS, LINK_TAKES_MOVES, Slot } from "../connection/slot";
 import { writeDecimal } from "../memory/copy";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { SUB_AT_ENTRY, SUB_GATE, SUB_OBSERVER, Subscription } from "../subject/subscription";
 import { addRow } from "./handoff";
-import { KIND_CLIENT, KIND_LEAF } from "./hops";
+import { KIND_CLIENT, KIND_HUB, KIND_LEAF } from "./hops";
+import { message } from "./message";
 
 // These match `holdRole` in src/base/holds.ts.
 const ROLE_GATE: u32 = 2;
@@ -22,6 +24,8 @@ const PREFIX_BYTES: usize = 6;
 const MAX_DIGITS: usize = 10;
 /** It matches `minLeafHoldKey` in src/base/holds.ts. */
 const MIN_LEAF_KEY: u32 = 1 << 30;
+/** See `moveHoldKey` in src/base/holds.ts. */
+const MOVE_BIT: u32 = 0x80000000;
 
 /** What is known about the current message. All fields are 0 between messages. */
 @unmanaged
@@ -33,6 +37,8 @@ export class Held {
   isLocal: u32;
   /** A gate of this server has taken the released message again. */
   isRetaken: u32;
+  /** One of the keys is that of a moving stream. */
+  isMoving: u32;
 }
 
 export const held: Held = changetype<Held>(memory.data(offsetof<Held>()));
@@ -56,7 +62,7 @@ function keyAt(index: u32): u32 {
 
 function hasKey(key: u32): bool {
   for (let index: u32 = 0; index < held.count; index++) {
-    if (keyAt(index) == key) {
+    if (((keyAt(index) ^ key) & ~MOVE_BIT) == 0) {
       return true;
     }
   }
@@ -67,6 +73,7 @@ function addKey(key: u32): void {
   if (held.count < MAX_KEYS && !hasKey(key)) {
     store<u32>(keys + ((<usize>held.count) << 2), key);
     held.count++;
+    held.isMoving |= key & MOVE_BIT;
     held.isReleased |= key == 0 ? 1 : 0;
   }
 }
@@ -83,6 +90,7 @@ export function endHeld(): void {
   held.isReleased = 0;
   held.isLocal = 0;
   held.isRetaken = 0;
+  held.isMoving = 0;
 }
 
 export function isHoldName(start: usize, length: usize): bool {
@@ -107,18 +115,33 @@ export function readHoldName(start: usize, length: usize): void {
     }
     key = key * 10 + digit;
   }
-  if (key < 2 * <u64>MIN_LEAF_KEY) {
+  if (key < 3 * <u64>MIN_LEAF_KEY) {
     addKey(<u32>key);
   }
 }
 
-/** Whether the message has a key that the leaf node at this link must be told. */
+export function leafLinkSendsKeys(slot: Slot): bool {
+  return takesMoves(slot) || (slot.kind == KIND_HUB && (slot.linkFlags & LINK_TAKES_HOLDS) != 0);
+}
+
+function takesMoves(slot: Slot | null): bool {
+  return slot != null && slot.kind != KIND_CLIENT && (slot.linkFlags & LINK_TAKES_MOVES) != 0;
+}
+
+function crossesLeafLink(key: u32, slot: Slot): bool {
+  return key >= MOVE_BIT
+    ? takesMoves(slot)
+    : key >= MIN_LEAF_KEY && slot.kind == KIND_LEAF && (slot.linkFlags & LINK_TAKES_HOLDS) != 0;
+}
+
+/** Whether the message has a key that the other end of this leaf node link must be told. */
 export function isHeldForLeaf(slot: Slot): bool {
-  let all: u32 = 0;
   for (let index: u32 = 0; index < held.count; index++) {
-    all |= keyAt(index);
+    if (crossesLeafLink(keyAt(index), slot)) {
+      return true;
+    }
   }
-  return all >= MIN_LEAF_KEY && slot.kind == KIND_LEAF && (slot.linkFlags & LINK_TAKES_HOLDS) != 0;
+  return false;
 }
 
 /** See `leafHoldKey` in src/base/holds.ts. */
@@ -135,11 +158,11 @@ function keyAtLeaf(key: u32, cluster: QueueName | null): u32 {
 /** Writes the name of one of the message's keys to `holdName`, and returns its length, or 0 if the link does not get it. */
 export function writeHoldName(index: u32, slot: Slot): usize {
   let key = keyAt(index);
-  if (slot.kind == KIND_LEAF && key != 0) {
-    if (key < MIN_LEAF_KEY) {
+  if ((slot.kind == KIND_LEAF || slot.kind == KIND_HUB) && key != 0) {
+    if (!crossesLeafLink(key, slot)) {
       return 0;
     }
-    key = keyAtLeaf(key, slot.cluster);
+    key = key >= MOVE_BIT ? key : keyAtLeaf(key, slot.cluster);
   }
   store<u64>(holdName, PREFIX);
   return PREFIX_BYTES + writeDecimal(holdName + PREFIX_BYTES, key);
@@ -150,19 +173,39 @@ export function entersHere(kind: u32): bool {
   return kind == KIND_CLIENT || kind == KIND_LEAF;
 }
 
+/** Such a gate comes before the stream's other gates, which may take what it releases. */
+export function isMoveGate(gate: Subscription): bool {
+  return gate.sidEnd >= MOVE_BIT;
+}
+
+function isWantedBy(gate: Subscription, kind: u32): bool {
+  const key = gate.sidEnd;
+  if (isMoveGate(gate)) {
+    // A leaf node that shares the JetStream holds its own messages.
+    if (held.isReleased != 0 || takesMoves(message.origin)) {
+      return false;
+    }
+  } else if (key >= MIN_LEAF_KEY && held.isMoving != 0) {
+    return false;
+  }
+  return held.isReleased != 0
+    ? (kind != KIND_CLIENT || held.isMoving != 0) && held.isRetaken == 0 && hasKey(key)
+    : held.count < MAX_KEYS && !hasKey(key);
+}
+
 /** Returns whether the gate takes the message, which came from this kind of source. */
 export function offerToGate(gate: Subscription, kind: u32): bool {
-  const key = gate.sidEnd;
-  const isWanted =
-    held.isReleased != 0
-      ? kind != KIND_CLIENT && held.isRetaken == 0 && hasKey(key)
-      : held.count < MAX_KEYS && !hasKey(key);
-  if (!isWanted || (gate.flags & SUB_AT_ENTRY && !entersHere(kind)) || !addRow(gate)) {
+  if (
+    !isWantedBy(gate, kind) ||
+    (gate.flags & SUB_AT_ENTRY && !entersHere(kind)) ||
+    !addRow(gate)
+  ) {
     return false;
   }
   gate.delivered++;
   held.isRetaken = held.isReleased;
-  addKey(key);
+  held.isLocal |= held.isMoving != 0 ? held.isRetaken : 0;
+  addKey(gate.sidEnd);
   return true;
 }
 

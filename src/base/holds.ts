@@ -17,8 +17,13 @@ export type HoldRole = (typeof holdRole)[keyof typeof holdRole];
 /** The keys of streams are whole numbers from 1 to this, so that they have at most nine digits. */
 export const maxHoldKey = 999_999_999;
 
-/** Keys from this one on, up to twice as much, are for streams in leaf clusters. Only they cross a link to a leaf node. */
+/** Keys from this one on, up to twice as much, are for streams in leaf clusters. They cross a link to a leaf node. */
 export const minLeafHoldKey: number = 2 ** 30;
+
+/** The key of a stream that moves across a leaf node link. It matches the stream's own key, and crosses links that share a JetStream. */
+export function moveHoldKey(key: number): number {
+  return key + 2 * minLeafHoldKey;
+}
 
 /** The FNV-1a hash. */
 export function holdHashOf(text: string): number {

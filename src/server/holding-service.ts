@@ -63,6 +63,9 @@ export class HoldingService implements Service {
       routedServers: () => [...deps.cluster.mesh.servers].map(({ id }) => id),
       isSilent: (server) => this.#silentIds().includes(server),
       flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
+      flushSharedLinks: (onFlushed) => this.#flushSharedLinks(onFlushed),
+      isPlacedBeyond: ({ account, name }, clusters = this.#meshClusters()) =>
+        deps.jetStream.engine?.cluster?.isPlacedBeyond(account, name, clusters) === true,
       exists: (stream, lastLeader) => this.#exists(stream, lastLeader),
     });
   }
@@ -122,11 +125,24 @@ export class HoldingService implements Service {
     );
   }
 
+  #flushSharedLinks(onFlushed: () => void): void {
+    const { cluster, gateways, leafnodes, broker } = this.#deps;
+    const shared = [...leafnodes.leafnodes.joined].filter((link) => link.takesMoves);
+    const links = [...cluster.mesh.routes, ...gateways.mesh.outbound, ...shared];
+    flushAll(
+      links.filter(({ connection }) => !broker.silentPeers.has(connection)),
+      onFlushed,
+    );
+  }
+
+  #meshClusters(): readonly string[] {
+    const { clusterName, gateways } = this.#deps;
+    return [clusterName.text, ...[...gateways.mesh.outbound].map(({ cluster }) => cluster)];
+  }
+
   #exists({ domain, account, name }: StreamName, lastLeader?: Sender): boolean | null {
-    const { jetStream, clusterName, gateways } = this.#deps;
-    const { engine } = jetStream;
-    const others = [...gateways.mesh.outbound, ...(lastLeader ? [lastLeader] : [])];
-    const clusters = [clusterName.text, ...others.map(({ cluster }) => cluster)];
+    const { engine } = this.#deps.jetStream;
+    const clusters = [...this.#meshClusters(), ...(lastLeader ? [lastLeader.cluster] : [])];
     return engine?.settings.domain === domain
       ? (engine.cluster?.hasStream(account, name, clusters) ?? null)
       : null;

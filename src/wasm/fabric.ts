@@ -317,6 +317,8 @@ export interface LinkOptions {
   readonly takesTraces?: boolean;
   /** A leaf node link whose frames from the hub carry the keys of held messages: see `leafHoldKey`. */
   readonly takesHolds?: boolean;
+  /** A leaf node link that carries the keys of moving streams: see `moveHoldKey`. */
+  readonly takesMoves?: boolean;
   /**
    * For a leaf cluster's link to its hub: service imports and mappings are advertised as members of this queue group, so
    * that the hub picks one server of the cluster to apply them. Without it, each server applies them for its own subscribers.

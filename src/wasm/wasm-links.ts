@@ -30,6 +30,7 @@ const flagIsOnly = 8;
 const flagTakesTraces = 16;
 const flagIsNatsServer = 32;
 const flagTakesHolds = 64;
+const flagTakesMoves = 128;
 
 export class WasmLinks implements Links {
   readonly #exports: FabricExports;
@@ -61,6 +62,7 @@ export class WasmLinks implements Links {
       (options.isOnly ? flagIsOnly : 0) |
       (options.takesTraces ? flagTakesTraces : 0) |
       (options.takesHolds ? flagTakesHolds : 0) |
+      (options.takesMoves ? flagTakesMoves : 0) |
       (options.isNatsServer ? flagIsNatsServer : 0);
     this.#exports.makeLink(slot, options.kind, flags, start | 0, length);
     const peer = this.#stage.text(options.peer ?? "");

@@ -61,6 +61,8 @@ export interface Source {
   readonly skipsHub?: boolean;
   /** The keys of the streams for which a gate has held it, with 0 if it is the released copy. */
   readonly heldKeys?: readonly number[];
+  /** It came over a link with `takesMoves`. */
+  readonly takesMoves?: boolean;
   /** A released copy that is for this server only. */
   readonly isLocal?: boolean;
   /** It came from a route or gateway in an account with a traffic log. */
@@ -104,7 +106,7 @@ export class LinkDelivery {
     this.#state = state;
     this.#message = message;
     this.#from = from;
-    this.#held = new HeldMessage(from.heldKeys ?? [], from.kind, offer);
+    this.#held = new HeldMessage(from.heldKeys ?? [], from.kind, from.takesMoves === true, offer);
     this.#offer = (one) =>
       this.#held.allows(one) &&
       !this.#isReturned &&
@@ -758,6 +760,14 @@ function sourceOf(
     state.gatewayReplies.rememberForHub(account, reply, slot.index);
   }
   const first = kind === leaf || kind === hub ? (slot.link?.cluster ?? "") : cluster;
-  const sendsKeys = isOfMesh(slot.link) || (kind === hub && slot.link?.takesHolds === true);
-  return { kind, cluster: first, queues, heldKeys: sendsKeys ? heldKeysIn(queues) : [] };
+  const takesMoves = slot.link?.takesMoves === true;
+  const sendsKeys =
+    isOfMesh(slot.link) || takesMoves || (kind === hub && slot.link?.takesHolds === true);
+  return {
+    kind,
+    cluster: first,
+    queues,
+    takesMoves,
+    heldKeys: sendsKeys ? heldKeysIn(queues) : [],
+  };
 }

@@ -61,6 +61,8 @@ export interface ClusterStatus {
   groupOf(account: string, stream: string): string | undefined;
   /** Whether the meta state assigns the stream to one of these clusters. Null while that state may be out of date. */
   hasStream(account: string, stream: string, clusters: readonly string[]): boolean | null;
+  /** Whether one of the stream's replicas is assigned to a server outside these clusters. */
+  isPlacedBeyond(account: string, stream: string, clusters: readonly string[]): boolean;
   /** Whether this server is the stream's leader. */
   leads(account: string, stream: string): boolean;
   /** The meta group, in the format of `meta_cluster`. */

@@ -57,6 +57,14 @@ export class ClusterView implements ClusterStatus {
     return isCurrent ? this.#find(account, stream)?.placed.replicas.some(isThere) === true : null;
   }
 
+  isPlacedBeyond(account: string, stream: string, clusters: readonly string[]): boolean {
+    const isBeyond = (id: ReplicaId): boolean => {
+      const server = this.#deps.meta.state?.servers.get(peerOf(id));
+      return server !== undefined && !clusters.includes(server.cluster);
+    };
+    return this.#find(account, stream)?.placed.replicas.some(isBeyond) === true;
+  }
+
   clusterInfo(account: string, stream: string): object | undefined {
     const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
     const known = this.#find(account, stream);

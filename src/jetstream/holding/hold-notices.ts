@@ -13,8 +13,6 @@ import type { Timers } from "../../ports/timers.ts";
 import { type Codec, decode, encode, list, number, record, text, variants } from "../codec.ts";
 import { type HeldStream, heldStreamCodec } from "./held-stream.ts";
 
-/** Followed by a server id. Leaf node links do not carry these subjects. */
-const prefix = "$MIDGE.HOLD.";
 const maxNoticesPerMessage = 256;
 
 export interface Sender {
@@ -41,51 +39,66 @@ export type Notice =
 
 export const senderCodec: Codec<Sender> = record<Sender>({ id: text(/^[\w-]+$/), cluster: text() });
 
-const codec = record<{ readonly from: Sender; readonly notices: readonly Notice[] }>({
-  from: senderCodec,
-  notices: list(
-    variants<Notice>({
-      leading: [0, { stream: heldStreamCodec, tenure: number }],
-      leaving: [1, { stream: heldStreamCodec, tenure: number, round: number }],
-      holding: [2, { id: text(), round: number }],
-      left: [3, { id: text(), tenure: number }],
-      gone: [4, { id: text() }],
-      wanted: [5, { id: text() }],
-      deposed: [6, { id: text(), round: number }],
-    }),
-  ),
-});
+interface Channel<Kind> {
+  /** Followed by a server id. */
+  readonly prefix: string;
+  readonly codec: Codec<{ readonly from: Sender; readonly notices: readonly Kind[] }>;
+}
 
-export interface NoticeListener {
-  onNotices(from: Sender, notices: readonly Notice[]): void;
+export function channelOf<Kind>(prefix: string, notice: Codec<Kind>): Channel<Kind> {
+  return { prefix, codec: record({ from: senderCodec, notices: list(notice) }) };
+}
+
+/** Leaf node links do not carry these subjects. */
+export const meshChannel: Channel<Notice> = channelOf(
+  "$MIDGE.HOLD.",
+  variants<Notice>({
+    leading: [0, { stream: heldStreamCodec, tenure: number }],
+    leaving: [1, { stream: heldStreamCodec, tenure: number, round: number }],
+    holding: [2, { id: text(), round: number }],
+    left: [3, { id: text(), tenure: number }],
+    gone: [4, { id: text() }],
+    wanted: [5, { id: text() }],
+    deposed: [6, { id: text(), round: number }],
+  }),
+);
+
+export interface NoticeListener<Kind = Notice> {
+  onNotices(from: Sender, notices: readonly Kind[]): void;
   onJoined(server: string): void;
   onLost(server: string): void;
 }
 
-export class HoldNotices implements Disposable {
+export class HoldNotices<Kind = Notice> implements Disposable {
   /** The ids of the other servers that can be reached. */
   readonly servers: Set<string> = new Set();
   readonly #timers: Timers;
   readonly #self: () => Sender;
-  readonly #listener: NoticeListener;
+  readonly #channel: Channel<Kind>;
+  readonly #listener: NoticeListener<Kind>;
   readonly #resources: DisposableStack = new DisposableStack();
   /** The notices of this turn, by server. */
-  readonly #unsent: Map<string, Notice[]> = new Map();
+  readonly #unsent: Map<string, Kind[]> = new Map();
   #client: InternalClient | null = null;
+  #isSubscribed = false;
 
-  constructor(timers: Timers, self: () => Sender, listener: NoticeListener) {
+  constructor(
+    timers: Timers,
+    self: () => Sender,
+    channel: Channel<Kind>,
+    listener: NoticeListener<Kind>,
+  ) {
+    this.#channel = channel;
     this.#timers = timers;
     this.#self = self;
     this.#listener = listener;
   }
 
   /** Without this call, notices reach only this server. */
-  listen(systemClient: InternalClient): void {
+  watch(systemClient: InternalClient): void {
+    const { prefix } = this.#channel;
     const own = prefix + this.#self().id;
     this.#client = systemClient;
-    this.#resources.use(
-      systemClient.subscribe(own, { deliver: ({ body }) => this.#receive(body) }),
-    );
     this.#resources.use(
       systemClient.watchInterest(({ subject, isIncomplete }) => {
         if (isIncomplete) {
@@ -99,15 +112,26 @@ export class HoldNotices implements Disposable {
     );
   }
 
+  /** Makes this server known to the others. Call it after `watch`. */
+  subscribe(): void {
+    if (this.#client !== null && !this.#isSubscribed) {
+      this.#isSubscribed = true;
+      const own = this.#channel.prefix + this.#self().id;
+      this.#resources.use(
+        this.#client.subscribe(own, { deliver: ({ body }) => this.#receive(body) }),
+      );
+    }
+  }
+
   #receive(body: Uint8Array): void {
-    const message = decode(codec, body);
+    const message = decode(this.#channel.codec, body);
     if (message !== null) {
       this.#listener.onNotices(message.from, message.notices);
     }
   }
 
   #review(server: string): void {
-    const isThere = this.#client?.hasListener(prefix + server) === true;
+    const isThere = this.#client?.hasListener(this.#channel.prefix + server) === true;
     if (isThere && !this.servers.has(server)) {
       this.servers.add(server);
       this.#listener.onJoined(server);
@@ -117,14 +141,14 @@ export class HoldNotices implements Disposable {
   }
 
   /** This server receives the notice before the call returns. */
-  broadcast(notice: Notice): void {
+  broadcast(notice: Kind): void {
     for (const server of this.servers) {
       this.send(server, notice);
     }
     this.send(this.#self().id, notice);
   }
 
-  send(server: string, notice: Notice): void {
+  send(server: string, notice: Kind): void {
     const self = this.#self();
     if (server === self.id) {
       this.#listener.onNotices(self, [notice]);
@@ -139,6 +163,7 @@ export class HoldNotices implements Disposable {
   }
 
   #flush(): void {
+    const { prefix, codec } = this.#channel;
     const from = this.#self();
     const unsent = [...this.#unsent];
     this.#unsent.clear();

@@ -35,6 +35,10 @@ export interface HoldingDeps {
    * all servers of this cluster that are not silent.
    */
   readonly flushLinks: (server: Sender | null, onFlushed: () => void) => void;
+  /** Like `flushLinks`, for all routes, gateways and leaf node links with `takesMoves` that are not silent. */
+  readonly flushSharedLinks: (onFlushed: () => void) => void;
+  /** Whether the meta group assigns the stream to a server outside these clusters, by default those of this supercluster. */
+  readonly isPlacedBeyond: (stream: StreamName, clusters?: readonly string[]) => boolean;
   /**
    * Whether the meta group assigns the stream to servers whose notices arrive here, which excludes those across a leaf node link. Null if
    * this server cannot tell.

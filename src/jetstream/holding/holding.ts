@@ -6,13 +6,20 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import { decode } from "../codec.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
-import { HoldNotices, type Notice, type NoticeListener, type Sender } from "./hold-notices.ts";
+import {
+  HoldNotices,
+  meshChannel,
+  type Notice,
+  type NoticeListener,
+  type Sender,
+} from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { KnownStreams } from "./known-streams.ts";
 import { HubRequests } from "./leaf/hub-requests.ts";
 import { LeafHolds } from "./leaf/leaf-holds.ts";
 import { linkNoticeCodec, type NoticeLink } from "./leaf/link-notices.ts";
 import { LinkedPulls } from "./leaf/linked-pulls.ts";
+import { MoveHolds } from "./leaf/move-holds.ts";
 import { LedStreams } from "./led-streams.ts";
 
 const reviewMillis = 1000;
@@ -27,6 +34,7 @@ export class Holding implements NoticeListener, Disposable {
   readonly #known: KnownStreams;
   readonly #hubs: HubRequests;
   readonly #leaves: LeafHolds;
+  readonly #moves: MoveHolds;
   readonly #total = { bytes: 0 };
   /** The ids of the streams that this server is reopening, with the timer of each. */
   readonly #reopening: Map<string, Disposable> = new Map();
@@ -34,11 +42,12 @@ export class Holding implements NoticeListener, Disposable {
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
-    this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, this));
+    this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, meshChannel, this));
     this.#led = new LedStreams(deps, this.#notices);
     this.#resources.defer(() => this.#led.dropPlaceholders());
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#total));
     this.linkedPulls = this.#resources.use(new LinkedPulls(deps));
+    this.#moves = this.#resources.use(new MoveHolds(deps, this.#notices.servers, this.#total));
     this.#hubs = new HubRequests(deps);
     this.#leaves = this.#resources.use(new LeafHolds(deps, this.#notices.servers, this.#total));
   }
@@ -47,7 +56,9 @@ export class Holding implements NoticeListener, Disposable {
   listen(systemClient: InternalClient): void {
     this.linkedPulls.listen(systemClient);
     this.#leaves.listen(systemClient);
-    this.#notices.listen(systemClient);
+    this.#moves.listen(systemClient);
+    this.#notices.watch(systemClient);
+    this.#notices.subscribe();
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
   }
 
@@ -67,8 +78,14 @@ export class Holding implements NoticeListener, Disposable {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
   }
 
-  /** Call before `handOver`. Calls back once, possibly at once, with whether no client will notice the handover. */
-  holdAtHubs(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
+  /** Call before `handOver`. Calls back at most once, possibly at once, with whether no client will notice the handover. */
+  holdAcrossLinks(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
+    this.#moves.hold(stream, (isHeld) =>
+      isHeld ? onDone(true) : this.#holdAtHubs(stream, onDone),
+    );
+  }
+
+  #holdAtHubs(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
     const { isFedByHub, exists } = this.#deps;
     if (isFedByHub(stream.account) && this.#leaves.isSupported && exists(stream) !== false) {
       this.#hubs.hold(stream, onDone);
@@ -81,6 +98,7 @@ export class Holding implements NoticeListener, Disposable {
   serving(stream: HeldStream): void {
     this.#led.serving(stream);
     this.#hubs.serving(stream);
+    this.#moves.serving(stream);
     if (this.#reopening.delete(idOf(stream))) {
       this.#known.reopened(idOf(stream), true);
     }
@@ -90,17 +108,25 @@ export class Holding implements NoticeListener, Disposable {
   stopped(stream: StreamName, hasSuccessor: boolean): void {
     this.#hubs.stopped(stream);
     if (!this.#reopening.has(idOf(stream))) {
-      this.#led.stopped(stream, hasSuccessor);
+      this.#moves.isHeld(stream)
+        ? this.#led.moved(stream)
+        : this.#led.stopped(stream, hasSuccessor);
     }
+    this.#moves.stopped(stream);
   }
 
   /** See `LedStreams.handOver`. */
   handOver(stream: StreamName, onHeld: () => void): boolean {
+    if (this.#moves.isHeld(stream)) {
+      this.#deps.timers.after(0, () => this.#moves.isHeld(stream) && onHeld());
+      return true;
+    }
     return this.#led.handOver(stream, onHeld);
   }
 
   resume(stream: StreamName): void {
     this.#hubs.resume(stream);
+    this.#moves.resume(stream);
     this.#led.resume(stream);
   }
 
@@ -135,6 +161,7 @@ export class Holding implements NoticeListener, Disposable {
     this.#known.dropAccount(name, client);
     this.linkedPulls.dropAccount(name);
     this.#leaves.dropAccount(name, client);
+    this.#moves.dropAccount(name, client);
   }
 
   /** A notice that is malformed, or meant for the other end of a link, is ignored. */
@@ -154,6 +181,9 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   onLinkJoined(link: NoticeLink): void {
+    if (link.takesMoves) {
+      this.#moves.onJoined();
+    }
     if (link.isSpoke) {
       this.#hubs.onLinked(link);
     }

@@ -7,7 +7,7 @@ import type { HoldingDeps } from "./holding-deps.ts";
 import { openPlaceholder } from "./placeholder.ts";
 
 /** A leader waits this long and two round trips for the other servers to confirm that they hold a stream's messages. */
-const maxConfirmMillis = 1000;
+export const maxConfirmMillis = 1000;
 
 interface Led {
   stream: HeldStream;
@@ -129,6 +129,16 @@ export class LedStreams {
       this.#notices.broadcast({ kind: "left", id, tenure });
     } else {
       this.#depose(led.stream);
+    }
+  }
+
+  /** Like `stopped`, after a handover for which leaf/move-holds.ts holds the messages. The next leader's notices may never arrive here. */
+  moved(stream: StreamName): void {
+    const id = idOf(stream);
+    const led = this.#led.get(id);
+    if (led !== undefined) {
+      this.#notices.broadcast({ kind: "left", id, tenure: led.tenure });
+      this.stopped(stream, false);
     }
   }
 

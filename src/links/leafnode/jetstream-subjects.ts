@@ -18,6 +18,7 @@ const ofFormedClusters: readonly string[] = [
   "$MIDGE.HOLD.>",
   "$MIDGE.LEAFHOLD.>",
   "$MIDGE.META.>",
+  "$MIDGE.MOVEHOLD.>",
   "$MIDGE.REPLICA.>",
 ];
 

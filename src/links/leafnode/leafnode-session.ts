@@ -159,6 +159,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return account !== null && this.own.isSystemAccount(account) && this.extension !== "apart";
   }
 
+  get takesMoves(): boolean {
+    return this.takesHolds && this.extension === "extended";
+  }
+
   isBelowConnectionLimit(account: Account): boolean {
     const count = this.own.leafnodes.countOf(account) + account.remoteLeafnodes;
     return !isLimitReached(account.limits.maxLeafnodes, count);
@@ -213,6 +217,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       isIsolated: this.isIsolated,
       takesTraces: this.takesTraces,
       takesHolds: this.takesHolds,
+      takesMoves: this.takesMoves,
       importGroup: this.#importGroup,
     });
   }

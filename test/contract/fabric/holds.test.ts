@@ -6,6 +6,7 @@ import {
   holdRole,
   leafHoldKey,
   maxTrafficLogBytes,
+  moveHoldKey,
 } from "../../../src/base/holds.ts";
 import {
   type InternalSource,
@@ -28,7 +29,13 @@ describeFabrics("holds", ({ create }) => {
     here.fabric.links.nameAccount(here.account, "A");
   });
 
-  function link(kind: LinkKind, subject = "s", queue = "", takesHolds = false): Client {
+  function link(
+    kind: LinkKind,
+    subject = "s",
+    queue = "",
+    takesHolds = false,
+    takesMoves = false,
+  ): Client {
     const { fabric, account } = here;
     const client = here.client({ echo: false, noResponders: false });
     const namesAccount = kind === route || kind === gateway;
@@ -38,6 +45,7 @@ describeFabrics("holds", ({ create }) => {
       namesAccount,
       takesOrigin: false,
       takesHolds,
+      takesMoves,
     });
     fabric.links.subscribe({ link: client.slot, account, subject, queue, weight: 1, cluster: "" });
     return client;
@@ -113,6 +121,33 @@ describeFabrics("holds", ({ create }) => {
     expect(receivers()).toEqual([stream, stream]);
     expect(client.received()).toBe("MSG s 1 1\r\ny\r\n");
     expect(onward.received()).toBe("RMSG A s | $HELD.0 $HELD.7 1\r\nx\r\nRMSG A s 1\r\ny\r\n");
+  });
+
+  test.each([leaf, hub])(
+    "the key of a moving stream crosses only shared links of kind %d",
+    (kind) => {
+      const key = moveHoldKey(7);
+      listen(stream, holdRole.stream, 7);
+      listen(gate, holdRole.gate, key, interestSource.route);
+      const [shared, apart] = [link(kind, "s", "", true, true), link(kind, "s", "", true)];
+      here.client().send("PUB s 1\r\nx\r\n");
+      release(false, key);
+      expect(receivers()).toEqual([gate, stream]);
+      const frames = `LMSG s | $HELD.${key} 1\r\nx\r\nLMSG s + r $HELD.0 $HELD.${key} 1\r\nx\r\n`;
+      expect([shared.received(), apart.received()]).toEqual([frames, "LMSG s 1\r\nx\r\n"]);
+      shared.send(`${frames}LMSG s 1\r\ny\r\n`);
+      expect(receivers()).toEqual([stream, stream]);
+    },
+  );
+
+  test("the gate of a moving stream comes first, and releases into the stream's other gate", () => {
+    const moveGate = 5;
+    listen(gate, holdRole.gate, 7, interestSource.route);
+    listen(moveGate, holdRole.gate, moveHoldKey(7), interestSource.route);
+    here.client().send("PUB s 1\r\nx\r\n");
+    const other = link(route);
+    release(false, moveHoldKey(7));
+    expect([receivers(), other.received()]).toEqual([[moveGate, gate], ""]);
   });
 
   test("a release passes the gate, and goes to other servers unless it is local", () => {

@@ -368,27 +368,39 @@ test("the creation of a stream or a named consumer succeeds although it was offe
   });
 }, 120_000);
 
-test("clients on both sides can publish after a stream has moved between a hub and a leaf cluster", async () => {
-  const cluster = new StreamCluster(
-    587,
-    [0, 1, 2, 3, 4],
-    {},
-    ["C", "C", "C", "L", "L"],
-    "leafnodes",
-  );
-  await cluster.play(async () => {
-    await prepare(cluster, { num_replicas: 2 });
-    const clients = clientsAt(cluster, [0, 3]);
-    for (const to of ["L", "C"]) {
-      await update(cluster, { num_replicas: 2, placement: { cluster: to } });
-      await cluster.pause(maxHoldMillis);
-      expect((await leaderOf(cluster)) > 2).toBe(to === "L");
-      for (const client of clients) {
-        expect((await client.request("s.a", to))?.body).toStartWith('{"stream":"S"');
-      }
+test.each([
+  [3, "CCCLLL", "LC"],
+  [2, "CCCLL", "LC"],
+  [1, "CCLLMM", "LMC"],
+])(
+  "no client notices moves of %d replicas between a hub and leaf clusters",
+  async (replicas, layout, homes) => {
+    for (const seed of seeds(2, 587)) {
+      const regions = [...layout];
+      const servers = [...regions.keys()];
+      const cluster = new StreamCluster(seed, servers, {}, regions, "leafnodes");
+      await cluster.play(async () => {
+        cluster.delay(10);
+        await prepare(cluster, { num_replicas: replicas });
+        const clients = clientsAt(
+          cluster,
+          servers.filter((at) => (at + seed) % 2 === 0),
+        );
+        await expectUnnoticed(
+          cluster,
+          seed % 2 === 0 ? clients : clients.toReversed(),
+          async () => {
+            for (const home of homes) {
+              await update(cluster, { num_replicas: replicas, placement: { cluster: home } });
+              expect(regions[await leaderOf(cluster)]).toBe(home);
+            }
+          },
+        );
+      });
     }
-  });
-}, 120_000);
+  },
+  600_000,
+);
 
 test.each(["service", "stream"] as const)(
   "publishes through a %s import are stored once and in order across step-downs",

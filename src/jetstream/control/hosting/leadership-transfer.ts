@@ -136,7 +136,7 @@ export class LeadershipTransfer {
     const begin = (waitedMillis: number): void => {
       if (stream.ingest.isListening) {
         this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, () =>
-          this.#holding.holdAtHubs(heldStreamOf(stream), quieten),
+          this.#holding.holdAcrossLinks(heldStreamOf(stream), quieten),
         );
       } else if (group?.isLeading && waitedMillis < maxStartMillis) {
         this.#timers.after(pollMillis, () => isCurrent() && begin(waitedMillis + pollMillis));

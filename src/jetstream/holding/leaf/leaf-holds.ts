@@ -21,7 +21,7 @@ const prefix = "$MIDGE.LEAFHOLD.";
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
 /** Without a notice of the next leader, the messages are forwarded anyway, and those that find no receiver are refused this much later. */
-const lastAttemptMillis = 500;
+export const lastAttemptMillis = 500;
 /** The round of a hold that no leader has asked for. */
 const failureRound = 0;
 

@@ -33,6 +33,8 @@ export interface NoticeLink {
   readonly remoteCluster: string;
   /** The peer is this server's hub. */
   readonly isSpoke: boolean;
+  /** Both ends share one JetStream, and understand the keys of a moving stream. */
+  readonly takesMoves: boolean;
   /** Whether the link's permissions let every subject of the pattern go to the peer. */
   maySendAll(pattern: string): boolean;
   /** Returns false if the peer does not understand notices, or if this one is too long. */
