@@ -1,7 +1,7 @@
 // Tests excessive requests, and clients that disconnect or stop reading midway. Memory must stay bounded, the server must keep
 // responding, and other clients must lose nothing.
 
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,6 +24,10 @@ beforeAll(async () => {
   });
   admin = await RawJetStream.open(server.port);
   answerPings(admin.client);
+});
+
+afterEach(() => {
+  expect(server.isRunning, server.log()).toBe(true);
 });
 
 afterAll(async () => {
