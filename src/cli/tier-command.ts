@@ -343,6 +343,9 @@ async function restoreOne(
   if (name !== stream) {
     await warnOfNewerMessages(stream, state.number("last_seq", 0), ask, print);
   }
+  if (flags.has("subjects") && status.number("consumers", 0) > 0) {
+    print("the consumers keep their filters: add the new subjects to those that need them\n");
+  }
   const refusal = status.string("write_error", "");
   if (refusal !== "") {
     print(

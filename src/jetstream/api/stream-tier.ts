@@ -62,7 +62,7 @@ export function uploadTieredStream(call: ApiCall): void {
       .then((problem) =>
         problem === null
           ? call.answer({ last_seq: lastSequence })
-          : call.refuse(apiErrors.streamGeneral(problem)),
+          : call.refuse(apiErrors.streamGeneral(`cannot upload to the bucket: ${problem}`)),
       );
   } else if (access !== undefined) {
     call.refuse(apiErrors.streamGeneral("the stream is not tiered"));

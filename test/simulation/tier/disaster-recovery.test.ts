@@ -106,7 +106,9 @@ describe.each([1, 3])("with %i servers", (servers) => {
       await drain(world, "S.C", (sequence) => sequence !== 3);
       await world.cluster.pause(3000);
       expect(await tier(world, "restore S --as R")).toMatch(/^1 subjects overlap.*--subjects/);
-      expect(await tier(world, "restore S --as R --subjects r,q")).toContain("restored R as copy");
+      expect(await tier(world, "restore S --as R --subjects r,q")).toMatch(
+        /restored R as copy.*keep their filters/s,
+      );
       expect((await world.cluster.client(0).request("q", "own"))?.body).toContain('"seq":21');
       await world.api("STREAM.DELETE.S");
       await world.cluster.pause(5000);
@@ -147,7 +149,7 @@ describe.each([1, 3])("with %i servers", (servers) => {
       expect(await tier(world, "upload M")).toMatch(/^1 .*not found/);
       world.bucket.isDown = true;
       await world.publish(1);
-      expect(await tier(world, "upload S")).toStartWith("1 ");
+      expect(await tier(world, "upload S")).toStartWith("1 cannot upload to the bucket: ");
       world.bucket.isDown = false;
       await world.publish(1);
       expect(await tier(world, "upload S")).toContain("up to sequence 22");
