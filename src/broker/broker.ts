@@ -16,6 +16,7 @@ import { type ClosedReason, causeOfClose, closedReason } from "../protocol/close
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { AccountIndex, Fabric, SlotIndex } from "../wasm/fabric.ts";
 import { Admissions } from "./admission/admissions.ts";
+import { ClientPauses } from "./connection/client-pauses.ts";
 import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection, ConnectionDeps } from "./connection/connection.ts";
 import { logClosing } from "./connection/connection-label.ts";
@@ -98,6 +99,7 @@ export class Broker {
   readonly keepalive: Keepalive;
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
+  readonly clientPauses: ClientPauses;
   readonly silentPeers: SilentPeers;
   readonly requesters: SlotRequesters;
   readonly interests: InterestFeed;
@@ -134,6 +136,10 @@ export class Broker {
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
     this.#publishing = new TurnWork(clock, (run) => timers.endOfTurn(run), publishingBudgetMillis);
+    this.clientPauses = new ClientPauses(
+      (slot) => this.connections.accountOfClientAt(slot),
+      this.#publishing,
+    );
     this.rates = this.#openRateLimiter();
     this.admissions = this.#openAdmissions();
     this.#lingering = new Lingering(clock, timers);
@@ -437,6 +443,7 @@ export class Broker {
       flushList: this.flushList,
       slowConsumers: this.slowConsumers,
       lingering: this.#lingering,
+      clientPauses: this.clientPauses,
       closingSlots: this.#closingSlots,
       wheel: this.#wheel,
       rejections: this.rejections,

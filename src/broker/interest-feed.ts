@@ -28,8 +28,8 @@ export class InterestFeed {
   readonly #watchers: Map<AccountIndex, Set<OnInterestChange>> = new Map();
   /** The links to which interest is advertised. */
   readonly #links: Set<SlotIndex> = new Set();
-  /** The links that have not been sent all initial interest yet. */
-  readonly #starting: Set<SlotIndex> = new Set();
+  /** The links that have not been sent all initial interest yet, and the callback that waits for it. */
+  readonly #starting: Map<SlotIndex, (() => void) | null> = new Map();
 
   constructor(
     fabric: Fabric,
@@ -48,8 +48,17 @@ export class InterestFeed {
   advertiseToLink(slot: SlotIndex, share?: AccountShare): void {
     this.#fabric.links.startAdvertising(slot, share);
     this.#links.add(slot);
-    this.#starting.add(slot);
+    this.#starting.set(slot, null);
     this.#wantTurnEnd();
+  }
+
+  /** Calls back when the link has been sent all initial interest. Replaces an earlier callback. */
+  whenAdvertised(slot: SlotIndex, onAdvertised: () => void): void {
+    if (this.#starting.has(slot)) {
+      this.#starting.set(slot, onAdvertised);
+    } else {
+      onAdvertised();
+    }
   }
 
   /** Call this when the link is about to be closed or restarted. */
@@ -109,7 +118,7 @@ export class InterestFeed {
 
   #advertiseMore(): void {
     if (this.#starting.size > 0) {
-      for (const slot of this.#starting) {
+      for (const slot of this.#starting.keys()) {
         this.#sendBatch(slot);
       }
     }
@@ -123,6 +132,7 @@ export class InterestFeed {
     if (this.#fabric.links.advertiseMore(slot)) {
       this.#wantTurnEnd();
     } else {
+      this.#starting.get(slot)?.();
       this.#starting.delete(slot);
     }
   }

@@ -63,6 +63,7 @@ export class Gateways implements GatewayGossip, Disposable {
       dials: {
         ...host,
         options: () => server.options,
+        clientPauses: server.broker.clientPauses,
         silentPeers: server.broker.silentPeers,
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {
@@ -260,6 +261,7 @@ export class Gateways implements GatewayGossip, Disposable {
       gatewayNewReply: true,
       gatewayInterestOnly: true,
       takesSystemGateway: true,
+      movesLinks: true,
     };
   }
 

@@ -428,6 +428,7 @@ export class LeafnodeService {
       compression: "off",
       infoOnConnect: true,
       negotiatesImports: true,
+      movesLinks: true,
       holdsMessages: true,
       leafnodeUrls: this.#allUrls,
       websocketConnectUrls: this.#allWebsocketUrls,

@@ -31,6 +31,8 @@ export interface LinkConnect
   readonly streamGroup: string;
   /** Midge only: the leaf node asks its hub to hold messages, and understands the frames of held messages. */
   readonly takesHolds: boolean;
+  /** Midge only: the dialling side understands MOVE. */
+  readonly movesLinks: boolean;
   /** The subjects that the hub must not send to the leaf node. */
   readonly denyPublish: readonly string[];
   readonly isIsolated: boolean;
@@ -65,6 +67,7 @@ const table: WireTable<LinkConnect> = {
   isHub: ["is_hub", false],
   jetstream: ["jetstream", false],
   streamGroup: ["midge_group", ""],
+  movesLinks: ["midge_moves", false],
   takesHolds: ["midge_holds", false],
   denyPublish: ["deny_pub", []],
   isIsolated: ["isolate", false],

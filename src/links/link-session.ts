@@ -52,6 +52,9 @@ const tracingProtocol = 3;
 
 const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
 const pongLine: Uint8Array = new TextEncoder().encode("PONG\r\n");
+const moveLine: Uint8Array = new TextEncoder().encode("MOVE\r\n");
+const syncLine: Uint8Array = new TextEncoder().encode("SYNC\r\n");
+const syncedLine: Uint8Array = new TextEncoder().encode("SYNCED\r\n");
 const nothing: Uint8Array = new Uint8Array(0);
 const space = 0x20;
 const tab = 0x09;
@@ -93,6 +96,11 @@ export abstract class LinkSession implements Link {
   protected remoteProtocol = 0;
   /** Null if this link is never compressed. */
   compression: LinkCompression | null = null;
+  /** Both ends announced `midge_moves`. */
+  isMovable = false;
+  /** Called on a dialled link when the peer is about to stop, and another server can replace it. */
+  onMove: (() => void) | null = null;
+  #onSynced: (() => void) | null = null;
   readonly connection: Connection;
   /** Whether this server opened the connection. */
   readonly isDialled: boolean;
@@ -296,7 +304,7 @@ export abstract class LinkSession implements Link {
         this.onError(utf8Text(rest).trim().replace(/^'|'$/g, ""));
         return;
       default:
-        if (!this.onLine(byteTextAt(line, 0, line.length))) {
+        if (!(this.#takeMoveLine(verb) || this.onLine(byteTextAt(line, 0, line.length)))) {
           this.log("error", `parser ERROR, proto='${redactedInput(line)}...'`);
           this.end(violation.unknownOperation);
         }
@@ -324,6 +332,44 @@ export abstract class LinkSession implements Link {
       this.log("error", `parser ERROR, proto='${redactedInput(offence)}...'`);
       this.end(violation.unknownOperation);
     }
+  }
+
+  // --- moving to another server
+
+  /** Whether the peer closes this connection together with another one. */
+  get followsPartner(): boolean {
+    return false;
+  }
+
+  /** Asks the dialling side to pause its clients until it has a link to another server. */
+  announceMove(): void {
+    this.connection.write(moveLine);
+  }
+
+  /** Calls back when both ends have the other's initial interest. Without `isMovable`, a round trip has to stand in for that. */
+  exchangeInterest(onExchanged: () => void): void {
+    const { connection, deps } = this;
+    this.#onSynced = onExchanged;
+    deps.broker.interests.whenAdvertised(connection.slot, () =>
+      this.isMovable ? connection.write(syncLine) : this.flush(onExchanged),
+    );
+  }
+
+  #takeMoveLine(verb: string): boolean {
+    const { connection, deps } = this;
+    if (!(this.isMovable && this.#isRegistered)) {
+      return false;
+    }
+    if (verb === "MOVE") {
+      this.onMove?.();
+    } else if (verb === "SYNC") {
+      deps.broker.interests.whenAdvertised(connection.slot, () => connection.write(syncedLine));
+    } else if (verb === "SYNCED") {
+      this.#onSynced?.();
+    } else {
+      return false;
+    }
+    return true;
   }
 
   // --- keepalive

@@ -98,6 +98,8 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly infoOnConnect: boolean;
   /** A Midge hub that understands `IMPORT` lines and import groups. */
   readonly negotiatesImports: boolean;
+  /** Midge only: the server answers SYNC on the leaf node links and gateways that it accepts. */
+  readonly movesLinks: boolean;
 }
 
 /** The fields of INFO that describe JetStream on the sending server. */
@@ -161,6 +163,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   gatewayInterestOnly: ["gateway_iom", false],
   takesSystemGateway: ["midge_system_gateway", false],
   infoOnConnect: ["info_on_connect", false],
+  movesLinks: ["midge_moves", false],
   negotiatesImports: ["midge_imports", false],
   connectInfo: ["connect_info", false],
   remoteAccount: ["remote_account", ""],

@@ -18,6 +18,8 @@ const maxHeldWaitMillis = 4500;
 const maxResponseWaitMillis = 1000;
 /** A stopping server waits this long, twice, for the other servers to confirm that they have read its links. */
 const maxFlushMillis = 300;
+/** A stopping server waits this long for the last messages of a link that moves, and for their release if they are held. */
+const maxLastInputMillis = 1000;
 
 /** A stopping server waits this long for the messages that rate limits have held back. */
 const maxBacklogMillis = 2000;
@@ -51,6 +53,10 @@ export class ShutdownDrain implements Disposable {
     );
   }
 
+  get #routes(): readonly LinkSession[] {
+    return this.#links.filter(({ kind }) => kind === "route");
+  }
+
   /** Lifts the rate limits of these clients, and resolves when their backlogs are published. A server without links does this too. */
   publishBacklogs(clients: Iterable<OpenConnection>): Pending {
     const limited = [...clients].filter(({ connection }) => connection.limited !== null);
@@ -69,8 +75,24 @@ export class ShutdownDrain implements Disposable {
       broker,
       isSupportedByPeers: () =>
         [...cluster.mesh.servers].every(({ info }) => info.meshVersion >= standbyMeshVersion),
+      prepareLink: ({ session }) =>
+        session instanceof LinkSession && session.isMovable && this.#routes.length > 0
+          ? this.#move(session)
+          : null,
     });
     this.#departures.begin(opened);
+  }
+
+  /** Resolves when the other servers have the link's last messages, so that those of its successor cannot overtake them. */
+  async #move(link: LinkSession): Promise<void> {
+    const { holding } = this.#deps.holding;
+    let isRead = false;
+    link.announceMove();
+    link.flush(() => {
+      isRead = true;
+    });
+    await this.#until(() => isRead && holding.heldBytes === 0, maxLastInputMillis);
+    await this.#flush(this.#routes);
   }
 
   /** Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept new ones. */
@@ -78,7 +100,9 @@ export class ShutdownDrain implements Disposable {
     const { broker } = this.#deps;
     await this.#disconnect([...broker.connections.clients]);
     await this.#awaitResponses();
-    const accepted = this.#links.filter(({ kind, isDialled }) => kind !== "route" && !isDialled);
+    const accepted = this.#links.filter(
+      ({ kind, isDialled, followsPartner }) => kind !== "route" && !isDialled && !followsPartner,
+    );
     if (accepted.length > 0) {
       await this.#disconnect(
         accepted.map((session) => ({ session, connection: session.connection })),
@@ -114,8 +138,8 @@ export class ShutdownDrain implements Disposable {
     return this.isWanted ? this.#flush().then(() => this.#flush()) : null;
   }
 
-  #flush(): Promise<void> {
-    const waiting = new Set(this.#links);
+  #flush(links: readonly LinkSession[] = this.#links): Promise<void> {
+    const waiting = new Set(links);
     for (const link of [...waiting]) {
       link.flush(() => waiting.delete(link));
     }

@@ -20,6 +20,7 @@ import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { freeChunk } from "./chunk-memory.ts";
+import type { ClientPauses } from "./client-pauses.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
@@ -65,6 +66,7 @@ export interface ConnectionDeps {
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
   readonly lingering: Lingering;
+  readonly clientPauses: ClientPauses;
   readonly closingSlots: ClosingSlots;
   readonly wheel: DeadlineWheel<Connection>;
   /** Shares the time of a turn among publishers whose messages cause much work. */
@@ -260,7 +262,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       } catch (error) {
         this.#closeAfter(error);
       }
-    } else if (this.#isHeld) {
+    } else if (this.#isHeld || this.#waitsForLink()) {
       this.#waiting ??= [];
       this.#waiting.push(chunk);
     } else {
@@ -315,11 +317,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** If a rate limit or a half-closed connection may be holding back input, postpones the close until that is processed, and returns true. */
+  /** If a rate limit, a pause or a half-closed connection may be holding back input, postpones the close until that is processed, and returns true. */
   #closesAfterInput(reason: ClosedReason): boolean {
     const limited = this.#limited;
     const mustWait =
       limited?.hasBacklog ||
+      (this.#isHeld &&
+        (this.#reasonAfterInput !== null || this.#deps.clientPauses.isWaiting(this))) ||
       (this.#isHeld && (limited !== null || this.#halfClosedReason !== null));
     if (mustWait) {
       this.#reasonAfterInput ??= reason;
@@ -343,9 +347,20 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#reviewPause();
   }
 
+  /** Call this only between two parts of the input, when the decoder has nothing to set aside. */
+  #waitsForLink(): boolean {
+    if (!this.#deps.clientPauses.mustWait(this)) {
+      return false;
+    }
+    this.#isHeld = true;
+    this.#isDeferred = false;
+    this.#reviewPause();
+    return true;
+  }
+
   /** Resumes processing input after hold(). */
   resumeInput(): void {
-    if (!this.#isHeld || this.#isClosed) {
+    if (!this.#isHeld || this.#isClosed || this.#waitsForLink()) {
       return;
     }
     this.#isHeld = false;

@@ -35,6 +35,8 @@ interface Departure {
   phase: Phase;
   sinceMillis: number;
   isIdle: boolean;
+  /** Set while `prepareLink` is pending. */
+  isPreparing: boolean;
   /** How many subscriptions it had when its inboxes were last taken. */
   subscriptions: number;
 }
@@ -43,6 +45,8 @@ export interface DeparturesDeps extends Pick<Host, "clock" | "timers"> {
   readonly broker: Broker;
   /** Whether the other servers of the cluster can pass on queue messages and serve kept inboxes without duplicates. */
   readonly isSupportedByPeers: () => boolean;
+  /** Resolves, within a time limit, when a link may be half-closed. Returns null if there is nothing to wait for. */
+  readonly prepareLink: (opened: OpenConnection) => Promise<void> | null;
 }
 
 export class Departures implements Disposable {
@@ -74,6 +78,7 @@ export class Departures implements Disposable {
       phase: "finishing",
       sinceMillis,
       isIdle: false,
+      isPreparing: false,
       subscriptions: 0,
     };
     this.#leaving.set(connection.cid, departure);
@@ -86,7 +91,11 @@ export class Departures implements Disposable {
     for (const [cid, departure] of this.#leaving) {
       if (departure.opened.connection.isClosed) {
         this.#leaving.delete(cid);
-      } else if (this.#advance(departure, now) && ++steps === maxStepsPerTurn) {
+      } else if (
+        !departure.isPreparing &&
+        this.#advance(departure, now) &&
+        ++steps === maxStepsPerTurn
+      ) {
         break;
       }
     }
@@ -137,6 +146,12 @@ export class Departures implements Disposable {
       if (!departure.isIdle && session.identity !== null) {
         this.#deps.broker.keepalive.ping(connection);
       }
+    } else {
+      const prepared = this.#deps.prepareLink(departure.opened);
+      departure.isPreparing = prepared !== null;
+      void prepared?.then(() => {
+        departure.isPreparing = false;
+      });
     }
   }
 

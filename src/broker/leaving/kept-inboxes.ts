@@ -26,8 +26,8 @@ const maxKeepMillis = 2500;
 /** What a kept message costs in addition to its bytes. */
 const messageOverheadBytes = 512;
 
-/** The default prefix, its usual variants, or the shared reply subscription that clients create under any prefix. */
-const inboxSubject = /^_INBOX|\.[0-9A-Za-z]{22}\.\*$/;
+/** The default prefix, its usual variants, the responses of a leaf node's service imports, or the shared reply subscription that clients create under any prefix. */
+const inboxSubject = /^_INBOX|^_R_\.|\.[0-9A-Za-z]{22}\.\*$/;
 
 /**
  * A stopping server subscribes in this queue group to the inboxes of its former clients. A member behind a link gets a message only

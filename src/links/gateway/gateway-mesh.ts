@@ -188,7 +188,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       this.#systemOutbound.get(dialTarget.name)?.join(gateway, info, this.#connectTo(dialTarget));
     } else if (cluster?.session === gateway) {
       gateway.enter(info, this.#connectTo(dialTarget));
-      cluster.connected();
+      cluster.connected(gateway);
       this.measured();
       this.#learnServers(cluster, info);
       this.#announce(cluster);

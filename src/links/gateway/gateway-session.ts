@@ -61,6 +61,10 @@ export class GatewaySession extends MeshSession {
     return (this.dialTarget ?? this.connect)?.isSystemGateway === true;
   }
 
+  override get followsPartner(): boolean {
+    return this.isSystemGateway && this.#partner?.connection.isClosed === false;
+  }
+
   get sharesReplication(): boolean {
     return this.isSystemGateway || this.#partner?.connection.isClosed !== false;
   }
@@ -125,7 +129,8 @@ export class GatewaySession extends MeshSession {
 
   /** Registers an outbound connection after the peer's INFO. Messages may be sent from now on. */
   enter(info: LinkInfo, connect: LinkConnect): void {
-    this.connection.write(linkConnectLine(connect, false));
+    this.isMovable = info.movesLinks && !this.isSystemGateway;
+    this.connection.write(linkConnectLine({ ...connect, movesLinks: this.isMovable }, false));
     this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
     this.sendGreeting();
     this.#admit(info);
@@ -137,6 +142,7 @@ export class GatewaySession extends MeshSession {
 
   /** Registers an inbound connection and starts advertising this server's interest on it. */
   receive(info: LinkInfo): void {
+    this.isMovable = this.connect?.movesLinks === true;
     this.#admit(info);
     if (!this.isSystemGateway) {
       this.deps.broker.interests.advertiseToLink(this.connection.slot);

@@ -1,6 +1,7 @@
 // Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
 // is redialled whenever it closes.
 
+import type { ClientPauses } from "../../broker/connection/client-pauses.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
@@ -18,6 +19,7 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
+import { LinkMove } from "../link-move.ts";
 import { SilentFailover } from "../silent-failover.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
@@ -29,6 +31,7 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
+  readonly clientPauses: ClientPauses;
   readonly silentPeers: SilentPeers;
   readonly options: () => Options;
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
@@ -55,6 +58,7 @@ export class RemoteCluster implements Disposable {
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
+  readonly #move: LinkMove;
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
   #wasConnected = false;
@@ -87,6 +91,7 @@ export class RemoteCluster implements Disposable {
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
+    this.#move = new LinkMove(deps.clientPauses, deps.timers);
     this.#failover = new SilentFailover({
       ...deps,
       network,
@@ -123,7 +128,8 @@ export class RemoteCluster implements Disposable {
     this.#dialler.dialNow();
   }
 
-  connected(): void {
+  connected(gateway: GatewaySession): void {
+    this.#move.onJoined(gateway);
     this.#wasConnected = true;
   }
 
@@ -141,6 +147,7 @@ export class RemoteCluster implements Disposable {
   [Symbol.dispose](): void {
     this.#dialler[Symbol.dispose]();
     this.#failover[Symbol.dispose]();
+    this.#move[Symbol.dispose]();
   }
 
   #report(what: string, to: LinkUrl, round: number, why: string, level: "notice" | "error"): void {
@@ -156,6 +163,7 @@ export class RemoteCluster implements Disposable {
   }
 
   #failed(to: LinkUrl, round: number, why: string): void {
+    this.#move.onDialFailed(this.#urls.length);
     this.#report("Error connecting to", to, round, `: ${why}`, "error");
     if (!this.isConfigured && this.#silentMillis >= forgetAfterMillis) {
       this.#owner.forget(this);

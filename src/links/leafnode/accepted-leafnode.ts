@@ -174,6 +174,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;
     this.isSpoke = connect.isHub;
+    this.isMovable = connect.movesLinks;
     this.takesHolds = connect.takesHolds && !connect.isHub;
     this.introduction = { name: connect.name, version: connect.version, user: identity.user };
     const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);

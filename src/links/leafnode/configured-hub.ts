@@ -21,11 +21,13 @@ import type { LinkCompression } from "../compression/link-compression.ts";
 import {
   Dialler,
   type DiallerDeps,
+  firstRetryMillis,
   shuffled,
   stableMillis,
   steadyRetryMillis,
 } from "../dialler.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
+import { LinkMove } from "../link-move.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { SilentFailover } from "../silent-failover.ts";
@@ -79,6 +81,7 @@ export class ConfiguredHub implements Disposable {
   readonly #security: DialSecurity;
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
+  readonly #move: LinkMove;
   /** The configured URLs and those advertised by the hub. The one in use, or tried last, is first. */
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
@@ -120,6 +123,7 @@ export class ConfiguredHub implements Disposable {
         failed: (to, error, tries) => this.#reportFailure(to, error, tries),
       },
     );
+    this.#move = new LinkMove(deps.sessions.broker.clientPauses, deps.timers);
     this.#failover = new SilentFailover({
       timers: deps.timers,
       network,
@@ -179,6 +183,7 @@ export class ConfiguredHub implements Disposable {
     this.#isDisposed = true;
     this.#dialler[Symbol.dispose]();
     this.#failover[Symbol.dispose]();
+    this.#move[Symbol.dispose]();
   }
 
   /** Stops dialling and closes the link. */
@@ -189,6 +194,7 @@ export class ConfiguredHub implements Disposable {
 
   #reportFailure(to: LinkUrl, error: NetworkError, tries: number): void {
     const { log } = this.#deps.sessions;
+    this.#move.onDialFailed(this.#urls.length);
     const level = tries <= errorsAtFirst || tries % errorsEvery === 0 ? "error" : "debug";
     const where = JSON.stringify(hostAndPort(to));
     log[level](
@@ -237,6 +243,7 @@ export class ConfiguredHub implements Disposable {
         this.#learn(hub);
       },
       extension: () => this.extension,
+      joined: (link) => this.#move.onJoined(link),
       barred: () => {
         this.#isBarred = true;
       },
@@ -259,11 +266,16 @@ export class ConfiguredHub implements Disposable {
     // A hub that ends the link right away has rejected it, and a quick retry would not change that.
     const isRejected =
       !isOutdated && now - (this.#session?.connection.startMillis ?? now) < stableMillis;
+    const isMoving = this.#move.isActive && this.isJoined && pauseMillis === 0;
     this.#session = null;
     const [current, ...others] = this.#urls;
     this.#urls = current === undefined ? others : [...others, current];
     if (!this.#isDisposed) {
       this.#dialler.redial(isRejected || pauseMillis > 0 ? reconnectMillis + pauseMillis : 0);
+      if (isMoving) {
+        // Clients are waiting, so a long `reconnect` interval does not apply.
+        this.#dialler.dial(firstRetryMillis);
+      }
     }
   }
 

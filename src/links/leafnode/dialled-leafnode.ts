@@ -43,6 +43,7 @@ export interface DialledContext {
   introduce(hub: LinkInfo): LinkConnect | null | Promise<LinkConnect | null>;
   /** Called for every INFO, including the first. */
   onHubInfo(hub: LinkInfo): void;
+  joined(link: DialledLeafnode): void;
   /** The extension state as of the latest INFO. */
   extension(): Extension;
   /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
@@ -226,8 +227,12 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.#extendedGroup = streamGroup;
     const takesHolds = info.holdsMessages && this.isSpoke && this.own.isClustered;
     this.takesHolds = takesHolds;
+    this.isMovable = info.movesLinks;
     this.connection.write(
-      linkConnectLine({ ...connect, compression, streamGroup, takesHolds }, true),
+      linkConnectLine(
+        { ...connect, compression, streamGroup, takesHolds, movesLinks: this.isMovable },
+        true,
+      ),
     );
     this.log("debug", "Remote leafnode connect msg sent");
     const spentMillis = this.deps.clock.monotonicMillis() - this.connection.startMillis;
@@ -269,6 +274,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
+    this.#context.joined(this);
   }
 
   /**

@@ -1,0 +1,67 @@
+// Postpones the input of clients while a link that their messages may need moves to another server. A client stops being read
+// when it first sends something, so idle clients cost nothing.
+
+import type { Account } from "../../accounts/account.ts";
+import type { TurnWork } from "../../base/turn-work.ts";
+import type { SlotIndex } from "../../wasm/fabric.ts";
+
+interface Pausable {
+  readonly slot: SlotIndex;
+  resumeInput(): void;
+}
+
+/** Returns null unless the slot belongs to a client that has logged in. */
+type AccountOfClient = (slot: SlotIndex) => Account | null;
+
+export class ClientPauses {
+  readonly #accountOf: AccountOfClient;
+  readonly #work: TurnWork;
+  readonly #pauses: Set<{ readonly linked: Account | null }> = new Set();
+  readonly #waiting: Set<Pausable> = new Set();
+
+  constructor(accountOf: AccountOfClient, work: TurnWork) {
+    this.#accountOf = accountOf;
+    this.#work = work;
+  }
+
+  /** Pauses the clients that can reach the account, or all clients with null, until the result is disposed of. */
+  begin(linked: Account | null): Disposable {
+    const pause = { linked };
+    this.#pauses.add(pause);
+    return {
+      [Symbol.dispose]: (): void => {
+        this.#pauses.delete(pause);
+        for (const connection of this.#waiting) {
+          this.#work.add(() => this.#waiting.delete(connection) && connection.resumeInput());
+        }
+      },
+    };
+  }
+
+  /** If true, the caller holds its input until resumeInput(). */
+  mustWait(connection: Pausable): boolean {
+    if (this.#pauses.size === 0 || !this.#isAffected(connection)) {
+      return false;
+    }
+    this.#waiting.add(connection);
+    return true;
+  }
+
+  isWaiting(connection: Pausable): boolean {
+    return this.#waiting.has(connection);
+  }
+
+  #isAffected({ slot }: Pausable): boolean {
+    const account = this.#accountOf(slot);
+    return (
+      account !== null && this.#pauses.values().some(({ linked }) => mayReach(account, linked))
+    );
+  }
+}
+
+/** Service imports can form chains, so any of them may lead to the linked account. */
+function mayReach(account: Account, linked: Account | null): boolean {
+  return (
+    linked === null || linked === account || account.importsAndExports.serviceImports.length > 0
+  );
+}

@@ -1,0 +1,134 @@
+// Tests what the clients behind a leaf node or gateway see when the server that carries their link stops.
+
+import { describe, expect, test } from "bun:test";
+import { ConfiguredServers, ip } from "./configured-servers.ts";
+
+const far = 3;
+const accounts = `
+  no_auth_user: a
+  accounts {
+    A { jetstream: enabled, users: [{ user: a, password: a }], exports: [{ service: jobs }] }
+    B { users: [{ user: b, password: b }], imports: [{ service: { account: A, subject: jobs } }] }
+  }`;
+const member = `${accounts}
+  jetstream { store_dir: "/data", domain: d }
+  cluster { name: c, port: 6222, routes: [nats://${ip(1)}:6222] }`;
+const configs = {
+  "leaf node": [
+    "leafnodes { port: 7422 }",
+    `leafnodes { remotes: [{ account: A, url: "nats://a:a@${ip(0)}:7422" }] }`,
+  ],
+  gateway: [
+    "gateway { name: c, port: 7222 }",
+    `gateway { name: g, port: 7222, gateways: [{ name: c, url: "nats://${ip(0)}:7222" }] }`,
+  ],
+} as const;
+
+describe.each(["leaf node", "gateway"] as const)("behind a %s", (kind) => {
+  /** The first server of the hub carries the link. */
+  async function linked(hub: readonly number[], delayMillis = 1): Promise<ConfiguredServers> {
+    const servers = new ConfiguredServers(delayMillis);
+    servers.delay(4, delayMillis, 3);
+    servers.delay(3, 1, 3);
+    for (const index of hub) {
+      servers.start(index, `${member}\n${configs[kind][0]}`);
+    }
+    servers.start(far, `${accounts}\n${configs[kind][1]}`);
+    await servers.run(3000);
+    return servers;
+  }
+
+  /** The longest time that a message between two local clients takes in the next four seconds. */
+  async function longestPause(servers: ConfiguredServers): Promise<number> {
+    const client = servers.client(far);
+    const delays: number[] = [];
+    let now = 0;
+    servers.client(far).subscribe("local", ({ body }) => delays.push(now - Number(body)));
+    await servers.run(50);
+    void servers.at(0).stop();
+    for (; now < 4000; now += 10) {
+      client.publish("local", `${now}`);
+      await servers.run(10);
+    }
+    expect(delays).toHaveLength(400);
+    return Math.max(...delays);
+  }
+
+  test.each([
+    ["a", 0, 1],
+    ["a", 1, 40],
+    ["b", 2, 10],
+  ])(
+    "user %s and a worker notice nothing (leader %d, delay %d ms)",
+    async (user, leader, delay) => {
+      const servers = await linked([0, 1, 2], delay);
+      const [operator, worker] = [servers.client(2), servers.client(far)];
+      const publisher = servers.client(far, user);
+      await servers.run(50);
+      const api = (subject: string, body: object): Promise<unknown> =>
+        servers.finish(operator.request(`$JS.API.${subject}`, JSON.stringify(body), "", 10_000));
+      await api("STREAM.CREATE.S", { name: "S", subjects: ["jobs"], num_replicas: 3 });
+      const config = { durable_name: "w", ack_policy: "explicit", ack_wait: 2e9 };
+      await api("CONSUMER.CREATE.S.w", { stream_name: "S", config });
+      await api("STREAM.LEADER.STEPDOWN.S", { placement: { preferred: `s${leader}` } });
+      await servers.run(1000);
+      const jobs: number[] = [];
+      const sequences: number[] = [];
+      const pull = (): void =>
+        worker.publish("$JS.d.API.CONSUMER.MSG.NEXT.S.w", '{"batch":999}', "_INBOX.work");
+      worker.subscribe("_INBOX.work", ({ body, reply }) => {
+        if (reply === "") {
+          servers.simulation.time.after(5, pull);
+        } else {
+          jobs.push(Number(body));
+          worker.publish(reply, "+ACK");
+        }
+      });
+      pull();
+      publisher.subscribe("_INBOX.x.*", ({ subject, body }) => {
+        sequences[Number(subject.split(".")[2]) - 1] = body === "" ? -1 : JSON.parse(body).seq;
+      });
+      const sent = Array.from({ length: 400 }, (_, index) => index + 1);
+      for (const number of sent) {
+        if (number === 40) {
+          void servers.at(0).stop();
+        }
+        publisher.publish("jobs", `${number}`, `_INBOX.x.${number}`);
+        await servers.run(5);
+      }
+      await servers.run(500);
+      expect(sequences).toEqual(sent);
+      await servers.finish(servers.at(0).whenStopped, 1000);
+      await servers.run(3000);
+      expect(jobs).toEqual(sent);
+    },
+  );
+
+  test("a hub with one server pauses nobody", async () => {
+    expect(await longestPause(await linked([0]))).toBe(0);
+  });
+
+  test("the pause ends if no other server can be reached", async () => {
+    const servers = await linked([0, 1, 2]);
+    servers.simulation.network.cut(ip(far), ip(1));
+    servers.simulation.network.cut(ip(far), ip(2));
+    expect(await longestPause(servers)).toBeWithin(1000, 2500);
+  });
+
+  test("a client that closes during the pause loses nothing", async () => {
+    const servers = await linked([0, 1, 2], 40);
+    const received: string[] = [];
+    servers.client(2).subscribe("last", ({ body }) => received.push(body));
+    const client = servers.client(far);
+    await servers.run(200);
+    const { leafnodes, gateways } = servers.at(far);
+    const [link] = [...leafnodes.leafnodes.dialled, ...gateways.mesh.outbound];
+    void servers.at(0).stop();
+    await servers.millisUntil(() => link?.connection.isClosed === true);
+    client.publish("last", "words");
+    await servers.run(5);
+    client.close();
+    await servers.run(1500);
+    expect(received).toEqual(["words"]);
+  });
+});
