@@ -119,7 +119,7 @@ test("a replicated stream is restored on a standalone server, through a faulty b
     cluster.start(0, { cluster: null });
     await world.api("STREAM.NAMES");
     Object.assign(world.bucket, { faultOneIn: 4, latencyMillis: 400 });
-    expect(await tier(world, "restore S")).toMatch(/^0 read 0 of .*30 messages/s);
+    expect(await tier(world, "restore S")).toMatch(/^0 (?!.*read 0 of).*30 messages/s);
     await world.expectMessages(numbers(1, 30));
   }));
 
