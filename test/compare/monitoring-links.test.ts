@@ -86,6 +86,8 @@ const meant: readonly RegExp[] = [
   /\.git_commit\b/,
   /\.(?:jwt|decoded_jwt|trusted_operators_jwt|trusted_operators_claim)\b/,
   /\.sync_always\b/,
+  // Only Midge opens a second gateway connection.
+  /\.system_connection\b/,
   // These depend on timing, or on which server was elected.
   /\.(?:rtt|inflight|leader_since|last_seen|last_replicated_index|lag|pending\w*)\b/,
   /\.(?:replicas|streams_leader|consumers_leader|last_active|voted_for)\b/,
