@@ -110,6 +110,15 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
     }));
 });
 
+test("a slow restore prints each step of its progress once", () =>
+  play(1, async (world) => {
+    await fill(world, 9);
+    await loseAll(world);
+    world.bucket.latencyMillis = 2500;
+    const lines = (await tier(world, "restore S")).match(/read \d+ of \d+ indexes/g);
+    expect(lines).toEqual(["read 8 of 12 indexes", "read 12 of 12 indexes"]);
+  }));
+
 test("a replicated stream is restored on a standalone server, through a faulty bucket", () =>
   play(3, async (world) => {
     const { cluster } = world;
