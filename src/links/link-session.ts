@@ -346,7 +346,7 @@ export abstract class LinkSession implements Link {
     this.connection.write(moveLine);
   }
 
-  /** Calls back when both ends have the other's initial interest. Without `isMovable`, a round trip has to stand in for that. */
+  /** Calls back when both ends have the other's initial interest. If the peer does not support SYNC, it waits for a PONG instead. */
   exchangeInterest(onExchanged: () => void): void {
     const { connection, deps } = this;
     this.#onSynced = onExchanged;

@@ -21,7 +21,7 @@ const consumerFactor = 2;
 /** The memory that a span needs in addition to its bytes. */
 const spanOverheadBytes = 192;
 
-/** The size of all backlogs of a broker, or of a tenant: a user with a limit of its own, and otherwise an account. */
+/** The total backlog size of a broker or a tenant. The tenant is the user if that user has a rate limit, and otherwise the account. */
 export interface BacklogTotal {
   bytes: number;
 }

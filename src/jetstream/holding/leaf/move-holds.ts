@@ -1,5 +1,5 @@
 // Holds a stream's messages while its leadership may cross a leaf node link. All servers that share the JetStream take part, and each
-// holds the messages of its own clients.
+// holds messages from its local clients.
 //
 //   leader                                  every server, the leader's own included
 //   wants to hand over      -- asking --->  responds whether it can hold
