@@ -54,18 +54,20 @@ const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>
 ]);
 
 /** Returns why the request is denied, or null. */
-type RequestRule = (permissions: Permissions, text: string) => string | null;
+type RequestRule = (permissions: Permissions, text: string, rights: StreamRights) => string | null;
 
-const consumerRule = ruleFor(decodeConsumerRequest, (user, { config }) =>
-  consumerError(user, config),
+const consumerRule = ruleFor(decodeConsumerRequest, (user, { config }, rights) =>
+  consumerError(user, config, rights),
 );
-const streamRule = ruleFor(decodeStreamRequest, (user, { config }) => streamError(user, config));
+const streamRule = ruleFor(decodeStreamRequest, (_, { config }, rights) =>
+  streamError(rights, config),
+);
 const restoreRule: RequestRule = () => "a confined user may not restore a stream";
 const snapshotRule = ruleFor(decoderOf(snapshotKind), (user, request) =>
   deliveryError(user, request.deliver_subject),
 );
-const infoRule = ruleFor(decoderOf(infoKind), (user, { subjects_filter: filter }) =>
-  filter === "" || mayKnow(user, readableText(filter)) ? null : forbidden("the filter", filter),
+const infoRule = ruleFor(decoderOf(infoKind), (_, { subjects_filter: filter }, rights) =>
+  filter === "" || mayKnow(rights, readableText(filter)) ? null : forbidden("the filter", filter),
 );
 
 /** The rules by a part of the request's subject. The prefix is not compared, because a linked server can give the API any other. */
@@ -89,7 +91,7 @@ export function inspectForJetStream(
 ): Inspection {
   const subject = readableText(publish.subject);
   const grants = permissions.grantsBehind(subject);
-  const rights = aliases?.length === 1 ? permissions : noRights;
+  const rights = permissions.isConfined && aliases?.length !== 1 ? noRights : permissions;
   let error = permissions.isConfined ? headersError(rights, permissions, publish.headers) : null;
   if (permissions.isConfined && isFastBatchReply(publish.reply) && !mayBatch(rights)) {
     error ??= "a fast batch is not permitted";
@@ -100,7 +102,7 @@ export function inspectForJetStream(
   for (const [tokens, rule] of requestRules) {
     const mayApply = aliases?.some((alias) => alias.includes(tokens)) ?? true;
     if ((isFullyChecked || rule === consumerRule) && mayApply) {
-      error ??= rule(permissions, utf8Text(publish.body));
+      error ??= rule(permissions, utf8Text(publish.body), rights);
     }
   }
   if (error !== null) {
@@ -153,22 +155,26 @@ function decoderOf<Request>(kind: Kind<Request>): Decoder<Request> {
  */
 function ruleFor<Request>(
   decode: Decoder<Request>,
-  errorOf: (permissions: Permissions, request: Request) => string | null,
+  errorOf: (permissions: Permissions, request: Request, rights: StreamRights) => string | null,
 ): RequestRule {
-  return (permissions, text) => {
+  return (permissions, text, rights) => {
     const strict = decode(text, { isStrict: true });
     const request = strict.ok ? strict : decode(text, { isStrict: false });
     if (request.ok) {
-      return errorOf(permissions, request.value);
+      return errorOf(permissions, request.value, rights);
     }
     return permissions.isConfined ? `the request is invalid: ${request.refusal}` : null;
   };
 }
 
 /** nats-server has no dead letters, so their subject is checked even if the user is not confined. */
-function consumerError(permissions: Permissions, config: ConsumerConfig): string | null {
+function consumerError(
+  permissions: Permissions,
+  config: ConsumerConfig,
+  rights: StreamRights,
+): string | null {
   const subject = deadLetterSubjectOf(config);
-  if (subject !== "" && !permissions.mayPublishAll(readableText(subject))) {
+  if (subject !== "" && !rights.mayPublishAll(readableText(subject))) {
     return forbidden("the dead letter subject", subject);
   }
   return permissions.isConfined ? deliveryError(permissions, config.deliverSubject) : null;
@@ -181,13 +187,13 @@ function deliveryError(permissions: Permissions, subject: string): string | null
 }
 
 /** A stream receives the messages on its subjects, which default to its name. */
-function streamError(permissions: Permissions, config: StreamConfig): string | null {
+function streamError(rights: StreamRights, config: StreamConfig): string | null {
   const { name, subjects, republish, subjectTransform, mirror, sources } = config;
   if (republish !== null || subjectTransform !== null || mirror !== null || sources.length > 0) {
     return "a confined user may not set republish, subject_transform, mirror or sources";
   }
   const foreign = (subjects.length === 0 ? [name] : subjects).find(
-    (subject) => !permissions.mayReadAll(readableText(subject)),
+    (subject) => !rights.mayReadAll(readableText(subject)),
   );
   return foreign === undefined ? null : forbidden("the stream subject", foreign);
 }

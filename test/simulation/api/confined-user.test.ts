@@ -200,10 +200,11 @@ describe("a consumer request under another subject", () => {
       return !response.includes("consumer_create_response");
     };
     expect([
+      await isDenied({ deliver_subject: "_INBOX.ann.k" }),
       await isDenied({ dead_letter_subject: "orders.ann.k", deliver_subject: "_INBOX.ann.k" }),
       await isDenied({ dead_letter_subject: "orders.bob.k" }),
       await isDenied({ deliver_subject: "orders.bob.k" }),
-    ]).toEqual([false, true, isConfined]);
+    ]).toEqual([false, isConfined && redirect !== mapping, true, isConfined]);
   });
 });
 
