@@ -33,10 +33,10 @@ export function parseSubjects(text: string): readonly string[] | null {
   }
 }
 
-/** The attributes of an input that takes a single subject. They reject a list, which would silently match nothing. */
+/** The attributes of an input that takes a single subject. They reject a list or an invalid subject, which would silently match nothing. */
 export const oneSubject = {
-  pattern: "(?!.*[*>],)\\s*\\S+\\s*",
-  title: "Enter one subject, not a list.",
+  pattern: "(?!.*[*>],)\\s*((?!>\\.)[^\\s.]+\\.)*[^\\s.]+\\s*",
+  title: "Enter one subject, not a list. No token may be empty, and > must be the last token.",
 } as const;
 
 export function rate(value: number): string {

@@ -173,6 +173,10 @@ async function checkSubjectLists(page: Page, connection: NatsConnection): Promis
   ensure(filters?.join(" ") === "returns.> a", `the filters are ${filters}`);
   const purge = await openDialog(page, "Purge", { filter: "returns.>,a" });
   await purge.locator("[name=filter]:invalid").waitFor();
+  for (const invalid of ["a..b", "a.", ".a", "a.>.b"]) {
+    await purge.locator("[name=filter]").fill(invalid);
+    await purge.locator("[name=filter]:invalid").waitFor();
+  }
   await purge.locator("[name=filter]").fill("returns.>");
   await purge.locator("[name=filter]:valid").waitFor();
 }
