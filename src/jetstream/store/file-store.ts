@@ -7,7 +7,6 @@ import type { TextBytes } from "../../base/text-bytes.ts";
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Block } from "../../storage/block/block.ts";
-import type { Records } from "../../storage/block/single-record.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { type LogOwner, SegmentedLog } from "../../storage/log/segmented-log.ts";
@@ -21,9 +20,10 @@ import type {
   RecoveredFileStore,
   RecoveryResult,
 } from "./file-store-recovery.ts";
+import { LocalRemoval } from "./local-removal.ts";
 import type { LostList } from "./lost-list.ts";
-import { type CostKind, messageCost, runCost } from "./message-cost.ts";
-import { type MessageIndex, unknownNeighbour } from "./message-index.ts";
+import { type CostKind, runCost } from "./message-cost.ts";
+import type { MessageIndex } from "./message-index.ts";
 import { MessageSearch } from "./message-search.ts";
 import type {
   LostMessages,
@@ -35,7 +35,7 @@ import type {
 } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { RecordPass } from "./record-pass.ts";
-import { backPointer, fillView, messageAt } from "./record-view.ts";
+import { backPointer, fillView, fillViewFromHead, messageAt, sequenceBack } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import type { FileTier } from "./tier/file-tier.ts";
@@ -63,6 +63,7 @@ export class FileStore implements MessageStore {
   readonly #readErrors: ReadErrorLog;
   readonly #lost: LostList;
   readonly checkpoints: FileCheckpoints;
+  readonly #removal: LocalRemoval;
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
@@ -100,6 +101,13 @@ export class FileStore implements MessageStore {
       },
       this.#logOwner(),
     );
+    this.#removal = new LocalRemoval({
+      log: this.#log,
+      index,
+      lost,
+      cost: context.cost,
+      readErrors: this.#readErrors,
+    });
     this.#syncs = new WaitingSyncs(this.#log, deps.timers);
     this.checkpoints = new FileCheckpoints(context, this.#log, recovered);
     this.integrity = new FileIntegrity({
@@ -302,12 +310,7 @@ export class FileStore implements MessageStore {
   }
 
   prepareRemoval(below: number): void {
-    const { firstSequence, lastSequence } = this.index.state;
-    const last = Math.min(below, lastSequence);
-    // A range that consists mostly of gaps is cheaper to read message by message.
-    if (2 * this.index.countBetween(firstSequence, last) > last - firstSequence) {
-      this.#log.list.readOldestHeads(firstSequence, last);
-    }
+    this.#removal.prepare(below);
   }
 
   removeBelow(first: number): number {
@@ -333,9 +336,10 @@ export class FileStore implements MessageStore {
     if (tier !== null) {
       this.#removeRemoteBelow(tier, first);
     }
-    this.prepareRemoval(first);
-    while (state.firstSequence < first && this.#log.failure === null) {
-      this.remove(state.firstSequence, false);
+    while (state.messages > 0 && state.firstSequence < first && this.#log.failure === null) {
+      // The tier accounts for each uploaded message by itself.
+      const isUploaded = state.firstSequence <= (tier?.remote.uploadedSequence ?? 0);
+      this.#removePresent(state.firstSequence, false, isUploaded ? state.firstSequence + 1 : first);
     }
     // The removals may have found more damaged messages.
     this.integrity.removeLost(0, first - 1);
@@ -489,7 +493,7 @@ export class FileStore implements MessageStore {
     const { list } = this.#log;
     const borrow = (sequence: number): Block | null => {
       try {
-        return list.headsWith(sequence) ? null : list.uncachedBlockOf(sequence, "borrowed");
+        return list.reader.heads.find(sequence) ? null : list.uncachedBlockOf(sequence, "borrowed");
       } catch (failure) {
         throw this.#readErrors.report(failure);
       }
@@ -502,7 +506,12 @@ export class FileStore implements MessageStore {
     if (tier !== null) {
       return tier.remote.backLink(subject, sequence);
     }
-    const block = this.#log.list.headsWith(sequence) ?? this.#blockOf(sequence);
+    const head = this.#log.list.reader.heads.find(sequence);
+    if (head !== null) {
+      const isSame = subject.equalsAt(head.bytes, head.subjectStart, head.subjectLength);
+      return isSame ? sequenceBack(sequence, head.back) : noRecord;
+    }
+    const block = this.#blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
       return noRecord;
@@ -527,14 +536,6 @@ export class FileStore implements MessageStore {
     }
   }
 
-  #isolatedRecord(sequence: number): Records | null {
-    try {
-      return this.#log.list.isolatedRecord(sequence);
-    } catch (failure) {
-      throw this.#readErrors.report(failure);
-    }
-  }
-
   #fill(sequence: number, into: MessageView): boolean {
     const block = this.#blockOf(sequence);
     const at = messageAt(block, sequence);
@@ -549,12 +550,11 @@ export class FileStore implements MessageStore {
 
   /** Returns false if the log does not remember the head of the message's record. */
   #fillFromHead(sequence: number, into: MessageView): boolean {
-    const heads = this.#log.list.headsWith(sequence);
-    if (heads !== null) {
-      fillView(into, heads.bytes, heads.view, heads.find(sequence));
-      into.recordsEnd = 0;
+    const head = this.#log.list.reader.heads.find(sequence);
+    if (head !== null) {
+      fillViewFromHead(into, head);
     }
-    return heads !== null;
+    return head !== null;
   }
 
   /** Reads a message that is in the index. Returns false if it is damaged, and marks it as lost. */
@@ -639,13 +639,16 @@ export class FileStore implements MessageStore {
     }
   }
 
-  #removePresent(sequence: number, erases: boolean): void {
+  /** If the message is the first one, others below `below` may be removed with it. */
+  #removePresent(sequence: number, erases: boolean, below: number = sequence + 1): void {
     const { state } = this.index;
     const { bytes } = state;
     const isFirst = sequence === state.firstSequence;
     const tier = this.#tierOf(sequence);
     if (
-      tier === null ? !this.#removeLocal(sequence, erases) : !this.#removeRemote(tier, sequence)
+      tier === null
+        ? !this.#removal.remove(sequence, erases, below)
+        : !this.#removeRemote(tier, sequence)
     ) {
       this.#lose(sequence);
       if (this.index.isPresent(sequence)) {
@@ -679,31 +682,6 @@ export class FileStore implements MessageStore {
       this.#log.removeUncounted(sequence, sequence);
     }
     return isRemoved;
-  }
-
-  /** Returns false, and changes nothing, if the message's record is missing. */
-  #removeLocal(sequence: number, erases: boolean): boolean {
-    const view = this.#own;
-    const { index } = this;
-    const isFirst = sequence === index.state.firstSequence;
-    // An erasure needs the record itself, so a damaged one must be noticed.
-    const heads = erases ? null : this.#log.list.headsWith(sequence);
-    const block = heads ?? (isFirst ? this.#blockOf(sequence) : this.#isolatedRecord(sequence));
-    const at = block?.find(sequence) ?? -1;
-    if (block === null || at < 0) {
-      return false;
-    }
-    fillView(view, block.bytes, block.view, at);
-    const length = block.view.getInt32(at + fieldOffset.length, true);
-    const cost = messageCost(this.#cost, view.subjectLength, view.headerLength, view.bodyLength);
-    const previous = backPointer(block.view, at, sequence);
-    index.removed(view, cost, previous, unknownNeighbour);
-    if (isFirst) {
-      this.#log.uncount(sequence, length);
-    } else {
-      this.#log.remove(sequence, length);
-    }
-    return true;
   }
 
   /** Never throws: after a disk error the timestamp stays outdated until a retry or `next` reads it. */

@@ -8,7 +8,9 @@ import {
   readMicros,
   readUint64,
   recordKind,
+  recordOverhead,
 } from "../../storage/log/record.ts";
+import type { RecordHead } from "../../storage/segment/head-page.ts";
 import { unknownNeighbour } from "./message-index.ts";
 import type { MessageView } from "./message-view.ts";
 
@@ -33,12 +35,33 @@ export function fillView(into: MessageView, bytes: Uint8Array, view: DataView, a
   into.expiresMicros = readUint64(view, at + fieldOffset.expiresMicros);
 }
 
+/** Fills a view with everything but the headers and the body. */
+export function fillViewFromHead(into: MessageView, head: RecordHead): void {
+  const { subjectStart, subjectLength, headerLength } = head;
+  into.sequence = head.sequence;
+  into.timeMicros = head.timeMicros;
+  into.restNanos = head.restNanos;
+  into.bytes = head.bytes;
+  into.subjectStart = subjectStart;
+  into.subjectLength = subjectLength;
+  into.headerStart = subjectStart + subjectLength;
+  into.headerLength = headerLength;
+  into.bodyStart = into.headerStart + headerLength;
+  into.bodyLength = head.length - recordOverhead - subjectLength - headerLength;
+  into.expiresMicros = head.expiresMicros;
+  into.recordsEnd = 0;
+}
+
 /**
  * Returns the previous sequence on the subject when the record was written: 0 if none, `unknownNeighbour` if unknown or too far
  * away.
  */
 export function backPointer(view: DataView, at: number, sequence: number): number {
-  const back = view.getInt32(at + fieldOffset.back, true);
+  return sequenceBack(sequence, view.getInt32(at + fieldOffset.back, true));
+}
+
+/** Like `backPointer`, for the value of the record's field. */
+export function sequenceBack(sequence: number, back: number): number {
   return back === backUnknown
     ? unknownNeighbour
     : back && sequence - (back < 0 ? back >>> 0 : back);

@@ -13,7 +13,7 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
-import { headerTrait, headerTraitsOf } from "./header-traits.ts";
+import { describedTraitsOf, headerTrait } from "./header-traits.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
@@ -338,9 +338,8 @@ export class Expiry {
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
-    const mayStay = config.allowMessageTtl || config.mirror !== null || config.sources.length > 0;
     const isGuarded = held.hasGuards || held.size > 0;
-    if (!mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
+    if (!this.#mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
       this.#clearBelow(ages.firstSince(before));
       return;
     }
@@ -379,7 +378,7 @@ export class Expiry {
     let next = Math.max(from, this.#agesFrom);
     while (this.#deps.store.describeNext(SubjectFilter.all, next, message)) {
       const isHeld = this.#deps.held.has(message.sequence);
-      if (!isHeld && (headerTraitsOf(message) & headerTrait.neverExpires) === 0) {
+      if (!isHeld && !this.#neverExpires(message)) {
         return true;
       }
       next = message.sequence + 1;
@@ -387,6 +386,19 @@ export class Expiry {
       this.#agesFrom = isFirst ? next : this.#agesFrom;
     }
     return false;
+  }
+
+  /** Whether the stream can have messages with `Nats-TTL: never`. */
+  get #mayStay(): boolean {
+    const { allowMessageTtl, mirror, sources } = this.#deps.view.config;
+    return allowMessageTtl || mirror !== null || sources.length > 0;
+  }
+
+  #neverExpires(message: MessageView): boolean {
+    return (
+      this.#mayStay &&
+      (describedTraitsOf(this.#deps.store, message) & headerTrait.neverExpires) !== 0
+    );
   }
 
   #expire(sequence: number): void {
@@ -438,7 +450,7 @@ export class Expiry {
     ) {
       return false;
     }
-    return (headerTraitsOf(message) & headerTrait.isMarker) === 0;
+    return (describedTraitsOf(store, message) & headerTrait.isMarker) === 0;
   }
 
   #markerFor(subject: string): MessageDraft {

@@ -2,7 +2,8 @@
 // expiry needs no download.
 
 import { utf8Text } from "../../base/bytes.ts";
-import type { MessageView } from "../store/message-view.ts";
+import type { MessageStore } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
 import { neverExpires, parseTtl } from "./publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 
@@ -17,7 +18,16 @@ export const headerTrait = {
 const purged = "PURGE";
 const headers: NatsHeaders = new NatsHeaders();
 
-/** Takes a message that was read or described, and returns a bit set of `headerTrait` values. */
+/** Like `headerTraitsOf` for a described message, whose headers may have to be read. Throws UnreadableError. */
+export function describedTraitsOf(store: MessageStore, message: MessageView): number {
+  if (message.headerLength === 0 || !message.hasContent || message.recordsEnd > 0) {
+    return headerTraitsOf(message);
+  }
+  const whole = new MessageView();
+  return store.read(message.sequence, whole) ? headerTraitsOf(whole) : 0;
+}
+
+/** Takes a message that was read, or a described remote one, and returns a bit set of `headerTrait` values. */
 export function headerTraitsOf(message: MessageView): number {
   if (message.headerLength === 0) {
     return 0;

@@ -206,7 +206,7 @@ export class LimitPlanner {
     try {
       for (; evicted < maxEvictions && !this.#isUnreadable; evicted++) {
         const sequence = this.#nextToEvict(subject);
-        if (evicted === 0 && sequence > 0 && expected > 1) {
+        if (evicted === 0 && sequence > 0 && expected > 0) {
           this.#store.prepareRemoval?.(sequence + expected);
         }
         if (sequence === 0 || !this.#committer.evict(sequence, subject)) {

@@ -176,7 +176,8 @@ export class Removal {
     const { state } = this.#store;
     let removed = 0;
     if (isFew) {
-      this.#store.prepareRemoval?.(below);
+      // A listener must see the stream as it is directly after each removal.
+      removed = this.#hasListeners ? 0 : this.#removeFew(Math.min(below, state.lastSequence));
       while (state.messages > 0 && state.firstSequence < below) {
         if (!this.#removeAndNotify(state.firstSequence, false)) {
           break;
@@ -195,6 +196,21 @@ export class Removal {
       this.notifyPurged("");
     }
     return removed;
+  }
+
+  /** Removes the oldest messages as one range. Unlike after a large purge, only their own IDs are recorded. */
+  #removeFew(below: number): number {
+    const store = this.#store;
+    const { firstSequence } = store.state;
+    if (firstSequence >= below) {
+      return 0;
+    }
+    if (this.#removedIds?.recordsEach === true) {
+      for (let at = firstSequence; at < below; at = store.nextPresent(at + 1)) {
+        this.#removedIds.removed(at);
+      }
+    }
+    return store.removeBelow(below);
   }
 
   #purgeFiltered(filter: string, below: number, isFew: boolean): number {

@@ -8,7 +8,7 @@ import { maxSingleReadBytes, SingleRecord } from "./single-record.ts";
 /** Transient entries have an additional budget of 1/`transientPart` of the limit. */
 const transientPart = 32;
 /** The heads of records have another additional budget, of 1/`headsPart` of the limit. */
-const headsPart = 8;
+const headsPart = 2;
 /** Blocks that no reader has asked for are cached while the cache is below 1/`burstPart` of its limit. */
 const burstPart = 4;
 /** Unused entries are kept while the cache is below 1/`idlePart` of its limit. */
@@ -36,7 +36,7 @@ export interface Cached {
 export class BlockCache {
   readonly limitBytes: number;
   readonly buffers: BlockBuffers;
-  /** Holds the `RecordHeads` of segments, which blocks must not displace. */
+  /** Holds the pages of `RecordHeads`, which blocks must not displace. */
   readonly heads: Pick<Ring, "add" | "remove" | "limitBytes">;
   readonly #usual: Ring;
   readonly #transient: Ring;

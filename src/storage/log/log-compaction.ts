@@ -373,20 +373,23 @@ export class LogCompaction {
 
   /** Whether the next block is one long record of a removed message, which need not be read. A lost message does not count as removed. */
   #skipsRemoved(work: Work, segment: Segment): boolean {
-    const { heads } = segment;
-    const table = this.#log.list.reader.table(segment);
+    const { reader } = this.#log.list;
+    const table = reader.table(segment);
     const sequence = table.firstOf(work.entry);
-    const at = heads === null || segment.isSealed || segment.isDamaged ? -1 : heads.find(sequence);
-    if (heads === null || at < 0 || this.#log.nextPresent(sequence) === sequence) {
+    // A compacted block's first sequence may be that of an omitted record, whose head is still in memory.
+    const isAsWritten = !(segment.isCompacted || segment.isSealed || segment.isDamaged);
+    const head = isAsWritten ? reader.heads.find(sequence) : null;
+    if (head === null || this.#log.nextPresent(sequence) === sequence) {
       return false;
     }
     // The block before the record has the same first sequence if it holds only tombstones and markers.
     const isLast = work.entry + 1 === table.count || table.firstOf(work.entry + 1) > sequence;
     const length = table.endOf(work.entry) - table.offsetOf(work.entry);
-    if (!isLast || heads.view.getUint32(at, true) !== length) {
+    if (!isLast || sequence > segment.lastSequence || head.length !== length) {
       return false;
     }
-    this.#copyRecord(work, heads.bytes, heads.view, at);
+    work.lastTimeMicros = head.timeMicros;
+    work.lastRestNanos = head.restNanos;
     return true;
   }
 
@@ -559,6 +562,7 @@ export class LogCompaction {
       firstSequence: first.firstSequence,
     });
     segment.lastSequence = maxOf(sources.map(({ lastSequence }) => lastSequence));
+    segment.isCompacted = true;
     segment.end = rewriter.end;
     segment.live = sources.reduce((sum, { live }) => sum + live, 0);
     segment.liveBytes = sources.reduce((sum, { liveBytes }) => sum + liveBytes, 0);

@@ -4,7 +4,7 @@
 import { assert, required } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
-import { Block, blockBytes } from "../block/block.ts";
+import { Block } from "../block/block.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -142,9 +142,7 @@ export class LogWriter {
     if (block !== null) {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
       writeMessage(block.bytes, block.view, offset, content, subject, leftOut, back, this.#copy);
-      if (length > blockBytes || this.#reader.oldest.wants(sequence, length)) {
-        this.#reader.keepHead(this.#segment, block, offset);
-      }
+      this.#reader.heads.onWritten(block, offset, length);
       if (block.isLarge) {
         // Compute the checksum while the data is still in the CPU cache.
         this.#sum(block);

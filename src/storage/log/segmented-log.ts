@@ -269,12 +269,12 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#removals.add(sequence);
   }
 
-  /** Like `remove`, but writes no tombstone. Used for the oldest messages, which `removeBelow` covers. */
-  uncount(sequence: number, length: number): void {
+  /** Like `remove`, for `count` messages of one segment, without a tombstone. Used for the oldest messages, which `removeBelow` covers. */
+  uncount(sequence: number, length: number, count = 1): void {
     const segment = this.list.segmentOf(sequence);
     if (segment !== null) {
       this.liveBytes -= length;
-      segment.live--;
+      segment.live -= count;
       segment.liveBytes -= length;
       this.#compaction.note(segment);
     }
@@ -440,6 +440,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     for (const segment of this.list.segments) {
       this.#forget(segment);
     }
+    this.list.reader.heads.forgetBelow(Number.POSITIVE_INFINITY);
     this.list.forgetHint();
   }
 
@@ -782,7 +783,6 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   #forget(segment: Segment): void {
     const { cache, files } = this.#deps;
     this.list.reader.forgetBlocks(segment);
-    this.list.reader.forgetHeads(segment);
     if (segment.table !== null) {
       cache.remove(segment.table);
     }

@@ -57,19 +57,24 @@ export class ReadAhead {
     }
   }
 
-  /** Reads uncached blocks from `first` on. Returns the entry after them, or 0 if nothing more can be added. */
+  /** Reads uncached blocks from `first` on. Returns the entry after them, or 0 if nothing more can be added. With `passesCached`, only an unwritten block ends them. */
   addUncached(
     segment: Segment,
     table: SegmentTable,
     first: number,
     wantedBytes: number,
     salt: bigint,
+    passesCached = false,
   ): number {
     const { bytes, end } = this;
     const offset = table.offsetOf(first);
     let next = first;
     let length = 0;
-    while (next < table.count && end + length < wantedBytes && !segment.blocks.has(next)) {
+    while (next < table.count && end + length < wantedBytes) {
+      const cached = segment.blocks.get(next);
+      if (cached !== undefined && (cached.isPinned || !passesCached)) {
+        break;
+      }
       const longer = table.endOf(next) - offset;
       if (offset < 0 || end + longer > bytes.length) {
         break;

@@ -1,102 +1,168 @@
-// Holds the heads of records: the long or soon evicted ones that this process wrote to a segment, or a log's oldest ones. A head is a record's fixed
-// fields and its subject, which is all that the removal of a message needs.
+// Keeps the heads of a log's records in memory, so that removing a message does not read it. Every log keeps those of the long
+// records that it writes. Once the removal of its oldest messages has had to read, it keeps those of all new records. Older
+// records, and those beyond the cache's limit, are read in bulk just before their removal.
 
-import type { CopyBytes } from "../../base/bytes.ts";
 import { blockBytes } from "../block/block.ts";
-import type { Cached } from "../block/block-cache.ts";
-import type { Records } from "../block/single-record.ts";
-import { fieldOffset, readUint64 } from "../log/record.ts";
+import { readAheadBytes } from "../block/block-buffers.ts";
+import type { BlockCache } from "../block/block-cache.ts";
+import type { LogDeps } from "../log/log-deps.ts";
+import { fieldOffset, recordKind } from "../log/record.ts";
+import { HeadPage, type RecordBytes, RecordHead } from "./head-page.ts";
+import { ReadAhead } from "./read-ahead.ts";
+import type { Segment } from "./segment.ts";
 
-/** A longer head is not kept, so that heads take at most 3 % of the size of long records. */
-const maxHeadBytes = 256;
-/** The approximate memory use of the object and its views. */
-const headsOverhead = 300;
+/** Short records fill at most this share of the cache. Otherwise a very long log would displace the heads that it needs first. */
+const maxShortShare = 7 / 8;
 
-export class RecordHeads implements Cached, Records {
-  bytes: Uint8Array = new Uint8Array(maxHeadBytes);
-  view: DataView = new DataView(this.bytes.buffer);
-  /** True if one of the records is longer than a block. */
-  hasLongRecords = false;
-  wasUsed = true;
-  cacheSlot = -1;
-  isTransient = false;
-  readonly isPinned = false;
-  readonly evict: () => void;
-  /** The offset of each head, in the order of their sequences. */
-  readonly #offsets: number[] = [];
-  #used = 0;
+const added: RecordHead = new RecordHead();
+const found: RecordHead = new RecordHead();
 
-  constructor(onEvict: () => void) {
-    this.evict = onEvict;
+export class RecordHeads {
+  /** `prepare` has dealt with the sequences below this one. */
+  preparedBelow = 0;
+  readonly #deps: LogDeps;
+  #written: HeadPages | null = null;
+  /** Null until a removal has had to read. */
+  #read: HeadPages | null = null;
+
+  constructor(deps: LogDeps) {
+    this.#deps = deps;
   }
 
-  /** An eighth is added for `#offsets`. */
-  get cachedBytes(): number {
-    return this.bytes.length + this.bytes.length / 8 + headsOverhead;
+  /** The result is valid until the next call on any log. */
+  find(sequence: number): RecordHead | null {
+    return this.#written?.find(sequence) ?? this.#read?.find(sequence) ?? null;
+  }
+
+  /** Called for each message record that is added to the log. */
+  onWritten(block: RecordBytes, at: number, length: number): void {
+    if (length > blockBytes || (this.#read !== null && this.#written?.isFull !== true)) {
+      this.#written ??= new HeadPages(this.#deps.cache.heads);
+      this.#written.add(added.read(block, at));
+    }
+  }
+
+  /**
+   * Advances `preparedBelow` beyond `from`, and reads heads unless that message is in memory. A disk error or damage only ends the
+   * reading, and is handled when the message itself is removed.
+   */
+  prepare(segment: Segment, from: number, salt: bigint): void {
+    const { table, blocks, lastSequence } = segment;
+    const keptBelow = this.#written?.endOfRange(from) ?? from;
+    const entry = keptBelow > from || table === null ? -1 : table.find(from);
+    this.preparedBelow = Math.max(keptBelow, from + 1);
+    if (table === null || entry < 0) {
+      return;
+    }
+    let end = entry + 1 < table.count ? table.firstOf(entry + 1) : lastSequence + 1;
+    if (!blocks.has(entry)) {
+      this.#read ??= new HeadPages(this.#deps.cache.heads);
+      if (ReadAhead.suits(segment, 0)) {
+        const records = new ReadAhead(this.#deps);
+        records.addUncached(segment, table, entry, readAheadBytes, salt, true);
+        end = Math.max(end, this.#read.addAll(records, from));
+      }
+    }
+    this.preparedBelow = Math.max(this.preparedBelow, end);
+  }
+
+  forgetBelow(first: number): void {
+    this.#written?.forgetBelow(first);
+    this.#read?.forgetBelow(first);
+  }
+}
+
+/** Pages in the order of their sequences. The cache may evict any of them. */
+class HeadPages {
+  readonly #cache: BlockCache["heads"];
+  readonly #pages: HeadPage[] = [];
+  #bytes = 0;
+  readonly #onEvict = (page: HeadPage): void => {
+    this.#pages.splice(this.#pages.indexOf(page), 1);
+    this.#bytes -= page.cachedBytes;
+  };
+
+  constructor(cache: BlockCache["heads"]) {
+    this.#cache = cache;
   }
 
   get isFull(): boolean {
-    return this.#used + maxHeadBytes > this.bytes.length;
+    return this.#bytes > this.#cache.limitBytes * maxShortShare;
   }
 
-  /** Changes `cachedBytes`, so the object must not be in the cache. */
-  grow(): void {
-    const grown = new Uint8Array(2 * this.bytes.length);
-    grown.set(this.bytes);
-    this.bytes = grown;
-    this.view = new DataView(grown.buffer);
-  }
-
-  /** Adds the head of the record at `at`, whose sequence is above all others. The object must not be full. */
-  add({ bytes, view }: Pick<Records, "bytes" | "view">, at: number, copy: CopyBytes): void {
-    const length = fieldOffset.content + view.getUint16(at + fieldOffset.subjectLength, true);
-    this.hasLongRecords ||= view.getInt32(at, true) > blockBytes;
-    if (length <= maxHeadBytes) {
-      copy(bytes, at, at + length, this.bytes, this.#used);
-      this.#offsets.push(this.#used);
-      this.#used += length;
+  /** The sequence must be above all earlier ones. */
+  add(head: RecordHead, beginsPage = false): void {
+    if (!head.fitsPage) {
+      return;
+    }
+    let page = beginsPage ? undefined : this.#pages.at(-1);
+    while (page === undefined || !page.add(head)) {
+      page = new HeadPage(head, this.#onEvict);
+      this.#pages.push(page);
+    }
+    const { memoryBytes } = page;
+    if (memoryBytes !== page.cachedBytes) {
+      this.#cache.remove(page);
+      this.#bytes += memoryBytes - page.cachedBytes;
+      page.cachedBytes = memoryBytes;
+      this.#cache.add(page);
     }
   }
 
-  removeBelow(sequence: number): void {
-    const offsets = this.#offsets;
-    const count = this.#lowerBound(sequence);
-    const start = offsets[count] ?? this.#used;
-    this.bytes.copyWithin(0, start, this.#used);
-    this.#used -= start;
-    for (let index = count; index < offsets.length; index++) {
-      offsets[index - count] = (offsets[index] ?? 0) - start;
-    }
-    offsets.length -= count;
-  }
-
-  find(sequence: number): number {
-    const offsets = this.#offsets;
-    this.wasUsed = true;
-    // Without gaps in the sequences, the position follows directly.
-    const guess = sequence - this.#sequenceAt(0);
-    if (guess >= 0 && guess < offsets.length && this.#sequenceAt(guess | 0) === sequence) {
-      return offsets[guess | 0] ?? -1;
-    }
-    const low = this.#lowerBound(sequence);
-    return low < offsets.length && this.#sequenceAt(low) === sequence ? (offsets[low] ?? -1) : -1;
-  }
-
-  #lowerBound(sequence: number): number {
-    let low = 0;
-    let high = this.#offsets.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#sequenceAt(middle) < sequence) {
-        low = middle + 1;
-      } else {
-        high = middle;
+  /** Adds the messages from `from` on, and returns the sequence after them. */
+  addAll(records: ReadAhead, from: number): number {
+    const { bytes, view, end } = records;
+    let next = from;
+    for (let at = 0; at < end; at += view.getInt32(at, true)) {
+      const isMessage = bytes[at + fieldOffset.kind] === recordKind.message;
+      if (isMessage && added.read(records, at).sequence >= next) {
+        this.add(added, next === from);
+        next = added.sequence + 1;
       }
     }
-    return low;
+    return next;
   }
 
-  #sequenceAt(index: number): number {
-    return readUint64(this.view, (this.#offsets[index] ?? 0) + fieldOffset.sequence);
+  find(sequence: number): RecordHead | null {
+    return this.#pageOf(sequence)?.find(sequence, found) === true ? found : null;
+  }
+
+  /** Returns a sequence below which all from `from` on have a head. */
+  endOfRange(from: number): number {
+    const page = this.#pageOf(from);
+    if (page?.find(from, found) !== true) {
+      return from;
+    }
+    return from >= page.denseFrom ? page.end : from + 1;
+  }
+
+  /** The last page stays until `first` is infinite, so that a queue that is often empty does not need a page for each message. */
+  forgetBelow(first: number): void {
+    const kept = first === Number.POSITIVE_INFINITY ? 0 : 1;
+    while (this.#pages.length > kept) {
+      const page = this.#pages[0];
+      if (page === undefined || page.end > first) {
+        return;
+      }
+      this.#cache.remove(page);
+      page.evict();
+    }
+  }
+
+  #pageOf(sequence: number): HeadPage | null {
+    let low = 0;
+    let high = this.#pages.length - 1;
+    // Most lookups are for the oldest messages.
+    for (let at = 0; low <= high; at = (low + high) >> 1) {
+      const page = this.#pages[at];
+      if (page === undefined || sequence < page.first) {
+        high = at - 1;
+      } else if (sequence >= page.end) {
+        low = at + 1;
+      } else {
+        return page;
+      }
+    }
+    return null;
   }
 }

@@ -4,7 +4,6 @@
 import { assert } from "../../base/assert.ts";
 import { Block } from "../block/block.ts";
 import type { Records } from "../block/single-record.ts";
-import { maxHeadsAhead } from "./oldest-heads.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
@@ -87,25 +86,19 @@ export class SegmentList {
     return (segment && this.reader.singleRecord(segment, sequence)) ?? this.blockOf(sequence);
   }
 
-  /** Returns the remembered heads that include this message, or null. They have no headers and no bodies. */
-  headsWith(sequence: number): Records | null {
-    const { oldest } = this.reader;
-    if (sequence < oldest.end && oldest.heads !== null && oldest.heads.find(sequence) >= 0) {
-      return oldest.heads;
-    }
-    const heads = this.reader.hasHeads ? (this.segmentOf(sequence)?.heads ?? null) : null;
-    return heads !== null && heads.find(sequence) >= 0 ? heads : null;
-  }
-
-  /** Tries to make `headsWith` find the messages from the log's first one up to `last`. Never throws. */
-  readOldestHeads(first: number, last: number): void {
-    const { oldest, salt } = this.reader;
-    const upTo = Math.min(last, first + maxHeadsAhead);
-    for (let from = Math.max(first, oldest.end); from < upTo; from = oldest.end) {
+  /** Tries to have the messages from the log's first one up to `last` in memory, at least their heads. Never throws. */
+  prepareHeads(first: number, last: number): void {
+    const { heads, salt } = this.reader;
+    for (
+      let from = Math.max(first, heads.preparedBelow);
+      from <= last;
+      from = heads.preparedBelow
+    ) {
       const segment = this.segmentOf(from);
-      if (segment === null || !oldest.read(segment, first, from, upTo, salt)) {
+      if (segment === null) {
         return;
       }
+      heads.prepare(segment, from, salt);
     }
   }
 
@@ -162,12 +155,14 @@ export class SegmentList {
 
   takeHead(count: number): readonly Segment[] {
     this.#hint = null;
+    this.reader.heads.forgetBelow(this.segments[count]?.firstSequence ?? 0);
     return this.segments.splice(0, count);
   }
 
   /** Evicts the cached blocks whose messages are all below `first`. A queue would otherwise fill the cache with them. */
   evictBelow(first: number): void {
     const segment = this.segments[0];
+    this.reader.heads.forgetBelow(first);
     if (first < this.#evictedBelow + evictionStep || !segment?.table) {
       return;
     }

@@ -17,7 +17,6 @@ import {
   writeUint64,
 } from "../log/record.ts";
 import { type RecordVisitor, walkRecords } from "../log/record-walk.ts";
-import { OldestHeads } from "./oldest-heads.ts";
 import { RecordHeads } from "./record-heads.ts";
 import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
@@ -47,15 +46,13 @@ export class SegmentReader {
   /** The file offset of the block that `singleRecord` read last. */
   #singleStart = -1;
   salt: bigint;
-  /** False while no segment of the log has had `heads`. */
-  hasHeads = false;
-  readonly oldest: OldestHeads;
+  readonly heads: RecordHeads;
 
   constructor(deps: LogDeps, sealer: Sealer | null, salt: bigint) {
     this.#deps = deps;
     this.#sealer = sealer;
     this.salt = salt;
-    this.oldest = new OldestHeads(deps);
+    this.heads = new RecordHeads(deps);
   }
 
   /** Throws DiskError. */
@@ -155,34 +152,6 @@ export class SegmentReader {
       block.leave();
     }
     segment.blocks.clear();
-  }
-
-  /** Remembers the head of a record that was just added to the block. */
-  keepHead(segment: Segment, block: Block, at: number): void {
-    const { cache, copyBytes } = this.#deps;
-    const heads = segment.heads ?? this.#newHeads(segment);
-    if (heads.isFull) {
-      cache.heads.remove(heads);
-      heads.grow();
-      cache.heads.add(heads);
-    }
-    heads.add(block, at, copyBytes);
-  }
-
-  #newHeads(segment: Segment): RecordHeads {
-    const heads = new RecordHeads(() => this.forgetHeads(segment));
-    segment.heads = heads;
-    this.hasHeads = true;
-    this.#deps.cache.heads.add(heads);
-    return heads;
-  }
-
-  forgetHeads(segment: Segment): void {
-    this.oldest.forget();
-    if (segment.heads !== null) {
-      this.#deps.cache.heads.remove(segment.heads);
-      segment.heads = null;
-    }
   }
 
   keepTable(segment: Segment, table: SegmentTable): void {

@@ -4,7 +4,6 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
-import type { RecordHeads } from "./record-heads.ts";
 import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
@@ -34,8 +33,6 @@ export class Segment {
   /** Null if the table has not been loaded or was evicted. */
   table: SegmentTable | null = null;
   readonly blocks: Map<number, Block> = new Map();
-  /** Null if this process kept no head of the segment, or if the heads were evicted. */
-  heads: RecordHeads | null = null;
   /** True once a message has been read from the segment. */
   wasRead = false;
   /** The removals in this segment's tombstones. For a finished segment, null means unknown. */
@@ -43,7 +40,7 @@ export class Segment {
   removedBelow = 0;
   /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
-  /** True if recovery found that a compaction wrote the file. */
+  /** True if a compaction wrote the file. */
   isCompacted = false;
   /** True once damage in the file has been found and reported. */
   isDamaged = false;

@@ -23,14 +23,18 @@ interface Filled {
 }
 
 /** Stores messages on the subjects `s.0` and `s.1` in turn. The cache holds their heads, but none of their blocks. */
-async function filled(count: number, length: number = bodyLength): Promise<Filled> {
+async function filled(
+  count: number,
+  length: number = bodyLength,
+  blockCacheBytes: number = 1 << 19,
+): Promise<Filled> {
   const time = new SimulatedTime();
   const random = new SimulatedRandom(1);
   const disk = new SimulatedDisk({ random, timers: time });
   const wake = (): void => void time.after(0, () => stores.commitTurn());
   const bytes = Math.max(perSegment * length, 1 << 20);
   const segmentLimits = { minBytes: bytes, maxBytes: bytes, minMillis: 0 };
-  const stores = openStores(disk, time, random, { segmentLimits, wake, blockCacheBytes: 1 << 19 });
+  const stores = openStores(disk, time, random, { segmentLimits, wake, blockCacheBytes });
   const store = stores.openMessages(location, options);
   for (let sequence = 1; sequence <= count; sequence++) {
     const bodyBytes = new Uint8Array(length).fill(sequence);
@@ -61,28 +65,60 @@ test("long messages are removed without reading them", async () => {
   expect(costs.reads).toBe(1);
 });
 
-test("a short stream at its limit evicts without reading once it has turned over", async () => {
-  const [kept, batch, length] = [200, 20, 4000];
-  const { store, time, costs } = await filled(kept, length);
-  const { bytes } = store.state;
-  const turnOver = async (): Promise<number> => {
-    costs.reads = 0;
-    for (let count = 1; count <= 2 * kept; count++) {
-      const sequence = store.state.lastSequence + 1;
-      const body = { bodyBytes: new Uint8Array(length), bodyLength: length };
-      store.append(runOfOne(newMessage({ sequence, subject: `s.${sequence % 2}`, ...body })));
-      await time.until(() => store.durable === store.written);
-      if (count % batch === 0) {
-        store.removeBelow(sequence + 1 - kept);
-      }
+/** Appends and evicts until `kept` messages have been replaced, and returns the number of reads. */
+async function turnOver(
+  { store, time, costs }: Filled,
+  kept: number,
+  length: number,
+  batch: number,
+): Promise<number> {
+  const bodyBytes = new Uint8Array(length + 1);
+  costs.reads = 0;
+  for (let count = 1; count <= kept; count++) {
+    const sequence = store.state.lastSequence + 1;
+    const body = { bodyBytes, bodyLength: length + (sequence % 2) };
+    store.append(runOfOne(newMessage({ sequence, subject: `s.${sequence % 100}`, ...body })));
+    if (batch === 1) {
+      store.remove(sequence - kept, false);
+    } else if (count % batch === 0 && sequence > kept) {
+      store.removeBelow(sequence + 1 - kept);
     }
-    return costs.reads;
-  };
-  expect(await turnOver()).toBeGreaterThan(0);
-  expect(await turnOver()).toBe(0);
-  expect(store.state.bytes).toBe(bytes);
-  expect(store.subjectTotals("s.0")).toEqual({ messages: 100, first: 802, last: 1000 });
-});
+    if (count % 100 === 0) {
+      await time.until(() => store.durable === store.written);
+    }
+  }
+  return costs.reads;
+}
+
+test.each([
+  [200, 4000, 20, 1 << 19],
+  [5000, 100, 1, 1 << 19],
+  [60_000, 40, 100, 1 << 22],
+])(
+  "a stream of %i messages of %i bytes that evicts %i at a time reads nothing once it has turned over",
+  async (kept, length, batch, cacheBytes) => {
+    const stage = await filled(0, length, cacheBytes);
+    const { store } = stage;
+    await turnOver(stage, kept, length, batch);
+    const { bytes } = store.state;
+    expect(await turnOver(stage, kept, length, batch)).toBeWithin(1, bytes / 50_000);
+    await turnOver(stage, kept, length, batch);
+    expect(await turnOver(stage, kept, length, batch)).toBe(0);
+    expect(store.state).toMatchObject({ bytes, messages: kept, subjects: 100 });
+    const totals = { messages: kept / 100, first: 3 * kept + 100, last: 4 * kept };
+    expect(store.subjectTotals("s.0")).toEqual(totals);
+  },
+  120_000,
+);
+
+test("a stream whose heads exceed the cache reads the rest in bulk", async () => {
+  const stage = await filled(0, 100, 1 << 20);
+  await turnOver(stage, 40_000, 100, 100);
+  const { bytes } = stage.store.state;
+  await turnOver(stage, 40_000, 100, 100);
+  expect(await turnOver(stage, 40_000, 100, 100)).toBeWithin(1, bytes / 50_000);
+  expect(stage.store.state.bytes).toBe(bytes);
+}, 120_000);
 
 test.each([bodyLength, 50_000])(
   "a first segment of %i-byte messages that is being emptied is not rewritten",
@@ -111,6 +147,26 @@ test("a first segment that stays sparse is rewritten, and only its live long mes
   const view = new MessageView();
   expect(store.read(perSegment, view)).toBeTrue();
   expect(view.body).toEqual(new Uint8Array(bodyLength).fill(perSegment));
+});
+
+test("a second rewrite keeps the long messages that follow removed ones of the same length", async () => {
+  const { store, time, disk } = await filled(perSegment + 1);
+  const view = new MessageView();
+  for (const kept of [
+    [1, 5, 9, 13, 17, 21, 25, 29],
+    [1, 17],
+  ]) {
+    for (let sequence = 1; sequence <= perSegment; sequence++) {
+      if (!kept.includes(sequence)) {
+        store.remove(sequence, false);
+      }
+    }
+    await time.run(20_000);
+    expect(store.lost?.sequences).toBeUndefined();
+    expect(kept.filter((sequence) => store.read(sequence, view))).toEqual(kept);
+    const size = disk.size(`${messagesDirectory}/0000000001.log`);
+    expect(size).toBeLessThan((kept.length + 1) * bodyLength);
+  }
 });
 
 test("a spared first segment is rewritten once the rest of the stream has been removed", async () => {
@@ -150,8 +206,7 @@ test("a range of short messages is read at once, and leaves the state that singl
     }
     expect(ranged.store.state).toEqual(single.store.state);
   }
-  expect(ranged.costs.reads).toBe(5);
-  expect(single.costs.reads).toBeGreaterThan(60);
+  expect([ranged.costs.reads, single.costs.reads]).toEqual([3, 3]);
   expect(ranged.store.subjectTotals("s.0")).toEqual({ messages: 100, first: 502, last: 700 });
   const view = new MessageView();
   expect(ranged.store.next(SubjectFilter.all, 1, view)).toBeTrue();

@@ -119,9 +119,14 @@ export class RemovedIds {
     this.#settleSoon();
   }
 
+  /** False if `removed` has nothing to do, because there are no IDs or a replica's checkpoints keep them. */
+  get recordsEach(): boolean {
+    return this.#checkpointedBelow === 0 && this.#duplicates.size > 0;
+  }
+
   /** Records the ID of a removed message. */
   removed(sequence: number): void {
-    const isKept = this.#checkpointedBelow > 0 || sequence < this.#journaledBelow;
+    const isKept = !this.recordsEach || sequence < this.#journaledBelow;
     const entry = isKept ? 0 : this.#duplicates.entryOf(sequence);
     if (entry === 0) {
       return;
@@ -141,7 +146,7 @@ export class RemovedIds {
 
   /** After a bulk removal, schedules a write of all ids that the journal lacks. */
   removedMany(): void {
-    if (this.#duplicates.size > 0 && this.#checkpointedBelow === 0) {
+    if (this.recordsEach) {
       this.#isBehind = true;
       this.#settleSoon();
     }

@@ -1,0 +1,242 @@
+// Holds the heads of some thousand messages in about 20 bytes each. A head is a record's fixed fields and its subject, which is all
+// that the removal of a message needs. The page has each subject once, and the equally long messages of a run share one row.
+
+import type { Cached } from "../block/block-cache.ts";
+import type { Records } from "../block/single-record.ts";
+import { fieldOffset, readMicros, readUint64 } from "../log/record.ts";
+
+/** A row's 32-bit words. Sequences and times are relative to the page's first message. */
+const word = {
+  /** The first sequence in the low half, and the last one in the high half. */
+  sequences: 0,
+  time: 1,
+  length: 2,
+  /** The offset of the subject in the low half, and the length of the headers in the high half. */
+  parts: 3,
+  back: 4,
+} as const;
+const rowWords = 5;
+const maxHalf = 0xffff;
+const minRows = 8;
+const maxRows = 8192;
+/** A subject is stored after one byte with its length. A message with a longer one has no head. */
+const maxSubjectBytes = 255;
+/** The approximate memory use of the object and its views. */
+const pageOverhead = 400;
+
+export type RecordBytes = Pick<Records, "bytes" | "view">;
+
+/** The fields of a record, as log/record.ts defines them. */
+export class RecordHead {
+  sequence = 0;
+  timeMicros = 0;
+  restNanos = 0;
+  expiresMicros = 0;
+  length = 0;
+  headerLength = 0;
+  back = 0;
+  bytes: Uint8Array = new Uint8Array(0);
+  subjectStart = 0;
+  subjectLength = 0;
+
+  read({ bytes, view }: RecordBytes, at: number): this {
+    this.sequence = readUint64(view, at + fieldOffset.sequence);
+    this.timeMicros = readMicros(view, at + fieldOffset.timeMicros);
+    this.restNanos = view.getUint16(at + fieldOffset.restNanos, true);
+    this.expiresMicros = readUint64(view, at + fieldOffset.expiresMicros);
+    this.length = view.getInt32(at + fieldOffset.length, true);
+    this.headerLength = view.getInt32(at + fieldOffset.headerLength, true);
+    this.back = view.getInt32(at + fieldOffset.back, true);
+    this.bytes = bytes;
+    this.subjectStart = at + fieldOffset.content;
+    this.subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);
+    return this;
+  }
+
+  get fitsPage(): boolean {
+    return this.subjectLength <= maxSubjectBytes && this.headerLength <= maxHalf;
+  }
+}
+
+export class HeadPage implements Cached {
+  readonly first: number;
+  /** The sequence after the last head. */
+  end: number;
+  /** The sequence from which the page has no gaps. */
+  denseFrom: number;
+  /** The owner sets this to `memoryBytes` while the page is not in the cache. */
+  cachedBytes = 0;
+  wasUsed = true;
+  cacheSlot = -1;
+  isTransient = false;
+  readonly isPinned = false;
+  readonly #onEvict: (page: HeadPage) => void;
+  readonly #firstMicros: number;
+  #rows: Int32Array = new Int32Array(minRows * rowWords);
+  #count = 0;
+  #subjects: Uint8Array = new Uint8Array(maxSubjectBytes + 1);
+  #subjectsEnd = 0;
+  /** Each row's `expiresMicros` and `restNanos`. Null while they are all 0, as in most streams. */
+  #rare: Float64Array | null = null;
+  #foundRow = 0;
+
+  constructor({ sequence, timeMicros }: RecordHead, onEvict: (page: HeadPage) => void) {
+    this.first = sequence;
+    this.end = sequence;
+    this.denseFrom = sequence;
+    this.#firstMicros = timeMicros;
+    this.#onEvict = onEvict;
+  }
+
+  get memoryBytes(): number {
+    return (
+      4 * this.#rows.length + this.#subjects.length + 8 * (this.#rare?.length ?? 0) + pageOverhead
+    );
+  }
+
+  evict(): void {
+    this.#onEvict(this);
+  }
+
+  /** Adds a head whose sequence is above all others. Returns false if it needs another page. */
+  add(head: RecordHead): boolean {
+    const time = (head.timeMicros - this.#firstMicros) | 0;
+    if (
+      head.sequence - this.first > maxHalf ||
+      this.#firstMicros + time !== head.timeMicros ||
+      this.#count === maxRows ||
+      this.#subjectsEnd + head.subjectLength > maxHalf
+    ) {
+      return false;
+    }
+    const offset = (head.sequence - this.first) | 0;
+    const parts = this.#subjectOf(head, offset) | (head.headerLength << 16);
+    if (head.expiresMicros !== 0 || head.restNanos !== 0) {
+      this.#rare ??= new Float64Array((2 * this.#rows.length) / rowWords);
+    }
+    if (head.sequence !== this.end) {
+      this.denseFrom = head.sequence;
+    }
+    if (!this.#extendRun(head, offset, time, parts)) {
+      this.#addRow(head, offset, time, parts);
+    }
+    this.end = head.sequence + 1;
+    return true;
+  }
+
+  /** The sequence must be from `first` to before `end`. Returns false if it has no head. */
+  find(sequence: number, into: RecordHead): boolean {
+    const offset = (sequence - this.first) | 0;
+    const row = this.#rowOf(offset);
+    if (row < 0) {
+      return false;
+    }
+    const rows = this.#rows;
+    const at = row * rowWords;
+    const position = offset - ((rows[at + word.sequences] ?? 0) & maxHalf);
+    const parts = rows[at + word.parts] ?? 0;
+    into.sequence = sequence;
+    into.timeMicros = this.#firstMicros + (rows[at + word.time] ?? 0) + position;
+    into.expiresMicros = this.#rare?.[2 * row] ?? 0;
+    into.restNanos = (this.#rare?.[2 * row + 1] ?? 0) | 0;
+    into.length = rows[at + word.length] ?? 0;
+    into.headerLength = parts >>> 16;
+    into.back = position === 0 ? (rows[at + word.back] ?? 0) : 1;
+    into.bytes = this.#subjects;
+    into.subjectStart = (parts & maxHalf) + 1;
+    into.subjectLength = this.#subjects[parts & maxHalf] ?? 0;
+    this.wasUsed = true;
+    return true;
+  }
+
+  #extendRun(head: RecordHead, offset: number, time: number, parts: number): boolean {
+    if (head.back !== 1 || head.sequence === this.denseFrom || this.#rare !== null) {
+      return false;
+    }
+    const rows = this.#rows;
+    const at = (this.#count - 1) * rowWords;
+    const first = (rows[at + word.sequences] ?? 0) & maxHalf;
+    const isSame =
+      rows[at + word.parts] === parts &&
+      rows[at + word.length] === head.length &&
+      rows[at + word.time] === time - (offset - first);
+    if (isSame) {
+      rows[at + word.sequences] = first | (offset << 16);
+    }
+    return isSame;
+  }
+
+  #addRow(head: RecordHead, offset: number, time: number, parts: number): void {
+    const row = this.#count++;
+    const at = row * rowWords;
+    if (at === this.#rows.length) {
+      this.#rows = copied(this.#rows, new Int32Array(2 * at));
+      this.#rare &&= copied(this.#rare, new Float64Array(4 * row));
+    }
+    const rows = this.#rows;
+    rows[at + word.sequences] = offset | (offset << 16);
+    rows[at + word.time] = time;
+    rows[at + word.length] = head.length;
+    rows[at + word.parts] = parts;
+    rows[at + word.back] = head.back;
+    if (this.#rare !== null) {
+      this.#rare[2 * row] = head.expiresMicros;
+      this.#rare[2 * row + 1] = head.restNanos;
+    }
+  }
+
+  /** Returns the offset of the subject. The back link leads to an earlier copy, if the page has one. */
+  #subjectOf(head: RecordHead, offset: number): number {
+    const { bytes, subjectStart, subjectLength, back } = head;
+    const row = back > 0 && back <= offset ? this.#rowOf(offset - back) : -1;
+    const known = row < 0 ? -1 : (this.#rows[row * rowWords + word.parts] ?? 0) & maxHalf;
+    if (known >= 0 && this.#hasSubjectAt(known, head)) {
+      return known;
+    }
+    const start = this.#subjectsEnd;
+    this.#subjectsEnd += 1 + subjectLength;
+    if (this.#subjectsEnd > this.#subjects.length) {
+      this.#subjects = copied(this.#subjects, new Uint8Array(2 * this.#subjects.length));
+    }
+    const subjects = this.#subjects;
+    subjects[start] = subjectLength;
+    for (let at = 0; at < subjectLength; at++) {
+      subjects[start + 1 + at] = bytes[subjectStart + at] ?? 0;
+    }
+    return start;
+  }
+
+  #hasSubjectAt(start: number, { bytes, subjectStart, subjectLength }: RecordHead): boolean {
+    const subjects = this.#subjects;
+    let left = subjects[start] === subjectLength ? subjectLength : -1;
+    while (left > 0 && subjects[start + left] === bytes[subjectStart + left - 1]) {
+      left--;
+    }
+    return left === 0;
+  }
+
+  /** Returns -1 if no row has this offset. Without runs and gaps, the first guess is right. */
+  #rowOf(offset: number): number {
+    let low = 0;
+    let high = this.#count - 1;
+    let row = this.#count === this.end - this.first ? Math.min(offset, high) : this.#foundRow;
+    while (low <= high) {
+      const sequences = this.#rows[row * rowWords + word.sequences] ?? 0;
+      if (offset < (sequences & maxHalf)) {
+        high = row - 1;
+      } else if (offset > sequences >>> 16) {
+        low = row + 1;
+      } else {
+        this.#foundRow = row;
+        return row;
+      }
+      row = low === this.#foundRow + 1 ? low : (low + high) >> 1;
+    }
+    return -1;
+  }
+}
+
+function copied<List extends Uint8Array | Int32Array | Float64Array>(from: List, into: List): List {
+  into.set(from);
+  return into;
+}
