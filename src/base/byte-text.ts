@@ -61,3 +61,17 @@ export function byteTextBytes(byteText: string): Uint8Array {
 export function byteTextOf(text: string): string {
   return beyondAscii.test(text) ? charactersOf(encoder.encode(text)) : text;
 }
+
+/** Whether `byteTextAt` would return `text`. */
+export function isByteTextAt(
+  text: string,
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+): boolean {
+  let isSame = length === text.length;
+  for (let at = 0; isSame && at < length; at++) {
+    isSame = bytes[start + at] === text.charCodeAt(at);
+  }
+  return isSame;
+}

@@ -29,7 +29,7 @@ export function copyBytes(
   into: Uint8Array,
   intoOffset: number,
 ): void {
-  into.set(from.subarray(start, end), intoOffset);
+  into.set(start === 0 && end === from.length ? from : from.subarray(start, end), intoOffset);
 }
 
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {

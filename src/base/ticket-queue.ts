@@ -36,6 +36,15 @@ export class TicketQueue<Item> {
     return this.#items.splice(0, count);
   }
 
+  /** Like `takeUpTo` for the oldest item only, without creating an array. */
+  takeFirst(last: number): Item | undefined {
+    if (this.#tickets.length === 0 || (this.#tickets[0] ?? 0) > last) {
+      return undefined;
+    }
+    this.#tickets.shift();
+    return this.#items.shift();
+  }
+
   takeAll(): readonly Item[] {
     return this.takeUpTo(Number.POSITIVE_INFINITY);
   }

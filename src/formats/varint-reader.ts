@@ -1,7 +1,7 @@
 // Decodes the output of formats/varint-writer.ts. Malformed input sets `isBroken` and never throws.
 
 import type { BufferPool } from "../base/buffer-pool.ts";
-import { byteTextAt } from "../base/byte-text.ts";
+import { byteTextAt, isByteTextAt } from "../base/byte-text.ts";
 import { wholeNumber } from "../base/whole-number.ts";
 
 /** A number up to 2^53 needs at most eight 7-bit groups. */
@@ -134,10 +134,7 @@ export class VarintReader {
   text(likely = ""): string {
     const start = this.skip(this.size());
     const length = this.#at - start;
-    let isSame = length === likely.length;
-    for (let at = 0; isSame && at < length; at++) {
-      isSame = this.#bytes[start + at] === likely.charCodeAt(at);
-    }
+    const isSame = isByteTextAt(likely, this.#bytes, start, length);
     return isSame ? likely : byteTextAt(this.#bytes, start, length);
   }
 

@@ -16,6 +16,8 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export class VarintWriter {
   #bytes: Uint8Array = noBytes;
   #length = 0;
+  /** The last result of `bytes`, which is used again while the buffer and the length are the same. */
+  #output: Uint8Array = noBytes;
   readonly #copy: CopyBytes;
   readonly #minBorrowedBytes: number;
   /** The arrays that the buffer omits, each with the offset at which it belongs. */
@@ -52,7 +54,10 @@ export class VarintWriter {
 
   /** Valid until the next write. */
   get bytes(): Uint8Array {
-    return this.#bytes.subarray(0, this.#length);
+    if (this.#output.length !== this.#length) {
+      this.#output = this.#bytes.subarray(0, this.#length);
+    }
+    return this.#output;
   }
 
   /** Returns a copy of `bytes`. */
@@ -75,6 +80,7 @@ export class VarintWriter {
     const former = this.#bytes;
     buffer.set(former.subarray(0, this.#length));
     this.#bytes = buffer;
+    this.#output = noBytes;
     return former;
   }
 
@@ -209,6 +215,7 @@ export class VarintWriter {
     this.clear();
     if (this.#bytes.length > max) {
       this.#bytes = noBytes;
+      this.#output = noBytes;
     }
   }
 

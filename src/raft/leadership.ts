@@ -19,6 +19,7 @@ import type { Appended } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 import type { Paths } from "./paths.ts";
 import { Progress } from "./progress.ts";
+import { spareAppends } from "./spare-messages.ts";
 
 /** Limits the entry bytes in one message. A single entry may exceed it. */
 const maxMessageBytes = 256 * 1024;
@@ -350,22 +351,23 @@ export class Leadership {
     }
     // On a thin line, smaller messages let the first entries commit while the later ones are being sent.
     const maxBytes = Math.min(maxMessageBytes, this.#paths.windowBytes(to));
-    const entries = progress.hasRoom ? log.from(progress.next, maxBytes) : [];
+    const message = spareAppends.take();
+    const { entries } = message;
+    if (progress.hasRoom) {
+      log.from(progress.next, maxBytes, entries);
+    }
     const bytes = sizeOf(entries);
     const isStepDue =
       progress.mode !== "replicating" ||
       bytes >= maxQuietBytes ||
       this.#store.committed - sentCommitted >= commitStepEntries;
     const committed = isStepDue ? this.#store.committed : Math.max(sentCommitted, minCommitted);
-    this.#outbox.send(to, {
-      kind: "append",
-      term,
-      previousIndex,
-      previousTerm,
-      committed,
-      round,
-      entries,
-    });
+    message.term = term;
+    message.previousIndex = previousIndex;
+    message.previousTerm = previousTerm;
+    message.committed = committed;
+    message.round = round;
+    this.#outbox.send(to, message);
     progress.appendSent(previousIndex + entries.length, bytes, committed, round);
     if (progress.next > log.lastIndex) {
       progress.sentUpToBytes = this.#appendedBytes;

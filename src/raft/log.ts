@@ -1,7 +1,7 @@
 // Holds one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and the membership at every index,
 // but not the commit index.
 
-import { assert } from "../base/assert.ts";
+import { assert, required } from "../base/assert.ts";
 import { decodeMembers, type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { countedMembers, type MemberId, type Members, noMembers } from "./members.ts";
 
@@ -84,16 +84,15 @@ export class RaftLog {
       : (this.at(index)?.term ?? -1);
   }
 
-  /** Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there is any. */
-  from(index: number, maxBytes: number): readonly Entry[] {
-    const first = index - this.#snapshotPoint.index - 1;
-    let end = first;
+  /** Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there is any. `into` must be empty. */
+  from(index: number, maxBytes: number, into: Entry[] = []): readonly Entry[] {
     let bytes = 0;
-    while (end < this.#entries.length && (end === first || bytes < maxBytes)) {
-      bytes += this.#entries[end]?.bytes.length ?? 0;
-      end++;
+    for (let at = index; at <= this.lastIndex && (at === index || bytes < maxBytes); at++) {
+      const entry = required(this.at(at), "a compacted entry is wanted");
+      bytes += entry.bytes.length;
+      into.push(entry);
     }
-    return this.#entries.slice(first, end);
+    return into;
   }
 
   /** The highest index that can be compacted while retaining about `keptBytes` of entries. */

@@ -2,6 +2,8 @@
 // caller for writing. The store tracks which of them are durable.
 
 import { assert } from "../base/assert.ts";
+import { clearList } from "../base/lists.ts";
+import { Spares } from "../base/spares.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 import { isVoter, type MemberId, noMember } from "./members.ts";
@@ -41,15 +43,49 @@ export interface Changes {
   readonly lastTerm: number;
 }
 
+interface EntriesWrite {
+  readonly kind: "entries";
+  readonly entries: Entry[];
+  previousTerm: number;
+}
+
+/** Has everything that the usual change, one run of entries, needs. */
+class SpareChanges implements Changes {
+  change = 0;
+  state: SavedState | null = null;
+  readonly writes: Write[] = [];
+  lastIndex = 0;
+  lastTerm = 0;
+  readonly #run: EntriesWrite = { kind: "entries", entries: [], previousTerm: 0 };
+
+  /** Adds a write, and returns the list for its entries. */
+  beginRun(previousTerm: number): Entry[] {
+    const run = this.writes.length === 0 ? this.#run : { ...this.#run, entries: [] };
+    run.previousTerm = previousTerm;
+    this.writes.push(run);
+    return run.entries;
+  }
+
+  clear(): void {
+    clearList(this.writes);
+    clearList(this.#run.entries);
+  }
+}
+
+const spareChanges: Spares<SpareChanges> = new Spares(() => new SpareChanges());
+
+/** May be called once for changes that are durable. They and their writes are then used again. */
+export function recycleChanges(changes: Changes): void {
+  if (changes instanceof SpareChanges) {
+    changes.clear();
+    spareChanges.give(changes);
+  }
+}
+
 /** A member's state as recovered from disk. */
 export interface SavedMember {
   readonly state: SavedState;
   readonly log: RaftLog;
-}
-
-interface Unstored {
-  readonly change: number;
-  lastIndex: number;
 }
 
 /**
@@ -65,13 +101,14 @@ export class MemberStore {
   /** The term never decreases, and a vote stays for the rest of its term. */
   #state: SavedState;
   #isStateNew = false;
-  #writes: Write[] = [];
+  /** Null if there are no writes to take. */
+  #pending: SpareChanges | null = null;
   /** The entries of the last write, while further entries can be added to it. */
   #run: Entry[] | null = null;
   /** The number of the last change that was taken. */
   #change = 0;
-  /** The taken changes that are not durable yet, in order. None ends beyond the log. */
-  readonly #unstored: Unstored[] = [];
+  /** The last index of each taken change that is not durable yet, up to `#change`. None is beyond the log. */
+  readonly #unstored: number[] = [];
   #storedIndex: number;
 
   constructor({ state, log }: SavedMember) {
@@ -114,7 +151,7 @@ export class MemberStore {
 
   /** The number of the change that must be durable for all modifications so far to be durable. */
   get wantedChange(): number {
-    return this.#change + (this.#isStateNew || this.#writes.length > 0 ? 1 : 0);
+    return this.#change + (this.#isStateNew || this.#pending !== null ? 1 : 0);
   }
 
   /** True if no entry that this member acknowledged is missing or damaged. */
@@ -151,11 +188,8 @@ export class MemberStore {
     assert(entry.term >= this.log.lastTerm, "an entry has a lower term than the one before it");
     assert(entry.term <= this.#state.term, "an entry has a higher term than the member");
     assert(entry.kind !== entryKind.damaged, "a damaged entry cannot be appended");
-    if (this.#run === null) {
-      this.#run = [];
-      const previousTerm = this.log.lastTerm;
-      this.#writes.push({ kind: "entries", entries: this.#run, previousTerm });
-    }
+    this.#pending ??= spareChanges.take();
+    this.#run ??= this.#pending.beginRun(this.log.lastTerm);
     this.log.append(entry);
     this.#run.push(entry);
   }
@@ -165,9 +199,7 @@ export class MemberStore {
     this.log.cut(from);
     this.#write({ kind: "cut", from });
     this.#storedIndex = Math.min(this.#storedIndex, from - 1);
-    for (const unstored of this.#unstored) {
-      unstored.lastIndex = Math.min(unstored.lastIndex, from - 1);
-    }
+    this.#limitUnstored(from - 1);
   }
 
   repair(entry: Entry): void {
@@ -193,9 +225,7 @@ export class MemberStore {
       snapshotPoint.index,
       Math.min(this.#storedIndex, this.log.lastIndex),
     );
-    for (const unstored of this.#unstored) {
-      unstored.lastIndex = Math.min(unstored.lastIndex, this.log.lastIndex);
-    }
+    this.#limitUnstored(this.log.lastIndex);
     return dropped;
   }
 
@@ -207,11 +237,14 @@ export class MemberStore {
     }
     this.#change = change;
     const { lastIndex, lastTerm } = this.log;
-    this.#unstored.push({ change, lastIndex });
-    const state = this.#isStateNew ? this.#state : null;
-    const taken = { change, state, writes: this.#writes, lastIndex, lastTerm };
+    this.#unstored.push(lastIndex);
+    const taken = this.#pending ?? spareChanges.take();
+    taken.change = change;
+    taken.state = this.#isStateNew ? this.#state : null;
+    taken.lastIndex = lastIndex;
+    taken.lastTerm = lastTerm;
     this.#isStateNew = false;
-    this.#writes = [];
+    this.#pending = null;
     this.#run = null;
     return taken;
   }
@@ -219,14 +252,20 @@ export class MemberStore {
   /** Records that all changes up to `change` are durable. */
   stored(change: number): void {
     assert(change <= this.#change, "a change is durable that was never handed out");
-    while (this.#unstored[0] !== undefined && this.#unstored[0].change <= change) {
-      this.#storedIndex = Math.max(this.#storedIndex, this.#unstored[0].lastIndex);
-      this.#unstored.shift();
+    while (this.#unstored.length > this.#change - change) {
+      this.#storedIndex = Math.max(this.#storedIndex, this.#unstored.shift() ?? 0);
+    }
+  }
+
+  #limitUnstored(lastIndex: number): void {
+    for (const [at, index] of this.#unstored.entries()) {
+      this.#unstored[at] = Math.min(index, lastIndex);
     }
   }
 
   #write(write: Write): void {
-    this.#writes.push(write);
+    this.#pending ??= spareChanges.take();
+    this.#pending.writes.push(write);
     this.#run = null;
   }
 }

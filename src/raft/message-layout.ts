@@ -14,6 +14,7 @@ import {
   writeMembers,
 } from "./entry.ts";
 import type { EntryPosition, Message } from "./message.ts";
+import { spareAppends, spareResponses } from "./spare-messages.ts";
 
 const kinds: Readonly<Record<Message["kind"], number>> = {
   requestPreVote: 1,
@@ -142,27 +143,27 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
       return { kind: "preVote", term, isGranted: readFlag(reader) };
     case kinds.vote:
       return { kind: "vote", term, isGranted: readFlag(reader) };
-    case kinds.append:
-      return {
-        kind: "append",
-        term,
-        previousIndex: reader.number(),
-        previousTerm: reader.number(),
-        committed: reader.number(),
-        round: reader.number(),
-        entries: readEntries(reader),
-      };
-    case kinds.appended:
-      return {
-        kind: "appended",
-        term,
-        isAccepted: readFlag(reader),
-        index: reader.number(),
-        hintIndex: reader.number(),
-        hintTerm: reader.number(),
-        committed: reader.number(),
-        round: reader.number(),
-      };
+    case kinds.append: {
+      const message = spareAppends.take();
+      message.term = term;
+      message.previousIndex = reader.number();
+      message.previousTerm = reader.number();
+      message.committed = reader.number();
+      message.round = reader.number();
+      readEntries(reader, message.entries);
+      return message;
+    }
+    case kinds.appended: {
+      const message = spareResponses.take();
+      message.term = term;
+      message.isAccepted = readFlag(reader);
+      message.index = reader.number();
+      message.hintIndex = reader.number();
+      message.hintTerm = reader.number();
+      message.committed = reader.number();
+      message.round = reader.number();
+      return message;
+    }
     case kinds.installSnapshot:
       return { kind: "installSnapshot", term, snapshotPoint: readSnapshotPoint(reader) };
     case kinds.timeoutNow:
@@ -231,8 +232,7 @@ function writeEntries(writer: VarintWriter, entries: readonly Entry[]): void {
   }
 }
 
-function readEntries(reader: VarintReader): readonly Entry[] {
-  const entries: Entry[] = [];
+function readEntries(reader: VarintReader, entries: Entry[] = []): readonly Entry[] {
   let index = 0;
   let term = 0;
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {

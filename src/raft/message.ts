@@ -1,4 +1,4 @@
-// Defines the Raft messages that the members of a group exchange. Messages are immutable.
+// Defines the Raft messages that the members of a group exchange. A message does not change until it is recycled (spare-messages.ts).
 
 import type { Entry, SnapshotPoint } from "./entry.ts";
 

@@ -2,22 +2,35 @@
 // sent.
 
 import { clearList } from "../base/lists.ts";
+import { Spares } from "../base/spares.ts";
 import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes, MemberStore } from "./member-store.ts";
-import type { MemberId } from "./members.ts";
-import type { Appended, EntryPosition, Message } from "./message.ts";
+import { type MemberId, noMember } from "./members.ts";
+import type { EntryPosition, Message } from "./message.ts";
+import { noMessage, recycleMessage, spareResponses } from "./spare-messages.ts";
+
+/** Send the message once all changes up to `after` are durable; 0 means immediately. */
+export class Send {
+  readonly kind = "send" as const;
+  to: MemberId = noMember;
+  message: Message = noMessage;
+  after = 0;
+
+  /** May be called once, after the message has been encoded. */
+  recycle(): void {
+    recycleMessage(this.message);
+    this.message = noMessage;
+    spareSends.give(this);
+  }
+}
+
+const spareSends: Spares<Send> = new Spares(() => new Send());
 
 /** The actions that a Raft node asks its caller to perform, in order. They are the node's only output. */
 export type Action =
   /** Write and sync these changes, then call `stored`. */
   | { readonly kind: "store"; readonly changes: Changes }
-  /** Send the message once all changes up to `after` are durable; 0 means immediately. */
-  | {
-      readonly kind: "send";
-      readonly to: MemberId;
-      readonly message: Message;
-      readonly after: number;
-    }
+  | Send
   /** The node is no longer the leader. Its uncommitted proposals of this term may or may not be committed later. */
   | { readonly kind: "stopLeading"; readonly term: number }
   /** Apply all of these entries in order. They are committed and locally durable. */
@@ -43,28 +56,30 @@ export class Outbox {
     this.#store = store;
   }
 
-  /** Queues a message that does not have to wait for storage. */
-  send(to: MemberId, message: Message): void {
-    this.#actions.push({ kind: "send", to, message, after: 0 });
+  /** Queues a message that, by default, does not have to wait for storage. */
+  send(to: MemberId, message: Message, after = 0): void {
+    const action = spareSends.take();
+    action.to = to;
+    action.message = message;
+    action.after = after;
+    this.#actions.push(action);
   }
 
   /** Queues a message that is sent once all changes made so far are durable. */
   sendStored(to: MemberId, message: Message): void {
-    this.#actions.push({ kind: "send", to, message, after: this.#store.wantedChange });
+    this.send(to, message, this.#store.wantedChange);
   }
 
   /** Queues a response to a leader's append or snapshot request. */
   answer(to: MemberId, isAccepted: boolean, index: number, round = 0, hint?: EntryPosition): void {
-    const message: Appended = {
-      kind: "appended",
-      term: this.#store.state.term,
-      isAccepted,
-      index,
-      hintIndex: hint?.index ?? 0,
-      hintTerm: hint?.term ?? 0,
-      committed: this.#store.committed,
-      round,
-    };
+    const message = spareResponses.take();
+    message.term = this.#store.state.term;
+    message.isAccepted = isAccepted;
+    message.index = index;
+    message.hintIndex = hint?.index ?? 0;
+    message.hintTerm = hint?.term ?? 0;
+    message.committed = this.#store.committed;
+    message.round = round;
     this.sendStored(to, message);
   }
 

@@ -1,12 +1,14 @@
 // Encodes and decodes the frames that servers exchange for replication. A frame holds typed items for many groups. Decoding stops
 // at the first invalid item.
 
+import { isByteTextAt } from "../base/byte-text.ts";
 import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { copyBytes } from "../base/bytes.ts";
+import { Spares } from "../base/spares.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 import { noBytes, type SnapshotPoint } from "../raft/entry.ts";
-import type { MemberId } from "../raft/members.ts";
+import { type MemberId, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import {
   readMessageFrom,
@@ -14,6 +16,7 @@ import {
   writeMessage,
   writeSnapshotPoint,
 } from "../raft/message-layout.ts";
+import { noMessage } from "../raft/spare-messages.ts";
 
 const frameVersion = 1;
 /** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
@@ -177,6 +180,30 @@ export type GroupItem =
   | ReplicaMessage
   | ReadIndexItem;
 
+const spareItems: Spares<{ -readonly [Key in keyof RaftItem]: RaftItem[Key] }> = new Spares(() => ({
+  kind: "message",
+  group: "",
+  from: noMember,
+  to: noMember,
+  message: noMessage,
+}));
+
+export function raftItem(group: string, from: MemberId, to: MemberId, message: Message): RaftItem {
+  const item = spareItems.take();
+  item.group = group;
+  item.from = from;
+  item.to = to;
+  item.message = message;
+  return item;
+}
+
+/** May be called once for an item that has been encoded or delivered. Its message is not recycled. */
+export function recycleItem(item: RaftItem): void {
+  const spare: ReturnType<typeof spareItems.take> = item;
+  spare.message = noMessage;
+  spareItems.give(spare);
+}
+
 export class FrameWriter {
   readonly #writer: VarintWriter = new VarintWriter(copyBytes, minBorrowedBytes);
 
@@ -290,10 +317,19 @@ export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly 
 /** Every item repeats the names of its group and members. The cache is created on first use, because only clusters need it. */
 let names: ByteTextCache | null = null;
 
-function readName(reader: VarintReader, bytes: Uint8Array): string {
+/** The names of the previous item, which usually repeat. The cache would need a new DataView for each frame. */
+const lastNames: string[] = ["", "", ""];
+
+function readName(reader: VarintReader, bytes: Uint8Array, position: number): string {
   const start = reader.skip(reader.number());
-  names ??= new ByteTextCache();
-  return names.at(bytes, start, reader.offset - start);
+  const length = reader.offset - start;
+  let name = lastNames[position] ?? "";
+  if (!isByteTextAt(name, bytes, start, length)) {
+    names ??= new ByteTextCache();
+    name = names.at(bytes, start, length);
+    lastNames[position] = name;
+  }
+  return name;
 }
 
 function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
@@ -319,12 +355,12 @@ function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
 }
 
 function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): GroupItem | null {
-  const group = readName(reader, bytes);
-  const from = readName(reader, bytes) as MemberId;
-  const to = readName(reader, bytes) as MemberId;
+  const group = readName(reader, bytes, 0);
+  const from = readName(reader, bytes, 1) as MemberId;
+  const to = readName(reader, bytes, 2) as MemberId;
   if (kind === itemKind.message) {
     const message = readMessageFrom(reader, reader.size());
-    return message === null ? null : { kind: "message", group, from, to, message };
+    return message === null ? null : raftItem(group, from, to, message);
   }
   const address = { group, from, to };
   switch (kind) {

@@ -11,7 +11,7 @@ import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import type { Action } from "../raft/outbox.ts";
+import type { Action, Send } from "../raft/outbox.ts";
 import { RaftNode } from "../raft/raft-node.ts";
 import type { GroupItem, ReplicaMessage } from "./frame.ts";
 import { GroupPaths, type MemberPaths } from "./group-paths.ts";
@@ -37,15 +37,10 @@ export interface GroupOwner extends PeerLevels, MemberPaths {
   touch(group: ReplicaGroup): void;
   nextTurn(work: () => void): void;
   change(group: ReplicaGroup, changes: Changes): void;
+  /** The message is valid only during the call. */
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   requestSnapshot(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: GroupItem): void;
-}
-
-interface Held {
-  readonly to: MemberId;
-  readonly message: Message;
-  readonly after: number;
 }
 
 function othersOf(members: Members, self: MemberId): readonly MemberId[] {
@@ -78,7 +73,7 @@ export class ReplicaGroup {
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
   #node: RaftNode;
-  #held: Held[] = [];
+  #held: Send[] = [];
   /** Reused by `work`. It is empty unless a call is in progress. */
   readonly #actions: Action[] = [];
   /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
@@ -498,6 +493,7 @@ export class ReplicaGroup {
     ) {
       this.#held.shift();
       this.#send(held.to, held.message);
+      held.recycle();
     }
     for (const entries of this.#compacted.takeUpTo(change)) {
       this.#compactedBytes -= sizeOf(entries);
@@ -695,6 +691,7 @@ export class ReplicaGroup {
       case "send":
         if (action.after <= this.#storedChange) {
           this.#send(action.to, action.message);
+          action.recycle();
         } else {
           this.#held.push(action);
         }

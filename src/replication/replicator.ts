@@ -6,12 +6,12 @@ import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
-import { TicketQueue } from "../base/ticket-queue.ts";
 import { entryKind } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
+import { recycleMessage } from "../raft/spare-messages.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type Beginning, bootstrapState } from "./bootstrap-state.ts";
@@ -21,7 +21,9 @@ import {
   type Heartbeat,
   type NotLeading,
   type RaftItem,
+  raftItem,
   readFrame,
+  recycleItem,
 } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
@@ -35,6 +37,7 @@ import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
+import { UnstoredChanges } from "./unstored-changes.ts";
 
 /** How often logs are checked for compaction. */
 const trimTicks = 10;
@@ -83,8 +86,7 @@ export class Replicator {
   #isFlushDue = false;
   /** The items of the frame that is being delivered. */
   readonly #items: FrameItem[] = [];
-  /** Callbacks that run when a journal ticket is durable. */
-  readonly #unstored: TicketQueue<() => void> = new TicketQueue();
+  readonly #unstored: UnstoredChanges = new UnstoredChanges();
   /** New groups that are not yet durable, with their bootstrap parameters. */
   readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
   /** Groups that asked for a snapshot and have not caught up since. Their state may be ahead of their log. */
@@ -355,13 +357,13 @@ export class Replicator {
   }
 
   change(group: ReplicaGroup, changes: Changes): void {
-    const { change } = changes;
-    const ticket = this.#journal.change(group.name, changes);
-    this.#unstored.add(ticket, () => group.stored(change));
+    this.#unstored.addChanges(this.#journal.change(group.name, changes), group, changes);
   }
 
   send(group: ReplicaGroup, to: MemberId, message: Message): void {
-    this.post(to, { kind: "message", group: group.name, from: group.id, to, message });
+    const item = raftItem(group.name, group.id, to, message);
+    this.post(to, item);
+    recycleItem(item);
   }
 
   requestSnapshot(group: ReplicaGroup, from: MemberId): void {
@@ -526,6 +528,8 @@ export class Replicator {
     }
     if (item.kind === "message") {
       this.#receive(group, item.from, item.message);
+      recycleMessage(item.message);
+      recycleItem(item);
     } else {
       this.#deliverBesideLog(group, item);
     }
@@ -729,9 +733,7 @@ export class Replicator {
         this.touch(group);
       }
     }
-    for (const done of this.#unstored.takeUpTo(ticket)) {
-      done();
-    }
+    this.#unstored.onDurable(ticket);
   }
 
   /** Records that the new replica is durable once `ticket` is. */
@@ -741,7 +743,7 @@ export class Replicator {
 
   /** Halts all groups after a journal failure. Written data may be lost, so no replica may vote or lead based on it. */
   #onFailed(reason: string): void {
-    this.#unstored.takeAll();
+    this.#unstored.clear();
     this.#failedTicks = 0;
     this.#options.storage.log.error(`Replication: ${reason}`);
     for (const group of this.#groups.values()) {
@@ -763,7 +765,7 @@ export class Replicator {
       return;
     }
     // The new journal's tickets start from zero, so a leftover ticket of the old journal would block all later ones.
-    this.#unstored.takeAll();
+    this.#unstored.clear();
     for (const group of this.#groups.values()) {
       this.#snapshots.forget(group);
       const saved = this.#journal.found.get(group.name)?.saved ?? this.#beginAgain(group);

@@ -43,6 +43,13 @@ export class Checksum {
       : this.ofParts([bytes]);
   }
 
+  /** The low 32 bits of `of` for bytes[start, end), with less garbage. */
+  lowOf(bytes: Uint8Array, start: number, end: number): number {
+    const sum = bytes.buffer === this.#buffer ? this.#exports.checksum(bytes.byteOffset + start, end - start) : this.of(bytes.subarray(start, end));
+    sumView.setBigInt64(0, sum, true);
+    return sumView.getUint32(0, true);
+  }
+
   /** Writes the checksum of the first `length` bytes directly after them. For short headers: it creates no view of them. */
   sealPrefix(view: DataView, length: number): void {
     for (let at = 0; at < length; at++) {
@@ -102,3 +109,5 @@ export class Checksum {
     return unsigned(this.#exports.checkRecords(this.#windowStart, length, salt));
   }
 }
+
+const sumView: DataView = new DataView(new ArrayBuffer(8));

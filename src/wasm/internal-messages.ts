@@ -26,16 +26,16 @@ export class InternalMessages {
     via: SlotIndex = noSlot,
   ): number {
     const { headers, body, bodyParts } = options;
-    const subject = this.#stage.text(options.subject);
-    const reply = this.#stage.text(options.reply);
+    const subject = this.#stage.textStart(options.subject);
+    const reply = this.#stage.textStart(options.reply);
     const payload = this.#stage.payload(headers, body, bodyParts);
     const receivers = this.#exports.publishInternal(
       account | 0,
       options.origin,
-      subject.start | 0,
-      subject.length,
-      reply.start | 0,
-      reply.length,
+      subject | 0,
+      options.subject.length,
+      reply | 0,
+      options.reply.length,
       payload | 0,
       headers.length,
       headers.length + body.length + lengthOf(bodyParts),

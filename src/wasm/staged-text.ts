@@ -43,12 +43,17 @@ export class Stage {
 
   /** Stages byte text, one character per byte. */
   text(text: string): StagedRange {
+    return { start: this.textStart(text), length: text.length };
+  }
+
+  /** Like `text`, without creating an object. */
+  textStart(text: string): number {
     const { length } = text;
     const start = this.allocate(length);
     for (let index = 0; index < length; index++) {
       this.#bytes[start + index] = text.charCodeAt(index);
     }
-    return { start, length };
+    return start;
   }
 
   /** Stages the header block, the body with any further parts, and a CRLF contiguously. Links send a large payload with parts from here. */

@@ -3,8 +3,8 @@
 
 import { maxChunkBytes } from "../../wasm/ingress.ts";
 
-/** Smaller chunks are cheaper to leave to the garbage collector. */
-const minReleasedBytes = 16 * 1024;
+/** The bytes of a smaller chunk are on the JavaScript heap, where only the garbage collector can free them. */
+const minReleasedBytes = 1024;
 
 /** For a buffer that was delivered in pieces, the bytes that have been freed so far. */
 const freedBytes: WeakMap<ArrayBuffer, number> = new WeakMap();

@@ -26,8 +26,8 @@ export function hasConsumerChanges(entry: Uint8Array): boolean {
 export class ChangesReader {
   readonly #reader: VarintReader = new VarintReader(noBytes);
   #entry: Uint8Array = noBytes;
-  /** The consumer that was changed last. */
-  #name = "";
+  readonly #ledger: { -readonly [Key in keyof ConsumerEntry]: ConsumerEntry[Key] } = {
+    kind: "consumer", name: "", change: consumerChange.ledger, bytes: noBytes };
   readonly #run: MessageDraft = new MessageDraft();
   readonly #removal: RemoveEntry = removal(false);
   readonly #acknowledged: RemoveEntry = removal(true);
@@ -53,6 +53,7 @@ export class ChangesReader {
       // An idle stream must not keep its last entry in memory.
       reader.open(noBytes);
       this.#entry = noBytes;
+      this.#ledger.bytes = noBytes;
       this.#run.release();
     }
     return reader.isBroken ? null : change;
@@ -90,21 +91,13 @@ export class ChangesReader {
           isEviction: true,
         };
       case changeKind.ledger:
-        return {
-          kind: "consumer",
-          name: this.#readName(reader),
-          change: consumerChange.ledger,
-          bytes: reader.copy(),
-        };
+        this.#ledger.name = reader.text(this.#ledger.name);
+        this.#ledger.bytes = reader.copy();
+        return this.#ledger;
       default:
         reader.isBroken = true;
         return null;
     }
-  }
-
-  #readName(reader: VarintReader): string {
-    this.#name = reader.text(this.#name);
-    return this.#name;
   }
 
   /** Reads a change of kind `run`, and those directly after it that continue it with other subjects. */

@@ -10,7 +10,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import {
   decide,
   digestOf,
-  hashesOf,
+  eachHash, HashCursor,
   type SequenceState,
   takeInventory,
   uniformRanges,
@@ -255,21 +255,25 @@ export class DigestComparison {
   }
 
   #correctContents(own: Inventory, inventories: readonly (Inventory | null)[]): void {
-    const others = inventories.map((one) => (one === null ? null : hashesOf(one)));
+    const others = inventories.map((one) => (one === null ? null : new HashCursor(one)));
     let [replaced, undecided] = [0, 0];
-    for (const [sequence, hash] of hashesOf(own)) {
-      const theirs = others.map((hashes) => hashes?.get(sequence));
-      const [first] = theirs;
-      if (theirs.includes(hash) || theirs.every((one) => one === undefined)) {
-        continue;
+    const theirs: (number | undefined)[] = [];
+    const isLikeFirst = (hash: number | undefined): boolean => hash === theirs[0];
+    eachHash(own, (sequence, hash) => {
+      for (let at = 0; at < others.length; at++) {
+        theirs[at] = others[at]?.hashOf(sequence);
       }
-      if (theirs.length > 1 && theirs.every((one) => one === first)) {
+      const areAgreed = theirs.every(isLikeFirst);
+      if (theirs.includes(hash) || (areAgreed && theirs[0] === undefined)) {
+        return;
+      }
+      if (theirs.length > 1 && areAgreed) {
         this.#context.integrity.discard(sequence);
         replaced++;
       } else {
         undecided++;
       }
-    }
+    });
     this.#report(replaced, "differ from those of all other replicas; replacing them");
     this.#report(undecided, "differ between replicas, and no majority shows which one is right");
   }

@@ -2,6 +2,7 @@
 // the stream's rules see them through `inFlight`. The frequent changes of a turn share one log entry; any other change gets its own.
 
 import type { CopyBytes } from "../../base/bytes.ts";
+import { clearList } from "../../base/lists.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
@@ -330,9 +331,9 @@ export class LogCommitter implements Committer {
 
 /** Collects the messages that a stream's limits push out, one by one, and expresses them as few changes. */
 class EvictionEntries {
-  #sequences: number[] = [];
+  readonly #sequences: number[] = [];
   /** Purges of one subject each. They cover evictions that are not in `#sequences`. */
-  #purges: { readonly filter: string; below: number }[] = [];
+  readonly #purges: { readonly filter: string; below: number }[] = [];
   /** The subject of the last `#streak` evictions. */
   #subject: TextBytes | null = null;
   #version = 0;
@@ -374,8 +375,6 @@ class EvictionEntries {
   take(firstSequence: number, committer: Pick<Committer, "propose">): void {
     const sequences = this.#sequences;
     const purges = this.#purges;
-    this.#sequences = [];
-    this.#purges = [];
     this.#subject = null;
     let headCount = 0;
     let headEnd = 0;
@@ -403,5 +402,7 @@ class EvictionEntries {
         isEviction: true,
       });
     }
+    clearList(sequences);
+    clearList(purges);
   }
 }

@@ -293,23 +293,25 @@ export class ProposedView implements StagedView, RetentionView {
     }
   }
 
-  /** Visits the proposed changes in order. A change is valid only during the call unless `isKept` is set. */
-  #eachChange(visit: (change: StreamEntry, isKept: boolean) => void): void {
-    const contents = this.#entries.map(({ content }) => content);
-    if (this.#proposedChanges > this.#listedChanges) {
-      contents.push(this.#collected());
+  /** Adds the proposed changes to the visitor in order. A change is valid only during the call unless `isKept` is set. */
+  #eachChange(visitor: Pick<ProjectedMessages, "add">): void {
+    for (const { content } of this.#entries) {
+      if (content instanceof Uint8Array) {
+        this.#eachChangeIn(content, visitor);
+      } else {
+        visitor.add(content, true);
+      }
     }
+    if (this.#proposedChanges > this.#listedChanges) {
+      this.#eachChangeIn(this.#collected(), visitor);
+    }
+  }
+
+  #eachChangeIn(entry: Uint8Array, visitor: Pick<ProjectedMessages, "add">): void {
     this.#reader ??= new ChangesReader();
-    const reader = this.#reader;
-    for (const content of contents) {
-      if (!(content instanceof Uint8Array)) {
-        visit(content, true);
-        continue;
-      }
-      reader.open(content);
-      for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
-        visit(change, false);
-      }
+    const reader = this.#reader.open(entry);
+    for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
+      visitor.add(change, false);
     }
   }
 
@@ -317,7 +319,7 @@ export class ProposedView implements StagedView, RetentionView {
   #findMessage(sequence: number): MessageDraft | null {
     let found: MessageDraft | null = null;
     if (sequence > this.#stored.lastSequence && this.isPresent(sequence)) {
-      this.#eachChange((change) => {
+      const add = (change: StreamEntry): void => {
         if (
           change.kind === "append" &&
           sequence >= change.sequence &&
@@ -325,7 +327,8 @@ export class ProposedView implements StagedView, RetentionView {
         ) {
           found = draftIn(change, sequence);
         }
-      });
+      };
+      this.#eachChange({ add });
     }
     return found;
   }
@@ -347,7 +350,7 @@ export class ProposedView implements StagedView, RetentionView {
     const projection = this.#spare ?? new ProjectedMessages(this.#target.store, this.#costKind);
     this.#spare = null;
     projection.begin(this.#countsSubjects);
-    this.#eachChange((change, isKept) => projection.add(change, isKept));
+    this.#eachChange(projection);
     this.#appliedSinceBuilt = 0;
     return projection;
   }

@@ -44,6 +44,7 @@ export function takeInventory(
   const runs = { present: [] as number[], lost: [] as number[], removed: [] as number[] };
   const hashes: number[] = [];
   const view = new MessageView();
+  const pass = integrity.beginPeeks();
   let readBytes = 0;
   let next = from;
   const hasRoom = (): boolean => hashes.length < maxHashedMessages && readBytes < maxHashedBytes;
@@ -57,7 +58,7 @@ export function takeInventory(
         hashes.push(notHashed);
         continue;
       }
-      if (!integrity.peek(next, view)) {
+      if (!(pass.describe(next, view) || integrity.peek(next, view))) {
         return null;
       }
       hashes.push(integrity.hashOf(view));
@@ -125,19 +126,44 @@ function includes(runs: Runs, sequence: number): boolean {
   return (runs[low * 2] ?? Number.POSITIVE_INFINITY) <= sequence;
 }
 
-/** The hash of each present message of a deep inventory, by sequence. */
-export function hashesOf({ present, hashes }: Inventory): ReadonlyMap<number, number> {
-  const found = new Map<number, number>();
+/** Looks up the hashes of a deep inventory, in the order of their sequences. */
+export class HashCursor {
+  readonly #inventory: Inventory;
+  /** The position of the current run in `present`, and that of its first hash. */
+  #run = 0;
+  #hash = 0;
+
+  constructor(inventory: Inventory) {
+    this.#inventory = inventory;
+  }
+
+  /** Returns undefined if the message is not present or was not hashed. */
+  hashOf(sequence: number): number | undefined {
+    const { present, hashes } = this.#inventory;
+    for (; this.#run < present.length; this.#run += 2) {
+      const first = present[this.#run] ?? 0;
+      const last = present[this.#run + 1] ?? 0;
+      if (sequence <= last) {
+        const hash = sequence < first ? notHashed : hashes[this.#hash + sequence - first];
+        return hash === notHashed ? undefined : hash;
+      }
+      this.#hash += last + 1 - first;
+    }
+    return undefined;
+  }
+}
+
+/** Visits the messages of a deep inventory that have a hash. */
+export function eachHash({ present, hashes }: Inventory, visit: (sequence: number, hash: number) => void): void {
   let at = 0;
   for (const [first, last] of eachRun(present)) {
     for (let sequence = first; sequence <= last && at < hashes.length; sequence++) {
       const hash = hashes[at++] ?? notHashed;
       if (hash !== notHashed) {
-        found.set(sequence, hash);
+        visit(sequence, hash);
       }
     }
   }
-  return found;
 }
 
 /**

@@ -16,6 +16,7 @@ import type { LostList } from "./lost-list.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
 import { type IndexedStore, MessageIndex } from "./message-index.ts";
 import { emptyMessage, type MessageStore, type NewMessage } from "./message-store.ts";
+import { RecordPass } from "./record-pass.ts";
 import { MessageView } from "./message-view.ts";
 import { fillView, messageAt } from "./record-view.ts";
 import type { ScrubTarget } from "./scrubber.ts";
@@ -210,12 +211,21 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
     return true;
   }
 
+  beginPeeks(): RecordPass {
+    return new RecordPass((sequence) => {
+      try {
+        return sequence < this.#firstLocal ? null : this.log.list.uncachedBlockOf(sequence, "borrowed");
+      } catch (failure) {
+        this.#deps.readErrors.report(failure);
+        return null;
+      }
+    });
+  }
+
   hashOf(message: MessageView): number {
     const { bytes, subjectStart, bodyStart, bodyLength, timeMicros } = message;
-    const content = this.#context.deps.checksum.of(
-      bytes.subarray(subjectStart, bodyStart + bodyLength),
-    );
-    return (Number(BigInt.asUintN(32, content)) ^ timeMicros) >>> 0;
+    const content = this.#context.deps.checksum.lowOf(bytes, subjectStart, bodyStart + bodyLength);
+    return (content ^ timeMicros) >>> 0;
   }
 
   reserve(bytes: number): number {

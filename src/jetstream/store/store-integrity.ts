@@ -3,6 +3,7 @@
 // the scrubber finds the damage, and as lost from then on.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
+import type { RecordPass } from "./record-pass.ts";
 import type { MessageView } from "./message-view.ts";
 
 export type SequenceView = Pick<
@@ -43,6 +44,8 @@ export interface StoreIntegrity {
    * once.
    */
   peekStored(sequence: number, into: MessageView): boolean;
+  /** Reads many present messages without a buffer for each block. It never throws; `peek` decides about a message that it lacks. */
+  beginPeeks(): RecordPass;
   /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */
   hashOf(message: MessageView): number;
   /** Charges background reads against the server's rate limit. Returns the milliseconds to wait before reading more. */

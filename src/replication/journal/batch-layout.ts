@@ -87,6 +87,8 @@ export class BatchWriter {
   readonly #sealer: Sealer | null;
   readonly #writer: VarintWriter;
   readonly #parts: Uint8Array[] = [];
+  /** The buffer of which `#parts` has only the beginning, or null. */
+  #partsOf: Uint8Array | null = null;
   readonly #usual: Uint8Array;
   #bytes: Uint8Array;
   #view: DataView;
@@ -158,7 +160,9 @@ export class BatchWriter {
 
   /** Releases a buffer that has grown beyond `max` bytes. */
   trim(max: number): void {
-    clearList(this.#parts);
+    if (this.#partsOf === null) {
+      clearList(this.#parts);
+    }
     if (this.#bytes.length > max && this.#bytes !== this.#usual) {
       this.#bytes = this.#usual;
       this.#view = viewOf(this.#usual);
@@ -210,6 +214,12 @@ export class BatchWriter {
 
   #takeParts(): readonly Uint8Array[] {
     const parts = this.#parts;
+    // Batches are padded, so a small one usually has the length of the one before.
+    const isSame = this.#partsOf === this.#bytes && parts[0]?.length === this.#length;
+    if (isSame && this.#borrowed.length === 0) {
+      return parts;
+    }
+    this.#partsOf = this.#borrowed.length === 0 && this.#bytes === this.#usual ? this.#usual : null;
     clearList(parts);
     let start = 0;
     for (const { at, bytes } of this.#borrowed) {

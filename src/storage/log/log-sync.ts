@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
+import { Spares } from "../../base/spares.ts";
 import { FileSync } from "../file/file-sync.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { RedoBatch, SharedFile } from "../redo/redo.ts";
@@ -21,16 +22,19 @@ export interface LogSyncOwner {
 
 /** A sync in progress, with the ticket and log position that will be durable when it completes. */
 interface RunningSync {
-  readonly ticket: number;
-  readonly segment: number;
-  readonly offset: number;
-  readonly mark: number;
-  readonly sinceMillis: number;
+  ticket: number;
+  segment: number;
+  offset: number;
+  mark: number;
+  sinceMillis: number;
   /** The number of file and directory syncs that are still outstanding. */
   left: number;
   /** The last file that this sync covers. It is null while the redo log is synced instead. */
   path: string | null;
 }
+
+const spareSyncs: Spares<RunningSync> = new Spares(() => ({
+  ticket: 0, segment: 0, offset: 0, mark: 0, sinceMillis: 0, left: 0, path: null }));
 
 /** A write to the end of the log's current file. */
 export interface SharedWrite {
@@ -248,15 +252,15 @@ export class LogSync {
   #upToWritten(ticket: number): RunningSync {
     const previous = this.#running.at(-1)?.ticket ?? this.#synced;
     assert(ticket >= previous, "a sync covers less than the one before it");
-    return {
-      ticket,
-      segment: this.#writtenSegment,
-      offset: this.#writtenPosition,
-      mark: this.#writtenMark,
-      sinceMillis: this.#deps.clock.monotonicMillis(),
-      left: 1,
-      path: null,
-    };
+    const sync = spareSyncs.take();
+    sync.ticket = ticket;
+    sync.segment = this.#writtenSegment;
+    sync.offset = this.#writtenPosition;
+    sync.mark = this.#writtenMark;
+    sync.sinceMillis = this.#deps.clock.monotonicMillis();
+    sync.left = 1;
+    sync.path = null;
+    return sync;
   }
 
   #run(sync: RunningSync, paths: readonly string[], directories: readonly string[]): void {
@@ -368,6 +372,10 @@ export class LogSync {
     if (sync.path !== null) {
       group.syncTimes.add(clock.monotonicMillis() - sinceMillis);
       this.#syncedPath = sync.path;
+      // `#securing` recognizes a sync by its identity.
+      if (this.#securing.length === 0) {
+        spareSyncs.give(sync);
+      }
     }
     this.hasMoved = this.hasMoved || this.segment !== segment || this.offset !== offset;
     this.segment = segment;

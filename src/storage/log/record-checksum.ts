@@ -28,6 +28,10 @@ export class RecordChecksum {
     return this.#checksum.of(bytes);
   }
 
+  lowOf(bytes: Uint8Array, start: number, end: number): number {
+    return this.#checksum.lowOf(bytes, start, end);
+  }
+
   ofParts(parts: readonly Uint8Array[]): bigint {
     return this.#checksum.ofParts(parts);
   }

@@ -53,12 +53,10 @@ test.each([0, 1] as const)(
     await cluster.play(async () => {
       const [leader = 0, fast = 0, slow = 0] = await prepare(cluster, which);
       await publish(cluster, leader, warmUp);
-      using sent = spyOn(Replicator.prototype, "send");
+      using sent = watchAppends();
       await publish(cluster, leader, 200);
-      const appends = sent.mock.calls.filter(
-        ([, , message]) => message.kind === "append" && message.entries.length > 0,
-      );
-      const counts = [...Map.groupBy(appends, ([, to]) => to).values()].map(({ length }) => length);
+      const appends = sent.appends.filter(({ entries }) => entries > 0);
+      const counts = [...Map.groupBy(appends, ({ to }) => to).values()].map(({ length }) => length);
       const [seldom = 0, often = 0] = counts.sort((one, other) => one - other);
       expect(seldom * 3).toBeLessThan(often);
       await cluster.pause(50);
@@ -76,10 +74,9 @@ test("of two equally fast followers, one gets the entries in batches and is repo
     const [leader = 0, , other = 0] = await prepare(cluster, 0);
     cluster.delayFrom(other, leader, 1);
     await publish(cluster, leader, warmUp);
-    using sent = spyOn(Replicator.prototype, "send");
+    using sent = watchAppends();
     await publish(cluster, leader, 200, 1);
-    const appends = sent.mock.calls.filter(([, , message]) => message.kind === "append");
-    expect(appends.length).toBeLessThan(220);
+    expect(sent.appends.length).toBeLessThan(220);
     const info = await cluster.client(leader).request("$JS.API.STREAM.INFO.S", "");
     const { replicas } = JSON.parse(info?.body ?? "").cluster;
     expect(replicas).toMatchObject([{ current: true }, { current: true }]);
@@ -161,11 +158,23 @@ test("a group whose commits are more than 5 ms apart defers no follower", async 
     cluster.delayFrom(fast, leader, 6);
     cluster.delayFrom(slow, leader, 12);
     await publish(cluster, leader, warmUp);
-    using sent = spyOn(Replicator.prototype, "send");
+    using sent = watchAppends();
     await publish(cluster, leader, warmUp);
-    const sizes = sent.mock.calls.map(([, , message]) =>
-      message.kind === "append" ? message.entries.length : 0,
-    );
+    const sizes = sent.appends.map(({ entries }) => entries);
     expect(sizes.filter((size) => size > 0)).toEqual(Array.from({ length: 2 * warmUp }, () => 1));
   });
 });
+
+/** Records the appends that are sent. The messages themselves are reused. */
+function watchAppends(): Disposable & { readonly appends: { to: string; entries: number }[] } {
+  const appends: { to: string; entries: number }[] = [];
+  const { send } = Replicator.prototype;
+  const spy = spyOn(Replicator.prototype, "send");
+  spy.mockImplementation(function (this: Replicator, group, to, message) {
+    if (message.kind === "append") {
+      appends.push({ to, entries: message.entries.length });
+    }
+    send.call(this, group, to, message);
+  });
+  return { appends, [Symbol.dispose]: () => spy.mockRestore() };
+}
