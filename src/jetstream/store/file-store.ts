@@ -276,9 +276,9 @@ export class FileStore implements MessageStore {
     const { subject } = run;
     const first = run.select(0);
     const cost = runCost(this.#cost, first.headerLength > 0, run.count, run.contentBytes);
-    let previous = this.index.added(first, subject, cost, run.count);
+    let previous = this.index.added(first, subject, cost, run.count, run.taggedCount);
     for (let index = 0; index < run.count; index++) {
-      const message = run.select(index);
+      const message = index === 0 ? first : run.select(index);
       this.#log.append(message, subject, previous, index > 0);
       previous = message.sequence;
     }

@@ -142,9 +142,9 @@ export class MessageIndex implements StoreIndex {
 
   /**
    * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns the previous sequence on its
-   * subject: 0 if there is none, or `unknownNeighbour`.
+   * subject: 0 if there is none, or `unknownNeighbour`. For `taggedCount`, see `MessageRun`.
    */
-  added(message: MessageContent, subject: TextBytes, cost: number, count = 1): number {
+  added(message: MessageContent, subject: TextBytes, cost: number, count = 1, taggedCount: number = count): number {
     const { state } = this;
     const { sequence } = message;
     assert(sequence > state.lastSequence, "the message's sequence is not after the last sequence");
@@ -162,8 +162,8 @@ export class MessageIndex implements StoreIndex {
     if (message.expiresMicros > 0) {
       this.#expiry.add(sequence, message.expiresMicros);
     }
-    if (message.tags !== 0) {
-      this.#tag(sequence, state.lastSequence, message.tags);
+    if (message.tags !== 0 && taggedCount > 0) {
+      this.#tag(sequence, sequence + taggedCount - 1, message.tags);
     }
     this.observer?.changed(subject.text, sequence, state.lastSequence, count);
     const previous = this.#count(subject, sequence, count);

@@ -31,6 +31,11 @@ export interface MessageRun {
   readonly subject: TextBytes;
   /** The total size of all subjects, headers and bodies. */
   readonly contentBytes: number;
+  /**
+   * For runs with equal tags that are appended in a row: the number of all their messages in the first run, and 0 in the others. The
+   * store may then index the tags once.
+   */
+  readonly taggedCount?: number;
   /** Returns one message of the run, valid until the next call. */
   select(index: number): MessageContent;
 }

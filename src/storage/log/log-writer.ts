@@ -27,6 +27,9 @@ import {
   writeMessage,
 } from "./record.ts";
 
+/** A replica without readers does not cache a batch of this size, so that the next one reuses buffers that are still in the CPU cache. */
+const minUncachedBytes = 64 * 1024;
+
 interface PendingBlock {
   readonly block: Block;
   readonly entry: number;
@@ -223,9 +226,14 @@ export class LogWriter {
   /** Called after the parts have been written. Their blocks can now be evicted from the cache. */
   onPartsWritten(end: number): void {
     const segment = this.#segment;
+    const isUnread = !(this.#cachesBursts || segment.wasRead || this.#wasPreviousRead);
+    const isUncached = isUnread && this.#pendingBytes >= minUncachedBytes;
     for (const { block, entry } of this.#pending) {
       block.written = block.used;
-      if (block !== this.#tail || this.#sealer !== null) {
+      if (isUncached && block !== this.#tail && !block.isCached) {
+        segment.blocks.delete(entry);
+        block.leave();
+      } else if (block !== this.#tail || this.#sealer !== null) {
         this.#release(block, entry);
       }
     }

@@ -374,6 +374,8 @@ export class SubjectGroup implements MessageRun {
   first = 0;
   count = 0;
   contentBytes = 0;
+  /** Covers the groups from the boundary on. */
+  taggedCount = 0;
   readonly #draft: MessageDraft;
 
   constructor(draft: MessageDraft) {
@@ -409,6 +411,7 @@ export class SubjectGroup implements MessageRun {
     this.first = first;
     this.count = index - first;
     this.contentBytes = bytes;
+    this.taggedCount = first === boundary ? draft.total - first : 0;
     this.subject.point(draft.subjectBytes.bytes, start, length);
     return true;
   }
