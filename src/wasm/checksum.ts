@@ -45,7 +45,10 @@ export class Checksum {
 
   /** The low 32 bits of `of` for bytes[start, end), with less garbage. */
   lowOf(bytes: Uint8Array, start: number, end: number): number {
-    const sum = bytes.buffer === this.#buffer ? this.#exports.checksum(bytes.byteOffset + start, end - start) : this.of(bytes.subarray(start, end));
+    const sum =
+      bytes.buffer === this.#buffer
+        ? this.#exports.checksum(bytes.byteOffset + start, end - start)
+        : this.of(bytes.subarray(start, end));
     sumView.setBigInt64(0, sum, true);
     return sumView.getUint32(0, true);
   }

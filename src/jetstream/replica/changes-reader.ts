@@ -27,7 +27,11 @@ export class ChangesReader {
   readonly #reader: VarintReader = new VarintReader(noBytes);
   #entry: Uint8Array = noBytes;
   readonly #ledger: { -readonly [Key in keyof ConsumerEntry]: ConsumerEntry[Key] } = {
-    kind: "consumer", name: "", change: consumerChange.ledger, bytes: noBytes };
+    kind: "consumer",
+    name: "",
+    change: consumerChange.ledger,
+    bytes: noBytes,
+  };
   readonly #run: MessageDraft = new MessageDraft();
   readonly #removal: RemoveEntry = removal(false);
   readonly #acknowledged: RemoveEntry = removal(true);

@@ -10,7 +10,8 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import {
   decide,
   digestOf,
-  eachHash, HashCursor,
+  eachHash,
+  HashCursor,
   type SequenceState,
   takeInventory,
   uniformRanges,

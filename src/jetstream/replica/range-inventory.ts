@@ -154,7 +154,10 @@ export class HashCursor {
 }
 
 /** Visits the messages of a deep inventory that have a hash. */
-export function eachHash({ present, hashes }: Inventory, visit: (sequence: number, hash: number) => void): void {
+export function eachHash(
+  { present, hashes }: Inventory,
+  visit: (sequence: number, hash: number) => void,
+): void {
   let at = 0;
   for (const [first, last] of eachRun(present)) {
     for (let sequence = first; sequence <= last && at < hashes.length; sequence++) {

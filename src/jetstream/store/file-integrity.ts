@@ -16,8 +16,8 @@ import type { LostList } from "./lost-list.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
 import { type IndexedStore, MessageIndex } from "./message-index.ts";
 import { emptyMessage, type MessageStore, type NewMessage } from "./message-store.ts";
-import { RecordPass } from "./record-pass.ts";
 import { MessageView } from "./message-view.ts";
+import { RecordPass } from "./record-pass.ts";
 import { fillView, messageAt } from "./record-view.ts";
 import type { ScrubTarget } from "./scrubber.ts";
 import type { IntegrityCounts, SequenceView, StoreIntegrity } from "./store-integrity.ts";
@@ -214,7 +214,9 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   beginPeeks(): RecordPass {
     return new RecordPass((sequence) => {
       try {
-        return sequence < this.#firstLocal ? null : this.log.list.uncachedBlockOf(sequence, "borrowed");
+        return sequence < this.#firstLocal
+          ? null
+          : this.log.list.uncachedBlockOf(sequence, "borrowed");
       } catch (failure) {
         this.#deps.readErrors.report(failure);
         return null;

@@ -144,7 +144,13 @@ export class MessageIndex implements StoreIndex {
    * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns the previous sequence on its
    * subject: 0 if there is none, or `unknownNeighbour`. For `taggedCount`, see `MessageRun`.
    */
-  added(message: MessageContent, subject: TextBytes, cost: number, count = 1, taggedCount: number = count): number {
+  added(
+    message: MessageContent,
+    subject: TextBytes,
+    cost: number,
+    count = 1,
+    taggedCount: number = count,
+  ): number {
     const { state } = this;
     const { sequence } = message;
     assert(sequence > state.lastSequence, "the message's sequence is not after the last sequence");

@@ -3,8 +3,8 @@
 // the scrubber finds the damage, and as lost from then on.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
-import type { RecordPass } from "./record-pass.ts";
 import type { MessageView } from "./message-view.ts";
+import type { RecordPass } from "./record-pass.ts";
 
 export type SequenceView = Pick<
   SequenceSet,

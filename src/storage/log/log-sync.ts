@@ -34,7 +34,14 @@ interface RunningSync {
 }
 
 const spareSyncs: Spares<RunningSync> = new Spares(() => ({
-  ticket: 0, segment: 0, offset: 0, mark: 0, sinceMillis: 0, left: 0, path: null }));
+  ticket: 0,
+  segment: 0,
+  offset: 0,
+  mark: 0,
+  sinceMillis: 0,
+  left: 0,
+  path: null,
+}));
 
 /** A write to the end of the log's current file. */
 export interface SharedWrite {
