@@ -8,7 +8,7 @@ import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 /** This includes the garbage of the simulator and its clients. Lower it when the path improves. */
-const maxBytesPerPublish = 32_000;
+const maxBytesPerPublish = 28_000;
 const warmUp = 50;
 
 test("three replicas allocate a bounded amount for a publish, its delivery and its eviction", async () => {

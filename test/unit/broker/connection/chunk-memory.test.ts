@@ -21,3 +21,9 @@ test("the pieces of a chunk stay readable until all of them have been freed, in 
   });
   expect(lengths).toEqual([100_000, 100_000, 0]);
 });
+
+test("the chunk of one 1 KiB message does not become garbage", () => {
+  const chunks = [new Uint8Array(100), new Uint8Array(1100)];
+  chunks.forEach(freeChunk);
+  expect(chunks.map(({ length }) => length)).toEqual([100, 0]);
+});
