@@ -19,7 +19,7 @@ import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../.
 import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
-import { freeChunk } from "./chunk-memory.ts";
+import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
 import type { ClientPauses } from "./client-pauses.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
@@ -397,7 +397,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#trace?.received(chunk);
     const first = this.#decoder.ingest(this.slot, chunk, now);
     if (this.socket.kind === "tcp" && this.#decoder.keepsChunks !== true) {
-      freeChunk(chunk);
+      freeChunk(chunk, minFreeableBytes);
     }
     this.#run(first);
   }

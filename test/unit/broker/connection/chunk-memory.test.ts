@@ -1,10 +1,12 @@
 import { expect, test } from "bun:test";
-import { freeChunk } from "../../../../src/broker/connection/chunk-memory.ts";
+import { freeChunk, minFreeableBytes } from "../../../../src/broker/connection/chunk-memory.ts";
 import { maxChunkBytes } from "../../../../src/wasm/ingress.ts";
 
 test("a chunk is freed only if the fabric can have copied all of it", () => {
   const chunks = [new Uint8Array(maxChunkBytes), new Uint8Array(maxChunkBytes + 1)];
-  chunks.forEach(freeChunk);
+  for (const chunk of chunks) {
+    freeChunk(chunk, minFreeableBytes);
+  }
   expect(chunks.map(({ length }) => length)).toEqual([0, maxChunkBytes + 1]);
 });
 
@@ -24,6 +26,8 @@ test("the pieces of a chunk stay readable until all of them have been freed, in 
 
 test("the chunk of one 1 KiB message does not become garbage", () => {
   const chunks = [new Uint8Array(100), new Uint8Array(1100)];
-  chunks.forEach(freeChunk);
+  for (const chunk of chunks) {
+    freeChunk(chunk, minFreeableBytes);
+  }
   expect(chunks.map(({ length }) => length)).toEqual([100, 0]);
 });
