@@ -11,7 +11,7 @@ import { findPublished } from "../subject/match";
 import { listsAllow } from "../subject/permission";
 import { deliver } from "./deliver";
 import { hasGateways } from "./gateway-wrap";
-import { hasInspectedSubjects, mayNeedInspection } from "./inspection";
+import { isInspected, mayNeedInspection } from "./inspection";
 import { MSG_WORD, message } from "./message";
 import { isReservedReply, sendNoResponders } from "./publish";
 
@@ -154,7 +154,16 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
     permissions != null &&
     (!listsAllow(permissions, subject, subjectLength) ||
       (inline.always(mayNeedInspection(permissions, account, subject)) &&
-        hasInspectedSubjects(permissions, account, subject, subjectLength, reply, replyLength)))
+        isInspected(
+          permissions,
+          account,
+          subject,
+          subjectLength,
+          reply,
+          replyLength,
+          payload,
+          <usize>size,
+        )))
   ) {
     return NOT_TAKEN;
   }

@@ -10,6 +10,15 @@ const STREAMS: u32 = 0x2e534a24; // $JS.
 const NATS: u32 = 0x7374614e; // Nats
 const FAST_BATCH: u32 = 0x4946242e; // .$FI
 const HYPHEN: u8 = 45;
+const SPACE: u8 = 32;
+const OPENING_BRACE: u8 = 123;
+const LOWER_CASE: u32 = 0x20202020;
+const ESCAPE: u32 = 0x3030755c; // \u00
+// Parts of field names. They contain no "s", which a JSON decoder also accepts as a character outside ASCII.
+const SUBJECT: u32 = 0x656a6275; // ubje
+const REPUBLISH: u32 = 0x62757065; // epub
+const MIRROR: u32 = 0x6f727269; // irro
+const SOURCES: u32 = 0x65637275; // urce
 
 /** Is inlined before the other functions, so that a user who is not confined usually pays for a lookup only under `$JS.`. */
 export function mayNeedInspection(set: PermissionSet, account: Account, subject: usize): bool {
@@ -18,13 +27,15 @@ export function mayNeedInspection(set: PermissionSet, account: Account, subject:
   );
 }
 
-export function hasInspectedSubjects(
+export function isInspected(
   set: PermissionSet,
   account: Account,
   subject: usize,
   subjectLength: usize,
   reply: usize,
   replyLength: usize,
+  body: usize,
+  bodyLength: usize,
 ): bool {
   const inspected = set.inspected;
   const inboxes = set.inboxes;
@@ -36,7 +47,8 @@ export function hasInspectedSubjects(
     (inspected != null &&
       (inboxes != null || load<u32>(subject) == STREAMS) &&
       contains(inspected, subject, subjectLength)) ||
-    (inboxes != null && replyLength > 0 && !isPlainInbox(inboxes, reply, replyLength))
+    (inboxes != null && replyLength > 0 && !isPlainInbox(inboxes, reply, replyLength)) ||
+    (inboxes != null && mayBeApiRequest(body, bodyLength))
   );
 }
 
@@ -55,6 +67,28 @@ function hasNatsHeader(): bool {
   return false;
 }
 
+/** Whether a body may be an API request that names subjects or streams. A linked server can import the API under any subject. */
+function mayBeApiRequest(body: usize, length: usize): bool {
+  const first = load<u8>(body);
+  if (first != OPENING_BRACE && first > SPACE) {
+    return false;
+  }
+  for (let at = body; at + 4 <= body + length; at++) {
+    const word = load<u32>(at);
+    const lower = word | LOWER_CASE;
+    if (
+      word == ESCAPE ||
+      lower == SUBJECT ||
+      lower == REPUBLISH ||
+      lower == MIRROR ||
+      lower == SOURCES
+    ) {
+      return true;
+    }
+  }
+  return false;
+}
+
 /** Decides for the publish in `message`. */
 export function needsInspection(set: PermissionSet | null): bool {
   const subject = message.subject;
@@ -63,13 +97,15 @@ export function needsInspection(set: PermissionSet | null): bool {
     return false;
   }
   return (
-    hasInspectedSubjects(
+    isInspected(
       set,
       account,
       subject,
       message.subjectLength,
       message.reply,
       message.replyLength,
+      message.payload + <usize>message.headerLength,
+      <usize>(message.payloadLength - message.headerLength),
     ) ||
     (set.inboxes != null && hasNatsHeader())
   );

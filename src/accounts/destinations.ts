@@ -1,6 +1,7 @@
 // Follows a subject through service imports and the mappings of their exporters, to predict where a message can arrive.
 
 import { byteTextOf } from "../base/byte-text.ts";
+import { matches } from "../subjects/overlap.ts";
 import type { Account } from "./account.ts";
 import type { AccountRegistry } from "./account-registry.ts";
 import type { ServiceImport } from "./imports.ts";
@@ -50,4 +51,60 @@ function nextDestinations(
           .destinationsOf(exportedSubject(one, from.subject))
           .map((subject) => ({ account, subject }));
   });
+}
+
+/** Returns the subjects in `home` whose messages its service imports take to the target. An exporter's mappings are not reversed. */
+export function subjectsLeadingTo(
+  accounts: Pick<AccountRegistry, "find">,
+  home: Account,
+  target: Destination,
+): string[] {
+  const importers = new Set([home]);
+  for (const { importsAndExports } of importers) {
+    for (const { exporter } of importers.size < maxDestinations
+      ? importsAndExports.serviceImports
+      : []) {
+      importers.add(accounts.find(exporter) ?? home);
+    }
+  }
+  const found = [target];
+  for (const to of found) {
+    for (const account of found.length < maxDestinations ? importers : []) {
+      for (const subject of importedSubjects(account, to)) {
+        found.push({ account, subject });
+      }
+    }
+  }
+  const arrives = (start: Destination): boolean =>
+    destinationsFrom(accounts, start)?.some(
+      (one) => one.account === target.account && one.subject === target.subject,
+    ) === true;
+  return found.filter((one) => one.account === home && arrives(one)).map((one) => one.subject);
+}
+
+function importedSubjects(importer: Account, { account, subject }: Destination): string[] {
+  return importer.importsAndExports.serviceImports
+    .filter((one) => one.exporter === account.name && matches(byteTextOf(one.to), subject))
+    .map(
+      (one) =>
+        one.transform?.reversed()?.rewrite(subject) ??
+        (one.keepsSubject ? subject : byteTextOf(one.from)),
+    );
+}
+
+/** Returns the subjects under which a message of another account arrives in `home`, through stream imports or service imports. */
+export function subjectsArrivingFrom(
+  accounts: Pick<AccountRegistry, "find">,
+  home: Account,
+  source: Destination,
+): string[] {
+  const { account, subject } = source;
+  const forwarded = destinationsFrom(accounts, source)?.filter((one) => one.account === home) ?? [];
+  return home.streamImports
+    .filter((one) => one.exporter === account.name && matches(byteTextOf(one.from), subject))
+    .map(
+      ({ from, to, transform }) =>
+        transform?.rewrite(subject) ?? (from === to ? subject : byteTextOf(to)),
+    )
+    .concat(forwarded.map((one) => one.subject));
 }

@@ -52,6 +52,7 @@ export function redirectedSubjects({
 export function subjectsOfGrant(stream: string): readonly string[] {
   return [
     "$JS.API.INFO",
+    "$JS.API.STREAM.NAMES",
     `$JS.API.STREAM.INFO.${stream}`,
     `$JS.API.STREAM.MSG.GET.${stream}`,
     `$JS.API.DIRECT.GET.${stream}`,

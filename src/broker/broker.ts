@@ -3,9 +3,10 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import { destinationsFrom } from "../accounts/destinations.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
-import { byteTextOf } from "../base/byte-text.ts";
+import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { RecentRejections } from "../base/recent-rejections.ts";
 import { TurnWork } from "../base/turn-work.ts";
@@ -410,6 +411,18 @@ export class Broker {
   #openRateLimiter(): RateLimiter {
     const { fabric, clock, timers, log, accounts } = this.#deps;
     return new RateLimiter({
+      random: this.#deps.random,
+      destinationsOf: (account, published) =>
+        account.mappings
+          .destinationsOf(published)
+          .flatMap((subject) => destinationsFrom(accounts, { account, subject }) ?? []),
+      internalClient: (account) => this.internalClient(account),
+      sendTrace: (account, subject, destination) =>
+        this.traces.survey(account, subject, destination),
+      mayPublish: (slot, subject) =>
+        this.connections
+          .clientAt(slot)
+          ?.session.permissionSet?.permissions.mayPublish(readableText(subject)) !== false,
       log,
       isClient: (slot) => this.connections.clientAt(slot) !== undefined,
       onDisconnected: (cid) => this.connections.setDisconnected(cid),

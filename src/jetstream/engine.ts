@@ -207,6 +207,11 @@ export class Engine {
     return index?.configs.get(index.ownerOf(subject)) ?? null;
   }
 
+  configNamed(account: string, stream: string): StreamConfig | null {
+    const index = this.#cluster?.configsOf(account) ?? this.account(account)?.host.claims;
+    return index?.configs.get(stream) ?? null;
+  }
+
   #accountOrFetch(name: string): AccountAssets | null {
     const account = this.account(name);
     if (account === null) {

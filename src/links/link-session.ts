@@ -266,6 +266,14 @@ export abstract class LinkSession implements Link {
     const advertised = messageOf(op, this.connection.slot, account.index, named.cluster);
     const message = this.sanitized(advertised, account);
     const mapped = this.mapped(message, account);
+    const { guard } = broker.imports.services;
+    const origin = this.connection.slot;
+    if (mapped !== null && guard?.applies(origin, mapped.subject, mapped.headers)) {
+      const from = { account, subject: message.subject };
+      if (!guard.permits({ ...mapped, origin, from, to: { account, subject: mapped.subject } })) {
+        return;
+      }
+    }
     if (isTraced) {
       broker.traces.passOn(this, { account, message, mapped }, this.#traceLimits);
     } else if (mapped !== null) {

@@ -3,7 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
-import { type Destination, destinationsFrom } from "../accounts/destinations.ts";
+import type { Destination } from "../accounts/destinations.ts";
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
@@ -134,14 +134,11 @@ export class JetStreamService implements Service {
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.used.memory ?? 0);
-    deps.broker.rates.isStreamSubject = (account, published) =>
-      account.mappings
-        .destinationsOf(published)
-        .flatMap((subject) => destinationsFrom(deps.accounts, { account, subject }) ?? [])
-        .some((destination) => this.#acknowledges(destination));
+    deps.broker.rates.isStreamSubject = (destination) => this.acknowledges(destination);
   }
 
-  #acknowledges({ account, subject }: Destination): boolean {
+  /** Whether a stream of this JetStream acknowledges the messages there. */
+  acknowledges({ account, subject }: Destination): boolean {
     return this.#engine === null
       ? this.#deps.holding.acknowledges(account.name, subject)
       : this.#engine.configOn(account.name, subject)?.noAck === false;

@@ -16,7 +16,6 @@ import { MemoryWatch } from "../broker/memory-watch.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
 import type { Options } from "../config/options/options.ts";
-import { inspectForJetStream } from "../jetstream/permissions/indirect-writes.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
@@ -41,6 +40,7 @@ import { JetStreamService } from "./jetstream-service.ts";
 import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
+import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, type Pending, Services } from "./service.ts";
@@ -401,9 +401,13 @@ export class Server implements RunningState {
       authenticator: this.accountSource.authenticatorFor(this.#options),
       serverInfo: this.clientInfo.current(),
     });
-    const newName = (): string => newNuid(this.host.random);
-    broker.clients.inspector = (user, publish, aliases) =>
-      inspectForJetStream(user, publish, aliases, newName);
+    installPublishChecks(broker, this.host.log, {
+      accounts: this.accounts,
+      newName: () => newNuid(this.host.random),
+      isStored: (destination) => this.jetStream.acknowledges(destination),
+      subjectsOfStream: ({ name }, stream) =>
+        this.jetStream.engine?.configNamed(name, stream)?.subjects ?? null,
+    });
     return broker;
   }
 }

@@ -11,7 +11,9 @@ import {
   type Msg,
   type NatsConnection,
 } from "@nats-io/transport-node";
+import { connectAsync } from "mqtt";
 import { leafnodePortOf } from "../support/leafnode-pair.ts";
+import { startMqttServer } from "../support/mqtt-server.ts";
 import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
@@ -121,6 +123,50 @@ describe("an auth callout in the configuration", () => {
       }
     }
   }
+
+  test("keeps the MQTT sessions of users with the same name apart", async () => {
+    await using server = await startMqttServer(
+      config("", 10).replace("APP {}", "APP { jetstream: enabled }"),
+    );
+    const responder = await connect({
+      servers: server.process.url,
+      user: "auth",
+      pass: "a",
+      reconnect: false,
+    });
+    responder.subscribe(subject, {
+      callback: (_, message) => {
+        const request = claimsOf(message.string());
+        const nats = { sub: { allow: ["news"] }, tags: ["midge:confined"] };
+        const more = { aud: "APP", name: "device" };
+        const jwt = signToken(issuer, {
+          kind: "user",
+          subject: request.nats.user_nkey,
+          nats,
+          more,
+        });
+        message.respond(respond(issuer, request, { jwt }));
+      },
+    });
+    await responder.flush();
+    const visit = async (username: string): Promise<string> => {
+      const options = {
+        username,
+        password: "p",
+        clientId: "phone",
+        clean: false,
+        reconnectPeriod: 0,
+      };
+      const client = await connectAsync(`mqtt://127.0.0.1:${server.port}`, options);
+      await client.subscribeAsync("news", { qos: 1 });
+      await client.endAsync();
+      return "in";
+    };
+    expect(await visit("ann")).toBe("in");
+    expect(await visit("bob").catch(String)).toContain("Not authorized");
+    expect(await visit("ann")).toBe("in");
+    await responder.close();
+  });
 
   test("can have the single user of the authorization block as its service", async () => {
     const callout = `auth_callout { issuer: ${issuer.getPublicKey()}, auth_users: [ auth ] }`;

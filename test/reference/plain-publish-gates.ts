@@ -37,7 +37,12 @@ export function asksForTrace(state: PlainState, account: AccountIndex, headers: 
 export function needsInspection(
   state: PlainState,
   slot: PlainSlot,
-  { subject, reply, headers }: Readonly<Record<"subject" | "reply" | "headers", string>>,
+  {
+    subject,
+    reply,
+    headers,
+    body,
+  }: Readonly<Record<"subject" | "reply" | "headers" | "body", string>>,
 ): boolean {
   const permissions = state.permissionsOf(slot);
   if (permissions === null) {
@@ -54,7 +59,15 @@ export function needsInspection(
   }
   const hasOtherReply =
     reply !== "" && (reply.endsWith(".$FI") || !inboxes.some((pattern) => matches(pattern, reply)));
-  return isListed || hasOtherReply || headers.includes("Nats-");
+  return isListed || hasOtherReply || headers.includes("Nats-") || mayBeApiRequest(body);
+}
+
+function mayBeApiRequest(body: string): boolean {
+  return (
+    (body.startsWith("{") || body.charCodeAt(0) <= 0x20) &&
+    (body.includes("\\u00") ||
+      ["ubje", "epub", "irro", "urce"].some((part) => body.toLowerCase().includes(part)))
+  );
 }
 
 export type PublishCheck = "allowed" | "publishDenied" | "replyDenied";

@@ -625,6 +625,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       // The peer's last messages may still wait for a rate limit. The socket's close event ends the connection after them.
       return length;
     }
+    this.#limited?.deliveries?.scanner.scan(bytes.subarray(offset, offset + taken));
     if (taken > 0 && this.#trace !== null) {
       this.#trace.sent(bytes.subarray(offset, offset + taken));
     }

@@ -12,6 +12,7 @@ import type { PassingMessage } from "../message.ts";
 import type { Subscriber } from "../subscriber.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
 import { isPullRequest } from "./pull-replies.ts";
+import type { RedirectGuard } from "./redirect-guard.ts";
 import type { Disclosure, Publisher, RequestInfo } from "./request-info.ts";
 import { latencyStatus } from "./service-latency.ts";
 import {
@@ -94,6 +95,7 @@ export interface SharedServiceState {
   readonly info: RequestInfo;
   readonly latency: LatencyReporter;
   readonly clusterName: string;
+  readonly guard: RedirectGuard | null;
   readonly gate: ResponseGate | null;
   readonly precedesStreamAck: PrecedesStreamAck | null;
   isSystem(account: Account): boolean;
@@ -205,12 +207,13 @@ export class ServiceImportForwarder implements Subscriber {
     const measurement = wentRound ? null : this.#measure(message, origin, disclosure);
     // An acknowledgement subject must be passed on unchanged.
     const isKept = wentRound || reply === "" || reply.startsWith(ackPrefix);
-    const target = wentRound ? null : this.#allowedTarget(subject, reply, origin, previous);
+    const block = rows.headerLength(row) === 0 ? noBytes : message.headers;
+    const wanted = wentRound ? null : this.#allowedTarget(subject, reply, origin, previous);
+    const target = this.#guarded(message, block, previous, wanted);
     const pending = isKept ? null : this.#openPending(reply, origin, previous, measurement);
     if (pending !== null && target?.startsWith("$JS.")) {
       this.#adaptToJetStream(pending, target);
     }
-    const block = rows.headerLength(row) === 0 ? noBytes : message.headers;
     const forwarded = forwardedReply(previous === null ? reply : firstReply(previous));
     const headers =
       shared.info.headersFor(origin, disclosure, block, forwarded) ??
@@ -245,6 +248,31 @@ export class ServiceImportForwarder implements Subscriber {
     if (reply === "" && measurement !== null) {
       shared.latency.failed(measurement, latencyStatus.badRequest);
     }
+  }
+
+  /** Returns the target, or null if the guard denies the message. */
+  #guarded(
+    message: PassingMessage,
+    block: Uint8Array,
+    previous: Hop | null,
+    target: string | null,
+  ): string | null {
+    const {
+      guard,
+      fabric: { rows },
+    } = this.#shared;
+    const { origin } = previous ?? message;
+    if (target === null || this.isOfSystem || !guard?.applies(origin, target, block)) {
+      return target;
+    }
+    const { row } = message;
+    const { headers, body, reply } = message.keep();
+    const first = previous === null ? null : firstOf(previous);
+    const subject =
+      first?.subject ?? byteTextAt(rows.bytes, rows.subjectStart(row), rows.subjectLength(row));
+    const from = { account: first?.importer ?? this.importer, subject };
+    const to = { account: this.exporter, subject: target };
+    return guard.permits({ origin, from, to, reply, headers, body }) ? target : null;
   }
 
   #adaptToJetStream(pending: PendingResponse, target: string): void {

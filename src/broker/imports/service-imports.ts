@@ -15,6 +15,7 @@ import {
 import type { Subscriber } from "../subscriber.ts";
 import { type LatencyDeps, LatencyReporter } from "./latency-reporter.ts";
 import { PullReplies } from "./pull-replies.ts";
+import type { RedirectGuard } from "./redirect-guard.ts";
 import { type Publisher, RequestInfo } from "./request-info.ts";
 import {
   type Hop,
@@ -54,6 +55,7 @@ export class ServiceImports implements SharedServiceState {
   readonly latency: LatencyReporter;
   readonly pending: PendingResponses;
   gate: ResponseGate | null = null;
+  guard: RedirectGuard | null = null;
   precedesStreamAck: PrecedesStreamAck | null = null;
   readonly #open: Map<Account, OpenAccount> = new Map();
   /** By subscription, to distinguish import subscriptions from others when deciding whether to send "no responders". */

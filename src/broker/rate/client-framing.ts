@@ -163,7 +163,7 @@ function hasAckVerb(bytes: Uint8Array, start: number): boolean {
   return false;
 }
 
-function hasText(bytes: Uint8Array, start: number, text: string, caseBit = 0): boolean {
+export function hasText(bytes: Uint8Array, start: number, text: string, caseBit = 0): boolean {
   for (let at = 0; at < text.length; at++) {
     if (((bytes[start + at] ?? 0) | caseBit) !== text.charCodeAt(at)) {
       return false;
@@ -206,11 +206,21 @@ function tokenEnd(bytes: Uint8Array, start: number, stop: number): number {
 }
 
 /** Returns -1 if the fabric would not accept the text as a size. */
-function readSize(bytes: Uint8Array, start: number, end: number): number {
+export function readSize(bytes: Uint8Array, start: number, end: number): number {
   let size = end > start && end - start <= maxSizeDigits ? 0 : -1;
   for (let at = start; at < end && size >= 0; at++) {
     const digit = (bytes[at] ?? 0) - 0x30;
     size = digit >= 0 && digit <= 9 ? size * 10 + digit : -1;
   }
   return size;
+}
+
+/** `bytes` consists of complete publishes. */
+export function* publishesIn(bytes: Uint8Array, framing: Framing): Generator<PublishParts> {
+  let at = 0;
+  while (at < bytes.length && framing.read(bytes, at)) {
+    const parts = partsOfPublish(bytes.subarray(at));
+    at += framing.length;
+    yield parts;
+  }
 }

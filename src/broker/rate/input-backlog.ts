@@ -56,6 +56,8 @@ export class Lane {
 export class InputBacklog {
   readonly ordered: Lane = new Lane();
   readonly requests: Lane = new Lane();
+  /** The requests that have waited long enough for the server to find out where they go. */
+  readonly examined: Lane = new Lane();
   /** The requests that have waited too long, and cannot be rejected. */
   readonly late: Lane = new Lane();
   readonly uploads: Lane = new Lane();
@@ -71,6 +73,7 @@ export class InputBacklog {
   readonly #lanes: readonly Lane[] = [
     this.ordered,
     this.requests,
+    this.examined,
     this.late,
     this.uploads,
     this.controls,

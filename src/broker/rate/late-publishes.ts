@@ -1,16 +1,22 @@
 // Rejects the stream publishes of a backlog before their client gives up, so that it knows that they are not stored. Other requests
 // stay in the backlog, because core NATS has no error that a client would not take for the reply.
 
-import type { Account } from "../../accounts/account.ts";
+import type { Destination } from "../../accounts/destinations.ts";
 import { byteTextBytes } from "../../base/byte-text.ts";
-import type { Fabric } from "../../wasm/fabric.ts";
-import { type PublishParts, partsOfPublish } from "./client-framing.ts";
-import type { InputBacklog, Lane } from "./input-backlog.ts";
+import { type PublishParts, partsOfPublish, publishesIn } from "./client-framing.ts";
+import type { Framing } from "./framing.ts";
+import type { InputBacklog, Lane, Span } from "./input-backlog.ts";
 import { type LimitedClient, type LimitedConnection, listenerOf } from "./limited-client.ts";
+import { LinkedStreams, type LinkedStreamsDeps } from "./linked-streams.ts";
 import { ObjectUploads } from "./object-uploads.ts";
 
 /** The official clients wait five seconds for the acknowledgement of a stream. */
 export const maxPublishWaitMillis = 4000;
+/** After these waits, the server begins to find out whether a request goes to a stream beyond a link. */
+const watchAfterMillis = 100;
+const examineAfterMillis = 1500;
+const minTraceMillis = 800;
+const examineBatchSize = 64;
 
 /** The error of a stream that is overloaded. Status 503 would make clients send the message again, out of order. */
 const rejection =
@@ -22,44 +28,88 @@ function isKeySubject(subject: string): boolean {
   return first === "$KV" || (first === "$JS" && third === "API" && fourth === "$KV");
 }
 
-export interface LatePublishesDeps {
-  readonly fabric: Fabric;
-  isStreamSubject(account: Account, subject: string): boolean;
+export interface LatePublishesDeps extends LinkedStreamsDeps {
+  isStreamSubject(destination: Destination): boolean;
   onRejected(connection: LimitedConnection): void;
 }
 
 export class LatePublishes {
   readonly uploads: ObjectUploads = new ObjectUploads();
+  readonly linked: LinkedStreams;
+  readonly #framing: Framing;
   readonly #deps: LatePublishesDeps;
   readonly #client: LimitedClient;
   readonly #backlog: InputBacklog;
 
-  constructor(deps: LatePublishesDeps, client: LimitedClient, backlog: InputBacklog) {
+  constructor(
+    deps: LatePublishesDeps,
+    client: LimitedClient,
+    backlog: InputBacklog,
+    framing: Framing,
+  ) {
+    this.linked = new LinkedStreams(deps, client);
+    this.#framing = framing;
     this.#deps = deps;
     this.#client = client;
     this.#backlog = backlog;
   }
 
   get dueMillis(): number {
-    const { requests, uploads } = this.#backlog;
-    return Math.min(requests.sinceMillis, uploads.sinceMillis) + maxPublishWaitMillis;
+    const { requests, examined, uploads } = this.#backlog;
+    return Math.min(
+      requests.sinceMillis + examineAfterMillis,
+      Math.min(examined.sinceMillis, uploads.sinceMillis) + maxPublishWaitMillis,
+    );
   }
 
-  /** Handles one publish that cannot succeed in time. Returns false if there is none. */
+  /** Examines some waiting requests, or handles one that cannot succeed in time. Returns false if there is nothing to do. */
   step(nowMillis: number): boolean {
     const backlog = this.#backlog;
-    if (!this.#isLate(backlog.requests, nowMillis)) {
+    if (backlog.requests.sinceMillis + examineAfterMillis <= nowMillis) {
+      this.#examine(nowMillis);
+      return true;
+    }
+    if (!this.#isLate(backlog.examined, nowMillis)) {
       return this.#rejectsUpload(nowMillis);
     }
-    const span = backlog.take(backlog.requests, 1);
+    const span = backlog.take(backlog.examined, 1);
     const parts = partsOfPublish(span.bytes);
     const isForStream =
-      isKeySubject(parts.subject) ||
-      this.#deps.isStreamSubject(this.#client.account, parts.subject);
+      this.#isKnownStream(parts.subject) || this.linked.acknowledges(parts.subject, nowMillis);
     if (!isForStream || !this.#reject(parts)) {
       backlog.append(backlog.late, span);
     }
     return true;
+  }
+
+  /** Call this before the span of requests is published. */
+  onAdmitted({ bytes, sinceMillis }: Span, nowMillis: number): void {
+    const parts = sinceMillis + watchAfterMillis <= nowMillis ? partsOfPublish(bytes) : null;
+    if (parts !== null && !this.#isKnownStream(parts.subject)) {
+      this.linked.watchResponse(parts, nowMillis);
+    }
+  }
+
+  #examine(nowMillis: number): void {
+    const backlog = this.#backlog;
+    const span = backlog.take(backlog.requests, examineBatchSize);
+    let { sinceMillis } = span;
+    for (const subject of new Set(
+      publishesIn(span.bytes, this.#framing).map((one) => one.subject),
+    )) {
+      if (!this.#isKnownStream(subject) && this.linked.trace(subject, nowMillis)) {
+        // A request that was read late must still wait for the trace.
+        sinceMillis = Math.max(sinceMillis, nowMillis + minTraceMillis - maxPublishWaitMillis);
+      }
+    }
+    backlog.append(backlog.examined, { ...span, sinceMillis });
+  }
+
+  #isKnownStream(subject: string): boolean {
+    const { destinationsOf, isStreamSubject } = this.#deps;
+    return (
+      isKeySubject(subject) || destinationsOf(this.#client.account, subject).some(isStreamSubject)
+    );
   }
 
   /** A client also fails its uploads when it is disconnected, and purges their chunks on its next connection. */

@@ -6,7 +6,7 @@ import type { Fabric, SlotIndex, SubscriptionDetail } from "../../wasm/fabric.ts
 import type { Throttle } from "./throttle.ts";
 
 /** Longer subjects are not looked up, because the fabric has not checked their control line yet. */
-const maxReplyLength = 1024;
+export const maxLookedUpLength = 1024;
 
 export interface LimitedConnection {
   readonly cid: number;
@@ -28,6 +28,8 @@ export interface LimitedClient {
   readonly throttle: Throttle;
   /** The connection remains only for its backlog. */
   readonly isDisconnected: boolean;
+  /** The socket is not being read. */
+  readonly isFull: boolean;
   countDropped(messages: number): void;
 }
 
@@ -36,7 +38,7 @@ export function listenerOf(
   { account, connection }: LimitedClient,
   reply: string,
 ): SubscriptionDetail | undefined {
-  return reply.length > maxReplyLength
+  return reply.length > maxLookedUpLength
     ? undefined
     : fabric
         .match(account.index, reply)

@@ -6,13 +6,14 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import { freeChunk } from "../connection/chunk-memory.ts";
 import type { Decoder, MeteredDecoder, Metering } from "../connection/connection-session.ts";
-import { partsOfPublish } from "./client-framing.ts";
+import { ClientFraming, partsOfPublish, publishesIn } from "./client-framing.ts";
 import { ControlCredit, type ControlCreditDeps } from "./control-credit.ts";
 import { FrameSplitter } from "./frame-splitter.ts";
 import type { Framing } from "./framing.ts";
 import { type BacklogTotal, InputBacklog, type Lane, type Span } from "./input-backlog.ts";
 import { LatePublishes, type LatePublishesDeps } from "./late-publishes.ts";
 import type { LimitedClient, LimitedConnection } from "./limited-client.ts";
+import { OpenDeliveries, type OpenDeliveriesDeps } from "./open-deliveries.ts";
 import type { RateBudget, RateBudgetDeps } from "./rate-budget.ts";
 import { Throttle, type ThrottleDeps } from "./throttle.ts";
 
@@ -24,6 +25,7 @@ export interface LimitedInputDeps
   extends ThrottleDeps,
     LatePublishesDeps,
     ControlCreditDeps,
+    OpenDeliveriesDeps,
     RateBudgetDeps {
   readonly total: BacklogTotal;
   onDisconnected(input: LimitedInput, cid: number): void;
@@ -34,6 +36,8 @@ export class LimitedInput implements Decoder, LimitedClient {
   readonly keepsChunks = true;
   readonly connection: LimitedConnection;
   readonly throttle: Throttle;
+  /** Null for an MQTT client, whose messages are not redelivered while it is connected. */
+  readonly deliveries: OpenDeliveries | null;
   account: Account;
   /** Identifies the user within the account. */
   user = "";
@@ -80,7 +84,9 @@ export class LimitedInput implements Decoder, LimitedClient {
     this.#splitter = new FrameSplitter(framing);
     this.#backlog = new InputBacklog(deps.total, framing);
     this.#credit = new ControlCredit(deps, this);
-    this.#late = new LatePublishes(deps, this, this.#backlog);
+    this.#late = new LatePublishes(deps, this, this.#backlog, framing);
+    this.deliveries = framing instanceof ClientFraming ? new OpenDeliveries(deps, this) : null;
+    this.deliveries?.scanner.skip(deps.fabric.pendingBytes(connection.slot));
     decoder.beginMetering(connection.slot);
   }
 
@@ -94,9 +100,17 @@ export class LimitedInput implements Decoder, LimitedClient {
 
   setLogin(account: Account, user: string, tenant: BacklogTotal): void {
     this.#backlog.setTenant(tenant);
+    if (account !== this.account) {
+      this.#leaveAccount();
+    }
     this.account = account;
     this.throttle.account = account.name;
     this.user = user;
+  }
+
+  #leaveAccount(): void {
+    this.#late.linked.clear();
+    this.deliveries?.clear();
   }
 
   setBudgets(budgets: readonly RateBudget[]): void {
@@ -169,7 +183,9 @@ export class LimitedInput implements Decoder, LimitedClient {
       const bytes =
         mustWait && 2 * view.length < view.buffer.byteLength ? new Uint8Array(view) : view;
       const sinceMillis =
-        kind === "upload" ? uploads.sentAtMillis(offset, nowMillis, mustWait) : nowMillis;
+        kind === "upload" || kind === "request"
+          ? uploads.sentAtMillis(offset, nowMillis, mustWait)
+          : nowMillis;
       if (kind === "purge") {
         uploads.onPurge(partsOfPublish(bytes), backlog.uploads.first !== null);
       }
@@ -192,6 +208,11 @@ export class LimitedInput implements Decoder, LimitedClient {
       this.#reviewReading(nowMillis);
       this.#setTimer(nowMillis);
       return outcome.done;
+    }
+    if (span.kind === "request") {
+      this.#late.onAdmitted(span, nowMillis);
+    } else if (span.kind === "control" || span.kind === "countedControl") {
+      this.deliveries?.onAcknowledged(publishesIn(span.bytes, this.#framing));
     }
     this.#state = span.kind === "invalid" ? "failing" : "decoding";
     const result = this.#decoder.ingest(connection.slot, span.bytes, nowMillis);
@@ -248,6 +269,9 @@ export class LimitedInput implements Decoder, LimitedClient {
       isFull
         ? this.#late.uploads.onPaused(endOffset, nowMillis)
         : this.#late.uploads.onResumed(nowMillis);
+    }
+    if (isFull) {
+      this.deliveries?.onPaused();
     }
     const isDue = nowMillis >= this.#heartbeatMillis;
     if (isDue || (isFull && this.#heartbeatMillis === never)) {
@@ -335,6 +359,7 @@ export class LimitedInput implements Decoder, LimitedClient {
     this.#unreportedDrops += this.#backlog.messages;
     this.#reportDrops(reason);
     this.#backlog.clear();
+    this.#leaveAccount();
     if (this.#former !== null) {
       this.#former.#follower = this.#follower;
     }

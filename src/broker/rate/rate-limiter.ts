@@ -2,6 +2,7 @@
 // shared budget outlives its last connection until it has refilled, so reconnecting gains nothing.
 
 import type { Account } from "../../accounts/account.ts";
+import type { Destination } from "../../accounts/destinations.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { required } from "../../base/assert.ts";
 import {
@@ -18,6 +19,8 @@ import type { Connection } from "../connection/connection.ts";
 import { LogThrottle } from "../log-throttle.ts";
 import type { BacklogTotal } from "./input-backlog.ts";
 import { LimitedInput, type LimitedInputDeps } from "./limited-input.ts";
+import type { LinkedStreamsDeps } from "./linked-streams.ts";
+import type { OpenDeliveriesDeps } from "./open-deliveries.ts";
 import { RateBudget, type RateBudgetDeps } from "./rate-budget.ts";
 import type { Throttle } from "./throttle.ts";
 
@@ -27,9 +30,7 @@ export const maxDisconnectedBacklogBytes: number = 20 * 1024 * 1024;
 /** The same limits apply to an account, multiplied by this. */
 const accountFactor = 4;
 
-export interface RateLimiterDeps
-  extends RateBudgetDeps,
-    Pick<LimitedInputDeps, "fabric" | "isClient"> {
+export interface RateLimiterDeps extends RateBudgetDeps, LinkedStreamsDeps, OpenDeliveriesDeps {
   readonly log: Log;
   /** Returns the block that is currently in effect. */
   serverLimits(): ServerRateLimits | undefined;
@@ -61,8 +62,8 @@ interface SharedBudget {
 }
 
 export class RateLimiter implements Disposable {
-  /** Whether a stream acknowledges the messages on this subject, which is byte text. JetStream sets it. */
-  isStreamSubject: (account: Account, subject: string) => boolean = () => false;
+  /** Whether a stream acknowledges the messages there. JetStream sets it. */
+  isStreamSubject: (destination: Destination) => boolean = () => false;
   readonly #deps: RateLimiterDeps;
   readonly #inputDeps: LimitedInputDeps;
   readonly #logThrottle: LogThrottle;
@@ -80,11 +81,9 @@ export class RateLimiter implements Disposable {
     this.#deps = deps;
     this.#logThrottle = new LogThrottle(deps.clock);
     this.#inputDeps = {
-      timers: deps.timers,
-      publishing: deps.publishing,
-      isClient: deps.isClient,
+      ...deps,
       total: { bytes: 0 },
-      isStreamSubject: (account, subject) => this.isStreamSubject(account, subject),
+      isStreamSubject: (destination) => this.isStreamSubject(destination),
       onRejected: ({ cid, label }) => {
         this.#rejectedMessages += 1;
         if (this.#logThrottle.allows(String(cid))) {
@@ -105,8 +104,6 @@ export class RateLimiter implements Disposable {
         account.removeConnection();
         deps.onDisconnected(cid);
       },
-      fabric: deps.fabric,
-      clock: deps.clock,
       onWaitBegan: (throttle) => {
         this.#waiting.add(throttle);
         deps.onThrottled(throttle.account);

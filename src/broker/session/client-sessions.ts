@@ -2,7 +2,6 @@
 // listeners of connects and disconnects.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
-import { destinationsFrom } from "../../accounts/destinations.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
@@ -198,17 +197,11 @@ export class ClientSessions {
       get traces(): MessageTraces {
         return broker.traces;
       },
+      crypto: this.#deps.crypto,
       makeNonce: () => makeNonce(random),
       isSystemAccount: (account) => accounts.isSystem(account),
       inspect: (account, permissions, publish) =>
-        inspectPublish(
-          permissions,
-          publish,
-          destinationsFrom(accounts, { account, subject: publish.subject })?.map(
-            (one) => one.subject,
-          ) ?? null,
-          this.inspector,
-        ),
+        inspectPublish(permissions, publish, account, this.inspector),
       onHeaderPublish: (account, subject, op) => this.onHeaderPublish?.(account, subject, op),
       onConnected: (session) => {
         const record = session.record();

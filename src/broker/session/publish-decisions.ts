@@ -3,18 +3,24 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { byteTextAt, byteTextBytes, readableText } from "../../base/byte-text.ts";
-import { utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { headerBlock } from "../../protocol/headers.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
-import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import { noSlot, opKind, type PendingOp } from "../../wasm/fabric.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import { announcedSize } from "./protocol-errors.ts";
-import { allowed, type Inspection } from "./publish-inspection.ts";
+import {
+  allowed,
+  type Inspection,
+  type Restriction,
+  restrictionHeader,
+} from "./publish-inspection.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
 type Publisher = Client & { readonly connection: Connection; readonly admission: Admission };
@@ -45,7 +51,9 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
   const result = inspect(deps, session, op, subject);
   switch (result.kind) {
     case "allowed":
-      return publishAllowed(deps, session, op, subject);
+      return publishAllowed(deps, session, op, subject, result.restriction);
+    case "responded":
+      return respond(deps, session, op, subject, result.response);
     case "replyDenied":
       refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
       return null;
@@ -54,8 +62,7 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
       return null;
     case "narrowed": {
       const { slot } = session.connection;
-      const headers =
-        result.body && op.bytes.slice(op.headerStart, op.headerStart + op.headerLength);
+      const headers = result.body && marked(headersOf(op), result.restriction);
       if (deps.fabric.publishTraced(slot, result.subject, true, headers, result.body) < 0) {
         refusePublish(deps, session, readableText(subject));
         return null;
@@ -68,13 +75,58 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
   }
 }
 
+function headersOf(op: PendingOp): Uint8Array {
+  return op.bytes.slice(op.headerStart, op.headerStart + op.headerLength);
+}
+
+/** The mark is the first header, so that no malformed line of the client can hide it. */
+function marked(headers: Uint8Array, restriction: Restriction | undefined): Uint8Array {
+  if (restriction === undefined) {
+    return headers;
+  }
+  const block = byteTextAt(headers, 0, headers.length);
+  const firstLineEnd = block.indexOf("\r\n");
+  return firstLineEnd < 0
+    ? headerBlock([[restrictionHeader, restriction]])
+    : byteTextBytes(
+        `${block.slice(0, firstLineEnd)}\r\n${restrictionHeader}: ${restriction}${block.slice(firstLineEnd)}`,
+      );
+}
+
+function respond(
+  deps: SessionDeps,
+  session: Publisher,
+  op: PendingOp,
+  subject: string,
+  response: string,
+): string | null {
+  const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+  if (deps.fabric.publishTraced(session.connection.slot, subject, false) < 0) {
+    refuseReply(deps, session, readableText(reply));
+    return null;
+  }
+  if (reply !== "") {
+    deps.fabric.publish({
+      account: session.account.index,
+      origin: noSlot,
+      subject: reply,
+      reply: "",
+      headers: new Uint8Array(0),
+      body: utf8Bytes(response),
+    });
+  }
+  return "";
+}
+
 function publishAllowed(
   deps: SessionDeps,
   session: Publisher,
   op: PendingOp,
   subject: string,
+  restriction: Restriction | undefined,
 ): string | null {
-  const headers = scopedHeaders(deps, session, op);
+  const scoped = scopedHeaders(deps, session, op);
+  const headers = restriction === undefined ? scoped : marked(scoped ?? headersOf(op), restriction);
   // A linked server would close the link on an oversized message.
   if (
     headers !== undefined &&
@@ -85,7 +137,7 @@ function publishAllowed(
       deps,
       session,
       readableText(subject),
-      " - the prefix of its message id exceeds the maximum payload",
+      " - with the headers that the server adds, it exceeds the maximum payload",
     );
     return null;
   }

@@ -1,6 +1,7 @@
 // Decides whether a restricted user's publish would make the server write where the user may not. The reply subject is checked
 // here. JetStream provides the inspector for its headers and requests.
 
+import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
 import { readableText } from "../../base/byte-text.ts";
 
@@ -14,20 +15,28 @@ export interface InspectedPublish {
 }
 
 export type Inspection =
-  | { readonly kind: "allowed" }
+  | { readonly kind: "allowed"; readonly restriction?: Restriction }
+  /** The user's own server responds, and the request is not published. */
+  | { readonly kind: "responded"; readonly response: string }
   | { readonly kind: "replyDenied" }
   /** The reason is logged. */
   | { readonly kind: "denied"; readonly reason: string }
   /** The request is published in this form, which covers only the user's own data. */
-  | { readonly kind: "narrowed"; readonly subject: string; readonly body?: Uint8Array };
+  | {
+      readonly kind: "narrowed";
+      readonly subject: string;
+      readonly body?: Uint8Array;
+      readonly restriction?: Restriction;
+    };
 
-/** The subjects, its own included, that service imports can give a message, or null if there are too many. */
-export type Aliases = readonly string[] | null;
+/** Marks a restricted user's message for the servers beyond a leaf node link, which check it again if they redirect it. */
+export const restrictionHeader = "Midge-Restricted";
+export type Restriction = "confined" | "permissions";
 
 export type PublishInspector = (
   permissions: Permissions,
   publish: InspectedPublish,
-  aliases: Aliases,
+  account: Account,
 ) => Inspection;
 
 export const allowed: Inspection = { kind: "allowed" };
@@ -39,12 +48,12 @@ export function denied(reason: string): Inspection {
 export function inspectPublish(
   permissions: Permissions,
   publish: InspectedPublish,
-  aliases: Aliases,
+  account: Account,
   inspector: PublishInspector | null,
 ): Inspection {
   const { reply } = publish;
   if (permissions.isConfined && reply !== "" && !permissions.mayDirectTo(readableText(reply))) {
     return { kind: "replyDenied" };
   }
-  return inspector?.(permissions, publish, aliases) ?? allowed;
+  return inspector?.(permissions, publish, account) ?? allowed;
 }

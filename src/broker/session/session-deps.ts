@@ -7,6 +7,7 @@ import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
 import { defaultOptions, type Options } from "../../config/options/options.ts";
 import { isPostQuantumNkey } from "../../formats/nkey.ts";
+import type { Crypto } from "../../ports/crypto.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric, PendingOp } from "../../wasm/fabric.ts";
 import type { Admissions } from "../admission/admissions.ts";
@@ -98,6 +99,7 @@ export interface SessionDeps {
   readonly admissions: Admissions;
   makeNonce(): string;
   isSystemAccount(account: Account): boolean;
+  readonly crypto: Pick<Crypto, "sha256">;
   readonly messageIds: MessageIdScopes;
   inspect(account: Account, permissions: Permissions, publish: InspectedPublish): Inspection;
   /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */

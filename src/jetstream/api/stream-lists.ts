@@ -3,17 +3,20 @@
 import { readableText } from "../../base/byte-text.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { integer, shape, subjectText } from "../../formats/json-kinds.ts";
+import { integer, type Kind, shape, subjectText } from "../../formats/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamPage } from "./api-context.ts";
 
 export const namesLimit = 1024;
 export const listLimit = 256;
 
-const namesKind = shape("server.JSApiStreamNamesRequest", {
-  offset: integer,
-  subject: subjectText,
-});
+export const namesKind: Kind<{ offset: number; subject: string }> = shape(
+  "server.JSApiStreamNamesRequest",
+  {
+    offset: integer,
+    subject: subjectText,
+  },
+);
 const listKind = shape("server.JSApiStreamListRequest", { offset: integer, subject: subjectText });
 
 /** `STREAM.NAMES` */

@@ -15,6 +15,7 @@ import { decodeText } from "../../formats/json-kinds.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { collide, intersection, isSubset } from "../../subjects/overlap.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
+import { namesKind, namesLimit } from "../api/stream-lists.ts";
 import { infoKind } from "../api/streams.ts";
 import { filtersOf } from "../consumer/config/consumer-config.ts";
 import {
@@ -59,14 +60,21 @@ const handlers: readonly (readonly [string, (request: GrantedRequest) => Inspect
 /** The number of tokens in an acknowledgement and a flow control response that name no domain and account. */
 const shortFormTokens = { ack: 9, flowControl: 5 };
 
+/** Returns null if this server does not know the stream. */
+type SubjectsOfStream = (name: string) => readonly string[] | null;
+
 /** The subject must be one of `subjectsOfGrant`. */
 export function narrowRequest(
   { consumerPrefix, streams }: Grants,
   { subject, headers, body }: InspectedPublish,
   newName: () => string,
+  subjectsOf: SubjectsOfStream,
 ): Inspection {
   if (headers.length > 0 && headerValue(headers, "Nats-Trace-Dest") !== null) {
     return denied("a request under a grant cannot be traced");
+  }
+  if (subject === "$JS.API.STREAM.NAMES") {
+    return listStreams(streams, body, subjectsOf);
   }
   const [start, handler] = handlers.find(([prefix]) => subject.startsWith(prefix)) ?? [];
   if (start === undefined || handler === undefined) {
@@ -80,6 +88,41 @@ export function narrowRequest(
   return result.kind === "narrowed" && result.subject.length > maxNarrowedSubjectBytes
     ? denied("the consumer's name is too long")
     : result;
+}
+
+/** The API would list every stream, so the response is built from the grants. A stream that is not known here may be behind a link. */
+function listStreams(
+  streams: Grants["streams"],
+  body: Uint8Array,
+  subjectsOf: SubjectsOfStream,
+): Inspection {
+  const decoded = decodeText(body.length === 0 ? "{}" : utf8Text(body), namesKind);
+  if (!decoded.ok) {
+    return denied(`the request is invalid: ${decoded.refusal}`);
+  }
+  const { subject } = decoded.value;
+  const overlaps = (patterns: readonly string[] | null): boolean =>
+    patterns?.some((pattern) => collide(pattern, subject)) ?? false;
+  const known = streams.filter(
+    ({ name }) => subject === "" || overlaps(subjectsOf(byteTextOf(name))),
+  );
+  const found =
+    known.length > 0
+      ? known
+      : streams.filter(
+          ({ name, read }) =>
+            subjectsOf(byteTextOf(name)) === null && overlaps(read.map(byteTextOf)),
+        );
+  const names = [...new Set(found.map(({ name }) => name))].sort();
+  const offset = Math.min(Math.max(decoded.value.offset, 0), names.length);
+  const response = goJson({
+    type: "io.nats.jetstream.api.v1.stream_names_response",
+    total: names.length,
+    offset,
+    limit: namesLimit,
+    streams: offset === names.length ? null : names.slice(offset, offset + namesLimit),
+  });
+  return { kind: "responded", response };
 }
 
 /** Handles an acknowledgement or a flow control response. The server issued its subject, so it has the consumer's full name. */

@@ -1,17 +1,11 @@
-// Checks the headers and API requests with which a restricted user could make JetStream write to, erase or reveal other subjects.
-// It runs on the user's own server, which is the only one that knows the permissions, whether or not that server has JetStream.
+// Defines the rules for the headers and API requests with which a restricted user could make JetStream write to, erase or reveal
+// other subjects. Each function returns why a message is denied, or null.
 
 import type { Permissions } from "../../accounts/permissions.ts";
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import type { Result } from "../../base/result.ts";
-import {
-  type Aliases,
-  allowed,
-  denied,
-  type InspectedPublish,
-  type Inspection,
-} from "../../broker/session/publish-inspection.ts";
+import type { InspectedPublish } from "../../broker/session/publish-inspection.ts";
 import { tracingDisabled } from "../../broker/trace/trace-headers.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { decodeRequest, type Kind, type Strictness } from "../../formats/json-kinds.ts";
@@ -25,17 +19,13 @@ import { deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 import { isFastBatchReply } from "../stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
-import { narrowRequest } from "./granted-requests.ts";
+import type { Rights } from "./rights.ts";
 
-/** What a user may do with the subjects of the stream that stores a message. */
-type StreamRights = Pick<Permissions, "mayPublishAll" | "mayReadAll">;
-type HeaderRule = (rights: StreamRights, value: string, permissions: Permissions) => boolean;
-
-/** A user's permissions name the subjects of the user's own account, and grant nothing in an exporter's streams. */
-const noRights: StreamRights = { mayPublishAll: () => false, mayReadAll: () => false };
+type HeaderRules<User> = ReadonlyMap<string, HeaderRule<User>>;
+type HeaderRule<User> = (user: User, value: string) => boolean;
 
 /** The headers that reach beyond the message's own subject, each with the condition under which a confined user may send it. */
-const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>([
+const headerRules: HeaderRules<Rights> = new Map<string, HeaderRule<Rights>>([
   ["Nats-Rollup", (user, value) => value.toLowerCase() === "sub" || user.mayPublishAll(">")],
   ["Nats-Batch-Id", mayBatch],
   // A stream also takes the reply subject of a fast batch from this header.
@@ -46,27 +36,28 @@ const headerRules: ReadonlyMap<string, HeaderRule> = new Map<string, HeaderRule>
   ["Nats-Expected-Last-Subject-Sequence-Subject", mayKnow],
   // The error for a wrong id contains the id of the stream's last message.
   ["Nats-Expected-Last-Msg-Id", (user) => user.mayReadAll(">")],
-  [
-    "Nats-Trace-Dest",
-    (_, subject, user) => subject === tracingDisabled || user.mayTraceTo(subject),
-  ],
-  ["Nmqtt-Reply", (_, subject, user) => user.mayDirectTo(subject)],
 ]);
 
-/** Returns why the request is denied, or null. */
-type RequestRule = (permissions: Permissions, text: string, rights: StreamRights) => string | null;
+/** The same for the headers that name a subject in the user's own account, wherever the message is stored. */
+const responseHeaderRules: HeaderRules<Permissions> = new Map<string, HeaderRule<Permissions>>([
+  ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayTraceTo(subject)],
+  ["Nmqtt-Reply", (user, subject) => user.mayDirectTo(subject)],
+]);
 
-const consumerRule = ruleFor(decodeConsumerRequest, (user, { config }, rights) =>
-  consumerError(user, config, rights),
+/** A text that may be an application's message instead of a request is not denied for being invalid. */
+type RequestRule = (rights: Rights, text: string, mayBeOther?: boolean) => string | null;
+
+const consumerRule = ruleFor(decodeConsumerRequest, (rights, { config }) =>
+  consumerError(rights, config),
 );
-const streamRule = ruleFor(decodeStreamRequest, (_, { config }, rights) =>
+const streamRule = ruleFor(decodeStreamRequest, (rights, { config }) =>
   streamError(rights, config),
 );
 const restoreRule: RequestRule = () => "a confined user may not restore a stream";
 const snapshotRule = ruleFor(decoderOf(snapshotKind), (user, request) =>
   deliveryError(user, request.deliver_subject),
 );
-const infoRule = ruleFor(decoderOf(infoKind), (_, { subjects_filter: filter }, rights) =>
+const infoRule = ruleFor(decoderOf(infoKind), (rights, { subjects_filter: filter }) =>
   filter === "" || mayKnow(rights, readableText(filter)) ? null : forbidden("the filter", filter),
 );
 
@@ -82,56 +73,73 @@ const requestRules: readonly (readonly [tokens: string, rule: RequestRule])[] = 
   [".STREAM.INFO.", infoRule],
 ];
 
-/** `newName` generates a name for a consumer that has none. */
-export function inspectForJetStream(
+/** Checks the parts of a confined user's message that do not depend on the account that receives it. */
+export function envelopeError(
   permissions: Permissions,
-  publish: InspectedPublish,
-  aliases: Aliases,
-  newName: () => string,
-): Inspection {
-  const subject = readableText(publish.subject);
-  const grants = permissions.grantsBehind(subject);
-  const rights = permissions.isConfined && aliases?.length !== 1 ? noRights : permissions;
-  let error = permissions.isConfined ? headersError(rights, permissions, publish.headers) : null;
-  if (permissions.isConfined && isFastBatchReply(publish.reply) && !mayBatch(rights)) {
-    error ??= "a fast batch is not permitted";
+  { headers }: InspectedPublish,
+): string | null {
+  return headersError(responseHeaderRules, permissions, headers);
+}
+
+/** Checks a message that a stream may store. */
+export function storageError(
+  rights: Rights,
+  { headers, reply }: Pick<InspectedPublish, "headers" | "reply">,
+): string | null {
+  if (!rights.isConfined) {
+    return null;
   }
-  // A grant opens no other request that writes, and `narrowRequest` limits what it reveals.
-  const isFullyChecked = permissions.isConfined && grants === null;
-  error ??= isFullyChecked ? wildcardError(permissions, subject) : null;
+  return isFastBatchReply(reply) && !mayBatch(rights)
+    ? "a fast batch is not permitted"
+    : headersError(headerRules, rights, headers);
+}
+
+/** Checks a message if its subject is that of an API request. Unless `isFullyChecked`, only a consumer's creation is checked. */
+export function requestError(
+  rights: Rights,
+  subject: string,
+  body: Uint8Array,
+  isFullyChecked: boolean,
+): string | null {
+  let error: string | null = null;
   for (const [tokens, rule] of requestRules) {
-    const mayApply = aliases?.some((alias) => alias.includes(tokens)) ?? true;
-    if ((isFullyChecked || rule === consumerRule) && mayApply) {
-      error ??= rule(permissions, utf8Text(publish.body), rights);
+    if ((isFullyChecked || rule === consumerRule) && subject.includes(tokens)) {
+      error ??= rule(rights, utf8Text(body));
     }
   }
-  if (error !== null) {
-    return denied(error);
-  }
-  return grants === null ? allowed : narrowRequest(grants, publish, newName);
+  return error;
+}
+
+/** Whether the same rules apply to both subjects. */
+export function isSameRequest(subject: string, other: string): boolean {
+  return requestRules.every(([tokens]) => subject.includes(tokens) === other.includes(tokens));
+}
+
+/** Checks a text that may become an API request elsewhere. Only the fields that an application would not use identify one. */
+export function renamedRequestError(rights: Rights, text: string): string | null {
+  return consumerRule(rights, text, true) ?? snapshotRule(rights, text, true);
 }
 
 /** All publishers of a stream share its batch ids and its limit on open batches. */
-function mayBatch(permissions: StreamRights): boolean {
+function mayBatch(permissions: Rights): boolean {
   return permissions.mayPublishAll(">");
 }
 
 /** Permissions match `*` and `>` in a published subject literally, but JetStream uses a part of some subjects as a filter. */
-function wildcardError(permissions: Permissions, subject: string): string | null {
+export function wildcardError(permissions: Permissions, subject: string): string | null {
   return hasWildcard(subject) && !permissions.mayPublishAll(subject)
     ? "its wildcards match subjects that are not permitted"
     : null;
 }
 
 /** Every occurrence of a header is checked, so that the result does not depend on which one a server reads. */
-function headersError(
-  rights: StreamRights,
-  permissions: Permissions,
+function headersError<User>(
+  rules: HeaderRules<User>,
+  user: User,
   block: Uint8Array,
 ): string | null {
   const broken = headerEntries(block).find(
-    ([name, value]) =>
-      value !== "" && headerRules.get(name)?.(rights, value, permissions) === false,
+    ([name, value]) => value !== "" && rules.get(name)?.(user, value) === false,
   );
   return broken === undefined
     ? null
@@ -139,7 +147,7 @@ function headersError(
 }
 
 /** Whether the user may learn which of these subjects have messages. */
-function mayKnow(permissions: StreamRights, pattern: string): boolean {
+function mayKnow(permissions: Rights, pattern: string): boolean {
   return permissions.mayReadAll(pattern) || permissions.mayPublishAll(pattern);
 }
 
@@ -155,39 +163,35 @@ function decoderOf<Request>(kind: Kind<Request>): Decoder<Request> {
  */
 function ruleFor<Request>(
   decode: Decoder<Request>,
-  errorOf: (permissions: Permissions, request: Request, rights: StreamRights) => string | null,
+  errorOf: (rights: Rights, request: Request) => string | null,
 ): RequestRule {
-  return (permissions, text, rights) => {
+  return (rights, text, mayBeOther = false) => {
     const strict = decode(text, { isStrict: true });
     const request = strict.ok ? strict : decode(text, { isStrict: false });
     if (request.ok) {
-      return errorOf(permissions, request.value, rights);
+      return errorOf(rights, request.value);
     }
-    return permissions.isConfined ? `the request is invalid: ${request.refusal}` : null;
+    return rights.isConfined && !mayBeOther ? `the request is invalid: ${request.refusal}` : null;
   };
 }
 
 /** nats-server has no dead letters, so their subject is checked even if the user is not confined. */
-function consumerError(
-  permissions: Permissions,
-  config: ConsumerConfig,
-  rights: StreamRights,
-): string | null {
+function consumerError(rights: Rights, config: ConsumerConfig): string | null {
   const subject = deadLetterSubjectOf(config);
   if (subject !== "" && !rights.mayPublishAll(readableText(subject))) {
     return forbidden("the dead letter subject", subject);
   }
-  return permissions.isConfined ? deliveryError(permissions, config.deliverSubject) : null;
+  return rights.isConfined ? deliveryError(rights, config.deliverSubject) : null;
 }
 
-function deliveryError(permissions: Permissions, subject: string): string | null {
-  return subject === "" || permissions.mayDirectTo(readableText(subject))
+function deliveryError(rights: Rights, subject: string): string | null {
+  return subject === "" || rights.mayDirectTo(readableText(subject))
     ? null
-    : `${forbidden("delivery to", subject)}, because it is not the user's inbox`;
+    : `${forbidden("delivery to", subject)}, because it does not lead to the user's inbox`;
 }
 
 /** A stream receives the messages on its subjects, which default to its name. */
-function streamError(rights: StreamRights, config: StreamConfig): string | null {
+function streamError(rights: Rights, config: StreamConfig): string | null {
   const { name, subjects, republish, subjectTransform, mirror, sources } = config;
   if (republish !== null || subjectTransform !== null || mirror !== null || sources.length > 0) {
     return "a confined user may not set republish, subject_transform, mirror or sources";

@@ -3,6 +3,7 @@
 
 import { userKeyOf } from "../../auth/identity.ts";
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { allowed } from "../../broker/session/publish-inspection.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { headerBlockOf } from "../message/message.ts";
@@ -28,7 +29,7 @@ import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
-import { isRestricted, mayTakeOver } from "./session-ownership.ts";
+import { type Holder, isRestricted, loginOf, mayTakeOver } from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
@@ -39,6 +40,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   takeovers = 0;
   stored: StoredSession | null = null;
   /** CONNACK has been sent. */
+  readonly login: Holder["login"];
   isAcknowledged = false;
   /** Null after CONNACK. */
   #terms: ConnectTerms | null;
@@ -56,6 +58,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.session = session;
     this.mqttAccount = mqttAccount;
     this.clientId = terms.clientId;
+    this.login = loginOf(session.deps.sessions.crypto, session.identity, terms.userName);
     this.limits = terms.limits;
     this.#terms = terms;
     this.#expirySeconds = terms.expirySeconds;
@@ -148,9 +151,9 @@ export class AcceptedClient implements Device, ConnectedClient {
     return userKeyOf(this.session.identity);
   }
 
-  rejectIfForeign(connectedUser?: string): boolean {
+  rejectIfForeign(connected?: Holder): boolean {
     const stored = this.mqttAccount.store?.state.sessions.get(this.clientId);
-    const isForeign = !mayTakeOver(this.session, stored, connectedUser);
+    const isForeign = !mayTakeOver(this.session, this.login, stored, connected);
     if (isForeign) {
       this.end(reasonCode.notAuthorized, "the client ID belongs to another user's session");
     }
@@ -193,6 +196,7 @@ export class AcceptedClient implements Device, ConnectedClient {
             expirySeconds,
             will,
             user: this.user,
+            login: this.login,
           };
     store.writer.submit({
       operation,
@@ -445,7 +449,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     const isPermitted =
       permissions === undefined ||
       (permissions.mayPublish(subject) &&
-        deps.sessions.inspect(account, permissions, publish).kind === "allowed");
+        deps.sessions.inspect(account, permissions, publish) === allowed);
     const fits =
       headers.length + message.payload.length <= admission.slotLimitsIn(account).maxPayload;
     if (fits && isPublishableWill(message) && isPermitted) {

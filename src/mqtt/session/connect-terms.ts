@@ -1,5 +1,6 @@
 // Derives the terms of a connection from its CONNECT packet and the server's options, and encodes what CONNACK says about them.
 
+import { claimOf } from "../../auth/claim.ts";
 import { readableText } from "../../base/byte-text.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { keptMessage } from "../message/message.ts";
@@ -25,6 +26,8 @@ const addedHeaderBytes = 256;
 
 export interface ConnectTerms {
   readonly clientId: string;
+  /** The user name that the client sent, or "" if it is a token, which changes between logins. */
+  readonly userName: string;
   readonly cleanStart: boolean;
   readonly keepaliveSeconds: number;
   readonly expirySeconds: number;
@@ -72,6 +75,7 @@ export function termsOfConnect(deps: MqttDeps, version: Version, connect: Connec
   const granted = grantedExpiry(deps, wanted);
   return {
     clientId,
+    userName: connect.password === null ? "" : claimOf(credentialsOf(connect)).name,
     cleanStart,
     keepaliveSeconds: isCapped ? maxKeepaliveSeconds : connect.keepaliveSeconds,
     expirySeconds: version === 5 || cleanStart ? storedExpiry(deps, wanted) : unsetExpiry,

@@ -29,6 +29,7 @@ import {
   uniqueId,
 } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
+import type { Holder } from "./session-ownership.ts";
 import { SharedGroups } from "./shared-groups.ts";
 import type { StreamAcks } from "./stream-acks.ts";
 
@@ -45,7 +46,7 @@ const statsMillis = 1000;
 const olderPeerMillis = 5 * tickMillis;
 
 /** A connection that has sent CONNECT. */
-export interface ConnectedClient {
+export interface ConnectedClient extends Holder {
   readonly clientId: string;
   readonly connectedAtMillis: number;
   /** How many connections with this client id were displaced in quick succession before this one. */
@@ -56,10 +57,8 @@ export interface ConnectedClient {
   readonly usesLog: boolean;
   /** Its input is not being read. */
   readonly isHeld: boolean;
-  /** Identifies the user within the account. */
-  readonly user: string;
   /** Disconnects the client and returns true if its client id belongs to another user. */
-  rejectIfForeign(connectedUser?: string): boolean;
+  rejectIfForeign(connected?: Holder): boolean;
   /** It remains only until a rate limit has admitted its backlog. */
   readonly isDisconnected: boolean;
   /** Called when the storage has been opened, or cannot be. */
@@ -212,7 +211,7 @@ export class MqttAccount implements Disposable {
 
   #register(client: ConnectedClient): void {
     const former = this.clients.get(client.clientId);
-    if (client.rejectIfForeign(former?.user)) {
+    if (client.rejectIfForeign(former)) {
       return;
     }
     if (

@@ -1,12 +1,44 @@
 // Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
 
-import { type Identity, isUnnamed, userKeyOf } from "../../auth/identity.ts";
+import { type Identity, userKeyOf } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { digestToken } from "../../base/ids.ts";
 import type { Client } from "../../broker/session/client.ts";
+import type { Crypto } from "../../ports/crypto.ts";
 import { matches } from "../../subjects/overlap.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 
 type User = Pick<Client, "identity" | "permissionSet">;
+
+/** Identifies the user of a connection within its account. */
+export interface Holder {
+  readonly user: string;
+  /** The result of `loginOf`. */
+  readonly login: readonly string[] | undefined;
+}
+
+/** A longer publish allow list is stored as one digest. */
+const maxLoginSubjects = 64;
+const digestLength = 12;
+
+/**
+ * An auth callout can give several users one name. They are told apart by digests of the user name that the client sent and of the
+ * subjects to which it may publish. Returns undefined for other users.
+ */
+export function loginOf(
+  crypto: Pick<Crypto, "sha256">,
+  identity: Identity | null,
+  sentName: string,
+): readonly string[] | undefined {
+  if (!identity?.token?.isByCallout) {
+    return undefined;
+  }
+  const subjects = identity.permissions?.publish.allow ?? [">"];
+  return [`user ${sentName}`]
+    .concat(subjects.length > maxLoginSubjects ? subjects.toSorted().join(" ") : subjects)
+    .map((part) => digestToken(crypto.sha256(utf8Bytes(part)), digestLength));
+}
 
 /** Whether the user's rule allows a client id that the client has chosen. */
 export function isClientIdAllowed({ mqttClientIds }: Identity, clientId: string): boolean {
@@ -20,14 +52,16 @@ export function isRestricted({ permissionSet: set }: User): boolean {
 
 /**
  * A user who is not confined may take over another user's session if it could have made all of its subscriptions, so that a device
- * keeps its session when its credentials are replaced. `connectedUser` has the client id on this server now.
+ * keeps its session when its credentials are replaced. `connected` has the client id on this server now.
  */
 export function mayTakeOver(
   { identity, permissionSet }: User,
+  login: Holder["login"],
   session: StoredSession | undefined,
-  connectedUser?: string,
+  connected?: Holder,
 ): boolean {
-  const holder = session?.user ?? connectedUser;
+  const { user: holder, login: heldLogin } =
+    (session?.user === undefined ? connected : session) ?? {};
   if (permissionSet === null) {
     return true;
   }
@@ -38,8 +72,12 @@ export function mayTakeOver(
       .every(({ subject, queue }) =>
         permissions.maySubscribe(readableText(subject), readableText(queue)),
       ) ?? true;
-  if (holder === userKeyOf(identity)) {
-    const mayBeAnother = isUnnamed(identity) && (permissions.isConfined || holder === "");
+  // A user who has gained permissions is still the same user.
+  if (
+    holder === userKeyOf(identity) &&
+    (heldLogin ?? []).every((part) => login?.includes(part) ?? true)
+  ) {
+    const mayBeAnother = login !== undefined && (permissions.isConfined || holder === "");
     return !mayBeAnother || mayReceiveAll();
   }
   // A session of an earlier release has no user, and may be this user's own from before a change of permissions.

@@ -78,6 +78,7 @@ export type Operation =
       readonly expirySeconds: number;
       readonly will: Will | null;
       readonly user?: string | undefined;
+      readonly login?: readonly string[] | undefined;
     }
   /** The connection has closed. Deliveries from `unsent` on were never sent. Without `keepsWill`, it also confirms a pending will. */
   | {
@@ -198,6 +199,7 @@ const operationVariants: Codec<Operation> = variants({
     expirySeconds: count,
     will: willCodec,
     user: appended(text),
+    login: appended(listOf(text)),
   },
   detach: { client: text, connection: count, expirySeconds: count, unsent: count, keepsWill: flag },
   abandon: { server: text },

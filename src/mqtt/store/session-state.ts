@@ -257,7 +257,7 @@ export class SessionState {
   }
 
   #attach(
-    { client, connection, cleanStart, expirySeconds, will, user }: Of<"attach">,
+    { client, connection, cleanStart, expirySeconds, will, user, login }: Of<"attach">,
     entry: Entry,
     number: number,
   ): void {
@@ -274,7 +274,7 @@ export class SessionState {
       }
       const isResumed = !keepsOnlyWill(session);
       const unsent = session.owner === null ? session.unsent : session.queue.end;
-      Object.assign(session, { owner, isResumed, expirySeconds, will, unsent, user });
+      Object.assign(session, { owner, isResumed, expirySeconds, will, unsent, user, login });
       this.#list(session);
       this.listener?.onChanged(session);
       return;
@@ -293,6 +293,7 @@ export class SessionState {
           unsent: 0,
           dropped: 0,
           user,
+          login,
         },
         0,
       );

@@ -83,6 +83,7 @@ const fieldsCodec: Codec<SessionFields> = record({
   unsent: count,
   dropped: count,
   user: appended(text),
+  login: appended(listOf(text)),
 });
 
 const chunkCodec: Codec<readonly SnapshotRecord[]> = listOf(

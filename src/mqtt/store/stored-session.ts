@@ -28,6 +28,8 @@ export interface SessionFields {
   dropped: number;
   /** The user of the last connection. Earlier releases did not store it. */
   user?: string | undefined;
+  /** Tells users of an auth callout apart that have the same name. */
+  login?: readonly string[] | undefined;
 }
 
 export interface StoredSession extends SessionFields {

@@ -244,13 +244,23 @@ describeFabrics("inspection", (implementation) => {
     "PUB a.listed 0\r\n\r\n",
     "PUB a other 0\r\n\r\n",
     hpub("a", block("Nats-Rollup: all")),
+    ...['{"SUBJects"', ' {"republish"', '{"mirror"', '{"sources"', '{"\\u0073'].map(
+      (body) => `PUB a ${body.length}\r\n${body}\r\n`,
+    ),
+    hpub("a", block("Other: 1"), '{"subjects"'),
+    'PUB a 7\r\n{"a":1}\r\n',
+    "PUB a 7\r\nsubject\r\n",
     "PUB $JS.other inbox.1 0\r\n\r\n",
     hpub("a", block("Other: 1"), "Nats-"),
   ];
 
   test.each([
     ["only listed JetStream subjects without inboxes", null, 1],
-    ["listed subjects, other reply subjects and Nats- headers with inboxes", ["inbox.>"], 4],
+    [
+      "listed subjects, other reply subjects, Nats- headers and API fields with inboxes",
+      ["inbox.>"],
+      10,
+    ],
   ])("selects %s", (_, inboxes, count) => {
     const here = new Stage(implementation.create(1));
     const permissions = here.permissions({ inspected: ["*.listed"], inboxes });

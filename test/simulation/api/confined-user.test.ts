@@ -204,7 +204,7 @@ describe("a consumer request under another subject", () => {
       await isDenied({ dead_letter_subject: "orders.ann.k", deliver_subject: "_INBOX.ann.k" }),
       await isDenied({ dead_letter_subject: "orders.bob.k" }),
       await isDenied({ deliver_subject: "orders.bob.k" }),
-    ]).toEqual([false, isConfined && redirect !== mapping, true, isConfined]);
+    ]).toEqual([isConfined && redirect !== mapping, redirect !== mapping, true, isConfined]);
   });
 });
 
@@ -351,3 +351,24 @@ test("a confined user cannot connect as a leaf node", async () => {
   expect(world.servers.complaints(0).join()).toContain("is confined");
   expect([...world.servers.at(0).broker.connections.links]).toHaveLength(0);
 });
+
+test.each([...sizes])(
+  "a user with a grant finds only the granted streams, on %d servers",
+  async (size) => {
+    const { world, admin } = await TenantWorld.start(size, listsOfAnn(true));
+    await world.json(admin, "$JS.API.STREAM.CREATE.HIDDEN", {
+      name: "HIDDEN",
+      subjects: ["hidden.>"],
+    });
+    const ann = await world.login("ann", "token");
+    const names = (body: object | string) => world.json(ann, "$JS.API.STREAM.NAMES", body);
+    const own = { subject: "orders.ann.k" };
+    expect(await names(own)).toEqual(await world.json(admin, "$JS.API.STREAM.NAMES", own));
+    expect(await names({ subject: "hidden.k" })).toMatchObject({ total: 0, streams: null });
+    expect(await names("")).toMatchObject({ total: 3, streams: ["JOBS", "KV_prefs", "ORDERS"] });
+    expect(await names({ subject: ">", offset: 2 })).toMatchObject({
+      total: 3,
+      streams: ["ORDERS"],
+    });
+  },
+);

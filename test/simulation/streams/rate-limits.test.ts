@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { connect, dial, pub } from "../../unit/config/key-effects/probe.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+import { SimulatedClient } from "../host/simulated-client.ts";
 
 const config = `jetstream { store_dir: /data }
 http: "0.0.0.0:8222"
@@ -38,7 +39,7 @@ class World {
     return client;
   }
 
-  async api(subject: string, body: object = {}): Promise<unknown> {
+  async api(subject: string, body: object | string = {}): Promise<unknown> {
     const { received } = await this.client(
       "free",
       pub(`$JS.API.${subject}`, body, "r"),
@@ -197,3 +198,101 @@ test("a shutdown publishes the backlog", async () => {
   await world.servers.run(500);
   expect(await world.api("STREAM.INFO.S")).toMatchObject({ state: { messages: 1000 } });
 });
+
+test.each([
+  ["pull", {}, pull],
+  ["push", { deliver_subject: "jobs" }, ""],
+])(
+  "a %s consumer does not repeat jobs whose acknowledgements are beyond the read-ahead",
+  async (_, more, request) => {
+    const world = await World.start();
+    await world.api("CONSUMER.DELETE.S.C", "");
+    await world.api("CONSUMER.CREATE.S.C", {
+      stream_name: "S",
+      config: { durable_name: "C", ack_policy: "explicit", ack_wait: 1e9, ...more },
+    });
+    await world.client("free", pub("s", "job").repeat(20));
+    const worker = await world.client("slow", "SUB jobs 2\r\n", request);
+    const allButLast = acksOf(worker.received.slice(0, worker.received.lastIndexOf("$JS.ACK")));
+    await worker.follow(world.servers, [
+      pub("log", "x".repeat(128 * 1024)).repeat(190),
+      allButLast,
+      3000,
+    ]);
+    expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({
+      num_ack_pending: 20,
+      num_redelivered: 0,
+    });
+    await world.servers.run(13_000);
+    expect(await world.api("CONSUMER.INFO.S.C")).toMatchObject({
+      num_ack_pending: 1,
+      num_redelivered: 1,
+    });
+  },
+);
+
+test("a stream publish that has waited beyond the read-ahead is not stored after its timeout", async () => {
+  const world = await World.start();
+  const large = pub("s", "x".repeat(64 * 1024), "r");
+  const { received } = await world.client("slow", large.repeat(260), 4800);
+  expect(count(received, "MSG r")).toBe(260);
+});
+
+const gateway = (name: string): string =>
+  `gateway { name: ${name}, port: 7222, gateways: [{ name: A, url: "nats://${ip(0)}:7222" }, { name: B, url: "nats://${ip(1)}:7222" }] }`;
+
+test.each([
+  ["a leaf node link", "data", false, 60],
+  ["a gateway and a leaf node link", "data", true, 60],
+  ["a leaf node link and an import", "app", false, 0],
+])(
+  "late publishes to a stream beyond %s are rejected, and core requests wait",
+  async (_, user, hasGateway, earlier) => {
+    const servers = new ConfiguredServers();
+    const limit = "rate_limit { messages: 10 }, accounts { SYS {} }, system_account: SYS";
+    servers.start(0, `${limit}\n${hasGateway ? gateway("A") : "leafnodes { port: 7422 }"}`);
+    if (hasGateway) {
+      servers.start(1, `${limit}\n${gateway("B")}\nleafnodes { port: 7422 }`);
+    }
+    servers.start(
+      2,
+      `jetstream { store_dir: /data, domain: far }
+    leafnodes { remotes: [{ url: "nats://${ip(Number(hasGateway))}:7422", account: ${user} }] }
+    accounts {
+      data { jetstream: enabled, users: [{ user: data, password: data }], exports: [{ service: ">" }] }
+      app { imports: [{ service: { account: data, subject: "s.*" } }, { service: { account: data, subject: core } }] }
+    }`,
+    );
+    await servers.run(3000);
+    const { network, timers } = servers.simulation.machine("10.0.3.1").begin();
+    const data = new SimulatedClient("data", {
+      network,
+      timers,
+      server: { host: ip(2), port: 4222 },
+      user: "data",
+    });
+    let served = 0;
+    data.subscribe("core", () => served++);
+    await servers.run(100);
+    await servers.finish(
+      data.request("$JS.API.STREAM.CREATE.S", '{"name":"S","subjects":["s.*"]}'),
+    );
+    const publishes = Array.from({ length: 100 }, (_item, at) =>
+      pub(`s.${at}`, "x", `r.${at}`),
+    ).join("");
+    const client = dial(servers, 4222);
+    await client.follow(servers, [
+      200,
+      connect(),
+      "SUB r.* 1\r\n",
+      100,
+      pub("log", "x").repeat(earlier) + publishes + pub("core", "x", "r.core"),
+      4500,
+    ]);
+    expect(count(client.received, '"seq":')).toBe(100);
+    await servers.run(15_000);
+    const info = await servers.finish(data.request("$JS.API.STREAM.INFO.S"));
+    expect(info?.body).toContain(`"messages":${count(client.received, '"stream":"S"')},`);
+    expect(served).toBe(1);
+  },
+);

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { Permissions } from "../../../src/accounts/permissions.ts";
 import type { Client } from "../../../src/broker/session/client.ts";
 import { MessageIdScopes } from "../../../src/broker/session/message-id-scopes.ts";
-import { mayTakeOver } from "../../../src/mqtt/session/session-ownership.ts";
+import { loginOf, mayTakeOver } from "../../../src/mqtt/session/session-ownership.ts";
 import type { StoredSession } from "../../../src/mqtt/store/stored-session.ts";
 
 function user(name: string, publish: string[], subscribe: string): Client {
@@ -39,7 +39,26 @@ test("the name that a client sends does not give it another user's MQTT session"
   const session = { user: "sent", subscriptions } as unknown as StoredSession;
   expect(
     [user("", [], "ann"), user("", [], "bob"), user("sent", [], "bob")].map((one) =>
-      mayTakeOver(one, session),
+      mayTakeOver(one, [], session),
     ),
-  ).toEqual([true, false, true]);
+  ).toEqual([true, false, false]);
 });
+
+test.each([
+  ["the same login", "ann", ["a"], "news", true],
+  ["more permissions", "ann", ["b", "a"], ">", true],
+  ["another user name", "bob", ["a"], "news", false],
+  ["other publish permissions", "ann", ["b"], "news", false],
+  ["no publish permissions", "ann", [], "news", false],
+  ["other subscribe permissions", "ann", ["a"], "other", false],
+])(
+  "a namesake with %s gets the MQTT session only if it is the same user",
+  (_, sent, publish, subscribe, isOwn) => {
+    const crypto = { sha256: (bytes: Uint8Array) => Bun.CryptoHasher.hash("sha256", bytes) };
+    const login = loginOf(crypto, user("n", ["a"], "news").identity, "ann");
+    const subscriptions = new Map([["news", { subject: "news", queue: "" }]]);
+    const session = { user: "n", login, subscriptions } as unknown as StoredSession;
+    const other = user("n", publish, subscribe);
+    expect(mayTakeOver(other, loginOf(crypto, other.identity, sent), session)).toBe(isOwn);
+  },
+);

@@ -1,0 +1,34 @@
+// Connects the broker to JetStream's checks of the publishes of restricted users.
+
+import type { Destination } from "../accounts/destinations.ts";
+import type { Broker } from "../broker/broker.ts";
+import {
+  type InspectionDeps,
+  inspectForJetStream,
+} from "../jetstream/permissions/entry-inspection.ts";
+import { RedirectedRequests } from "../jetstream/permissions/redirected-requests.ts";
+import type { Log } from "../ports/log.ts";
+
+export function installPublishChecks(
+  broker: Broker,
+  log: Log,
+  deps: Omit<InspectionDeps, "mayCrossLeafLink">,
+): void {
+  const { connections, fabric } = broker;
+  // The interest of a route or gateway may be that of a leaf node, unless a stream explains it and the account has none.
+  const mayCrossLeafLink = (destination: Destination): boolean => {
+    const { account, subject } = destination;
+    const receivers = account.isOpen ? fabric.match(account.index, subject) : [];
+    const kinds = new Set(receivers.map(({ slot }) => connections.at(slot)?.session.kind));
+    return (
+      kinds.has("leafnode") ||
+      ((kinds.has("route") || kinds.has("gateway")) &&
+        account.serviceImportsOn(subject).length === 0 &&
+        (account.remoteLeafnodes > 0 || !deps.isStored(destination)))
+    );
+  };
+  const inspection = { ...deps, mayCrossLeafLink };
+  broker.clients.inspector = (user, publish, account) =>
+    inspectForJetStream(inspection, user, publish, account);
+  broker.imports.services.guard = new RedirectedRequests({ ...deps, connections, log });
+}
