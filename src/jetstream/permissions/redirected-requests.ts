@@ -12,7 +12,6 @@ import type { Log } from "../../ports/log.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
 import { isOnlyForwarded } from "./entry-inspection.ts";
 import { isSameRequest, requestError, storageError } from "./indirect-writes.ts";
 import { type Rights, type RightsDeps, rightsIn, unknownRights } from "./rights.ts";
@@ -29,7 +28,7 @@ export class RedirectedRequests implements RedirectGuard {
     this.#deps = deps;
   }
 
-  applies(origin: SlotIndex, target: string, headers: Uint8Array): boolean {
+  applies(origin: Redirect["origin"], target: string, headers: Uint8Array): boolean {
     return (
       (target.startsWith("$JS.") && target.includes(".CREATE.")) ||
       (headers.length > 0 && this.#isLeafLink(origin) && mayBeMarked(headers))
@@ -84,7 +83,7 @@ export class RedirectedRequests implements RedirectGuard {
       : unknownRights(false);
   }
 
-  #isLeafLink(origin: SlotIndex): boolean {
+  #isLeafLink(origin: Redirect["origin"]): boolean {
     return this.#deps.connections.at(origin)?.session.kind === "leafnode";
   }
 }
