@@ -4,7 +4,6 @@
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { MessageView } from "./message-view.ts";
-import type { RecordPass } from "./record-pass.ts";
 
 export type SequenceView = Pick<
   SequenceSet,
@@ -45,7 +44,7 @@ export interface StoreIntegrity {
    */
   peekStored(sequence: number, into: MessageView): boolean;
   /** Reads many present messages without a buffer for each block. It never throws; `peek` decides about a message that it lacks. */
-  beginPeeks(): RecordPass;
+  beginPeeks(): { describe(sequence: number, into: MessageView): boolean };
   /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */
   hashOf(message: MessageView): number;
   /** Charges background reads against the server's rate limit. Returns the milliseconds to wait before reading more. */
