@@ -516,7 +516,10 @@ export abstract class LinkSession implements Link {
         this.end(violation.staleConnection);
         return;
       }
-      if (!connection.isHeld) {
+      if (connection.isHeld) {
+        // The peer's own PINGs are not answered now, so it needs other input in each interval.
+        this.probe();
+      } else {
         this.ping();
       }
       this.#nextPingMillis = nowMillis + pingIntervalMillis;

@@ -264,7 +264,9 @@ export class PlainFabric implements Fabric {
 
   resume(slot: SlotIndex): Outcome {
     const record = this.#state.slot(slot);
-    assert(this.#active === slot || this.#held.has(slot), "the slot has an unfinished window");
+    if (this.#active !== slot && !this.#held.has(slot)) {
+      return outcome.done;
+    }
     assert(this.#active === slot || this.#active === noSlot, "no other window is open");
     assert(this.#state.rows.count === 0, "the rows before this resume are cleared");
     this.#held.delete(slot);

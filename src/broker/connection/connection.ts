@@ -88,7 +88,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly origin: ConnectionOrigin | null;
   readonly startWallMillis: number;
   readonly startMillis: number;
-  /** The monotonic time of the last input. Keepalive measures silence from here. */
+  /** The monotonic time of the last input, or of the end of the last hold. Keepalive measures silence from here. */
   lastInMillis: number;
   /** The monotonic time at which more than a PING was last received or sent. */
   lastActiveMillis: number;
@@ -365,6 +365,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     this.#isHeld = false;
     this.#isDeferred = false;
+    this.lastInMillis = this.#deps.clock.monotonicMillis();
     this.#run(this.#decoder.resume(this.slot));
     while (!this.#isHeld && !this.#isClosed && this.#waiting !== null) {
       const chunk = this.#waiting.shift();

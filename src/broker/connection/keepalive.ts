@@ -80,7 +80,8 @@ export class Keepalive {
     if (log.isDebug) {
       log.debug(`${connection.label} - Client Ping Timer`);
     }
-    const silence = now - connection.lastInMillis;
+    // A held client is not silent: its PONG may be in the input that this server is not reading.
+    const silence = connection.isHeld ? 0 : now - connection.lastInMillis;
     const isRoundTripKnown =
       connection.pingedAtMillis > 0 && now - connection.pingedAtMillis <= roundTripAgeMillis;
     // The PONG of a throttled client may be in the part of its backlog that is not read yet. If the client has closed its socket, a

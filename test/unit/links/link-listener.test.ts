@@ -1,6 +1,8 @@
 // The keys that the cluster, gateway and leafnodes blocks share have the same effect on each kind of link.
 
 import { describe, expect, test } from "bun:test";
+import { maxBacklogWaitMillis } from "../../../src/broker/connection/backlog-waits.ts";
+import type { Connection } from "../../../src/broker/connection/connection.ts";
 import { defaultGatewayOptions } from "../../../src/config/options/gateway-options.ts";
 import { defaultOptions } from "../../../src/config/options/options.ts";
 import { LinkListener } from "../../../src/links/link-listener.ts";
@@ -32,9 +34,12 @@ const kinds: readonly (readonly [string, (keys: string) => string, string])[] = 
 ];
 
 describe.each(kinds)("the connection to %s", (_name, own, peer) => {
-  async function linked(config: string): Promise<[ConfiguredServers, SimulatedClient]> {
+  async function linked(
+    config: string,
+    peerConfig = peer,
+  ): Promise<[ConfiguredServers, SimulatedClient]> {
     const servers = new ConfiguredServers();
-    servers.start(1, peer);
+    servers.start(1, peerConfig);
     servers.start(0, config);
     servers.client(1).subscribe("far", () => undefined);
     const publisher = servers.client(0);
@@ -42,7 +47,7 @@ describe.each(kinds)("the connection to %s", (_name, own, peer) => {
     return [servers, publisher];
   }
 
-  function links(servers: ConfiguredServers): readonly { connection: { isClosed: boolean } }[] {
+  function links(servers: ConfiguredServers): readonly { connection: Connection }[] {
     const { cluster, gateways, leafnodes } = servers.at(0);
     return [...cluster.mesh.routes, ...gateways.mesh.outbound, ...leafnodes.leafnodes.joined];
   }
@@ -85,6 +90,22 @@ describe.each(kinds)("the connection to %s", (_name, own, peer) => {
       return before.every(({ connection }) => !connection.isClosed);
     };
     expect([await staysOpen("retry"), await staysOpen("close")]).toEqual([true, false]);
+  });
+
+  test("stays open at both ends while this server holds its input", async () => {
+    const pings = "ping_interval: 1s, ping_max: 1";
+    const [servers] = await linked(own(pings), `${pings}\n${peer}`);
+    const held = links(servers).map(({ connection }) => connection);
+    expect(held).not.toBeEmpty();
+    for (const connection of held) {
+      connection.hold();
+    }
+    await servers.run(maxBacklogWaitMillis);
+    for (const connection of held) {
+      connection.resumeInput();
+    }
+    await servers.run(3000);
+    expect(held.filter(({ isClosed }) => isClosed).length).toBe(0);
   });
 
   test("is closed after ping_max unanswered pings, sent every ping_interval", async () => {

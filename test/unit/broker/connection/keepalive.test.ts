@@ -101,3 +101,23 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(rig.time.armedCount).toBe(0);
   });
 });
+
+describe.each(fabrics)("keepalive of a paused client over %s", (_name, makeFabric) => {
+  test.each([100, 9900])(
+    "keeps a client while its input is held, and until it has had time to reply (%i ms)",
+    (offsetMillis) => {
+      const rig = openRig(makeFabric, { pingIntervalMillis: 10_000, pingMax: 1 });
+      const client = connected(rig);
+      rig.time.advance(2500);
+      expect(client.hear()).toBe("PING\r\n");
+      const pause = rig.broker.clientPauses.begin(null);
+      client.say("PUB a 1\r\nx\r\n");
+      rig.time.advance(60_000 + offsetMillis);
+      pause[Symbol.dispose]();
+      rig.time.advance(9900);
+      expect(client.hear()).toBe("");
+      rig.time.advance(10_500);
+      expect(client.hear()).toBe("-ERR 'Stale Connection'\r\n");
+    },
+  );
+});
