@@ -8,7 +8,7 @@ import { join } from "node:path";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
 
-/** Smaller files are freed synchronously, which is as fast as passing them to a thread. */
+/** Smaller files are removed synchronously, which is as fast as passing them to a thread. */
 const largeBytes = 1024 * 1024;
 /** The limit on unlinked files waiting to be freed, each of which holds a descriptor. Beyond it, removal is synchronous. */
 const maxWaiting = 1024;
@@ -32,16 +32,19 @@ export class FileRemoval {
 
   /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
-    this.#unlink(path, () => rmSync(path));
+    this.#unlink(path, largeBytes, () => rmSync(path));
   }
 
-  /** Frees a file that the rename replaces like a removed one. Throws the system error. */
+  /**
+   * Frees even a small replaced file in the background. State files are replaced while the disk is busy, and a file system that discards
+   * freed blocks may wait for the disk. Throws the system error.
+   */
   rename(from: string, to: string): void {
-    this.#unlink(to, () => renameSync(from, to));
+    this.#unlink(to, 1, () => renameSync(from, to));
   }
 
-  #unlink(path: string, unlink: () => void): void {
-    const descriptor = this.#waiting.length < this.#max ? openLarge(path) : null;
+  #unlink(path: string, minBytes: number, unlink: () => void): void {
+    const descriptor = this.#waiting.length < this.#max ? openLarge(path, minBytes) : null;
     try {
       unlink();
     } catch (failure) {
@@ -70,10 +73,10 @@ export class FileRemoval {
 }
 
 /** Returns a descriptor for a large file, or null if the file is small or cannot be opened. */
-function openLarge(path: string): number | null {
+function openLarge(path: string, minBytes: number): number | null {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
-    return found?.isFile() && found.size >= largeBytes ? openSync(path, "r") : null;
+    return found?.isFile() && found.size >= minBytes ? openSync(path, "r") : null;
   } catch {
     return null;
   }

@@ -41,7 +41,7 @@ const keptShare = 16;
  */
 const minStepBytes = 1 << 20;
 const stepBytesPerChange = 2048;
-const maxStepBytes = 1 << 24;
+const maxStepBytes = 1 << 21;
 
 /** After this many messages, a log that has been idle for `idleMillis` need not have grown by `checkpointBytes`. */
 const minIdleMessages = 32_768;

@@ -19,7 +19,10 @@ const pairNumbers = 2;
 /** A higher row count is treated as corruption, because that many rows would be read. */
 const maxCount = 1 << 26;
 
-/** A sync is started after this many bytes, and awaited before the next one, so that syncs of the log never wait for much more. */
+/**
+ * The file is synced after this many bytes, so that syncs of the log never wait for much more. Writing pauses meanwhile, because ext4
+ * blocks a write while a sync allocates blocks for the same file.
+ */
 const maxUnsyncedBytes = 1 << 24;
 /** The bytes that a turn writes while the log is being closed. */
 const finalStepBytes = 1 << 23;
@@ -67,10 +70,8 @@ export class CheckpointWriter {
     if (this.#unsyncedBytes < maxUnsyncedBytes) {
       this.#deps.timers.endOfTurn(onReady);
     } else {
-      this.#whenIdle(() => {
-        this.#startSync();
-        this.#deps.timers.endOfTurn(onReady);
-      });
+      this.#startSync();
+      this.#whenIdle(() => this.#deps.timers.endOfTurn(onReady));
     }
     return true;
   }

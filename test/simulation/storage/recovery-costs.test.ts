@@ -1,11 +1,12 @@
 // Counts what a store reads and writes for its checkpoints and its recovery, in total and in one step, with an index of several pages.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../src/base/gradual.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import type { Log } from "../../../src/ports/log.ts";
+import { CheckpointWriter } from "../../../src/storage/log/checkpoint-file.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -132,6 +133,21 @@ test("a large index is saved while it changes, and a crash is recovered from it 
   expect(rig.notices).toContainEqual(
     expect.stringMatching(/^ {2}Restoring stream 'A > S': scanning its messages, \d+% done$/),
   );
+});
+
+test("a checkpoint is written in short steps, however many messages arrive between them", () => {
+  using write = spyOn(CheckpointWriter.prototype, "write");
+  const { store, time } = new Rig();
+  const append = (count: number): void => {
+    for (let left = count; left > 0; left--) {
+      const sequence = store.state.lastSequence + 1;
+      store.append(runOfOne(newMessage({ sequence, subject: subjectOf(sequence) })));
+    }
+  };
+  append(10_000);
+  time.endOfTurn(() => append(2000));
+  time.advance(100);
+  expect(Math.max(...write.mock.calls.map(([bytes]) => bytes))).toBe(2 * mebibyte);
 });
 
 test("a stream at its limit is recovered from its checkpoint, although it drops segments", async () => {
