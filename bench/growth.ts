@@ -10,6 +10,8 @@ interface Load {
   readonly size: number;
   /** The title of each figure that the generator prints. "a/b" is the quotient of two figures. */
   readonly figures: Readonly<Record<string, string>>;
+  /** Top-level configuration that only Midge gets. */
+  readonly config?: string;
 }
 
 type Figures = ReadonlyMap<string, number>;
@@ -19,6 +21,7 @@ const restart = {
   killed_cpu_s: "restart after kill -9, CPU s",
   clean_cpu_s: "clean restart, CPU s",
 };
+const anyPhase = { wait_ms: "longest wait in any phase, ms" };
 const memory = { peak_mib: "peak memory, MiB" };
 const starting = {
   rss_mib: "memory at rest, MiB",
@@ -33,7 +36,7 @@ const loads: readonly Load[] = [
     name: "rare",
     shape: "rare",
     size: 400_000,
-    figures: { read_cpu_s: "reading 200 matches, CPU s", read_wait_ms: "longest wait, ms" },
+    figures: { read_cpu_s: "reading 200 matches, CPU s" },
   },
   { name: "starting", shape: "restart", size: 3_000_000, figures: starting },
   {
@@ -92,16 +95,28 @@ const loads: readonly Load[] = [
       ...memory,
     },
   },
-  { name: "slowdisk", shape: "slowdisk", size: 40, figures: memory },
+  {
+    name: "slowdisk",
+    shape: "slowdisk",
+    size: 40,
+    figures: memory,
+    config: "memory_budget: 512MB",
+  },
 ];
 
 const { midge, reference, runs, isQuick, isSelected } = readComparisonArguments(["go"]);
 const generator = buildGrowth();
 
 /** A run that fails still reports the figures of its earlier phases. */
-function measure(server: string, shape: string, size: number, replicas: number): Figures {
+function measure(
+  server: string,
+  shape: string,
+  size: number,
+  replicas: number,
+  config?: string,
+): Figures {
   const { stdout, success } = Bun.spawnSync([generator, server, shape, `${size}`, `${replicas}`], {
-    env: { LIMIT: "10m", ...process.env },
+    env: { LIMIT: "10m", CONFIG: config, ...process.env },
     stderr: "inherit",
   });
   process.stderr.write(`${server}: ${stdout}`);
@@ -109,7 +124,9 @@ function measure(server: string, shape: string, size: number, replicas: number):
     process.exitCode = 1;
   }
   const pairs = `${stdout}`.matchAll(/(\w+) ([\d.]+)(?=\s)/g);
-  return new Map(Array.from(pairs, ([, name = "", value]) => [name, Number(value)]));
+  const figures = new Map(Array.from(pairs, ([, name = "", value]) => [name, Number(value)]));
+  const waits = [...figures].flatMap(([name, value]) => (name.endsWith("_wait_ms") ? [value] : []));
+  return figures.set("wait_ms", success ? Math.max(...waits) : Number.NaN);
 }
 
 function figureOf(measured: readonly Figures[], figure: string): number {
@@ -119,14 +136,17 @@ function figureOf(measured: readonly Figures[], figure: string): number {
   return median(measured.map(valueIn));
 }
 
-function compare({ name, shape, size: fullSize, figures }: Load, replicas: number): string[][] {
+function compare(
+  { name, shape, size: fullSize, figures, config }: Load,
+  replicas: number,
+): string[][] {
   const size = isQuick ? fullSize / 10 : fullSize;
   const [own, other]: [Figures[], Figures[]] = [[], []];
   for (let run = 0; run < runs; run++) {
-    own.push(measure(midge, shape, size, replicas));
+    own.push(measure(midge, shape, size, replicas, config));
     other.push(measure(reference, shape, size, replicas));
   }
-  return Object.entries(figures).flatMap(([figure, title]) => {
+  return Object.entries({ ...figures, ...anyPhase }).flatMap(([figure, title]) => {
     const [mine, theirs] = [figureOf(own, figure), figureOf(other, figure)];
     const row = `R${replicas} ${name}, ${amount(size)}: ${title}`;
     return Number.isNaN(mine) && Number.isNaN(theirs)

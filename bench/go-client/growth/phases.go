@@ -28,7 +28,7 @@ func timed(name string, work func()) (inTime bool) {
 // phase also reports the longest wait of a client that has nothing to do with the work.
 func phase(name string, work func()) {
 	running, stop := context.WithCancel(ctx)
-	var waits []<-chan time.Duration
+	var waits []<-chan wait
 	for _, s := range servers {
 		if s.process != nil && s != frozen {
 			waits = append(waits, bystander(running, s))
@@ -36,29 +36,39 @@ func phase(name string, work func()) {
 	}
 	inTime := timed(name, work)
 	stop()
-	var longest time.Duration
-	for _, wait := range waits {
-		longest = max(longest, <-wait)
+	var longest wait
+	for _, result := range waits {
+		longest.include(<-result)
 	}
-	report(name+"_wait_ms", longest.Milliseconds())
+	report(name+"_wait_ms", longest.whole.Milliseconds())
+	report(name+"_own_ms", longest.own.Milliseconds())
 	if !inTime {
 		fail(name + " exceeded the limit")
 	}
 }
 
+// wait is the duration of a ping. Its own part omits the time for which the server's main thread was waiting for a CPU.
+type wait struct{ whole, own time.Duration }
+
+func (w *wait) include(other wait) {
+	w.whole, w.own = max(w.whole, other.whole), max(w.own, other.own)
+}
+
 // bystander pings a server every 10 ms while the context lasts, and then yields its longest wait.
-func bystander(running context.Context, s *server) <-chan time.Duration {
+func bystander(running context.Context, s *server) <-chan wait {
 	connection := must(nats.Connect(s.address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
-	result := make(chan time.Duration, 1)
+	result := make(chan wait, 1)
 	go func() {
 		defer connection.Close()
 		bounded, cancel := context.WithTimeout(running, 2*phaseLimit)
 		defer cancel()
-		var longest time.Duration
+		var longest wait
 		for ; bounded.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			queued := s.runQueueDelay()
 			began := time.Now()
 			connection.FlushWithContext(bounded)
-			longest = max(longest, time.Since(began))
+			whole := time.Since(began)
+			longest.include(wait{whole, whole - max(0, s.runQueueDelay()-queued)})
 		}
 		result <- longest
 	}()

@@ -133,6 +133,11 @@ func (s *server) statusMiB(field string) int {
 	return s.procNumber("status", field+":", 0) / 1024
 }
 
+// runQueueDelay is the total time for which the main thread was ready to run but had no CPU.
+func (s *server) runQueueDelay() time.Duration {
+	return time.Duration(s.procNumber("schedstat", " ", 0))
+}
+
 // cpuSeconds is the processor time of all servers together.
 func cpuSeconds() (sum float64) {
 	const userTicks, systemTicks, ticksPerSecond = 11, 12, 100
