@@ -12,6 +12,11 @@ const maxKeptBytes = 12 * 1024 * 1024;
 const maxPrefixBytes = 64;
 
 export class BufferPool {
+  /**
+   * Whether a small copy of the content at `start` will be given back. If not, it needs no ArrayBuffer, thousands of which make a garbage
+   * collection's pause several times as long.
+   */
+  isGivenBack: (bytes: Uint8Array, start: number) => boolean = () => true;
   /** The free buffers by length. */
   readonly #free: Map<number, ArrayBuffer[]> = new Map();
   readonly #lent: WeakSet<ArrayBufferLike> = new WeakSet();
@@ -26,7 +31,11 @@ export class BufferPool {
   /** Returns a copy of bytes[start, end). Its buffer may be longer. */
   copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
     const length = end - start;
-    if (length < minReusedBytes || length > maxPooledBytes) {
+    const isReused =
+      length < minPooledBytes
+        ? length >= minReusedBytes && this.isGivenBack(bytes, start)
+        : isPooled(length);
+    if (!isReused) {
       return bytes.slice(start, end);
     }
     const copy = isPooled(length)

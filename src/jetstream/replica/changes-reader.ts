@@ -15,7 +15,11 @@ const noBytes: Uint8Array = new Uint8Array(0);
 const headBytes = 3;
 
 export function isChanges(entry: Uint8Array): boolean {
-  return entry[1] === entryKind.changes && entry[0] === entryVersion;
+  return isChangesAt(entry, 0);
+}
+
+export function isChangesAt(bytes: Uint8Array, start: number): boolean {
+  return bytes[start + 1] === entryKind.changes && bytes[start] === entryVersion;
 }
 
 /** Whether a `changes` entry has a change of a consumer. */

@@ -168,9 +168,12 @@ function readMessage(
     draft.id.set(reader.text());
     return draft;
   }
+  // A view of a small entry would give it an ArrayBuffer, and freeing thousands of those lengthens a garbage collection's pause.
   if (has(messageFlag.hasHeaders)) {
-    draft.setHeaders(reader.range());
+    const headerLength = reader.size();
+    draft.setHeaders(bytes, reader.skip(headerLength), reader.isBroken ? 0 : headerLength);
   }
-  draft.setBody(reader.range());
+  const bodyLength = reader.size();
+  draft.setBody(bytes, reader.skip(bodyLength), bodyLength);
   return draft;
 }

@@ -57,3 +57,11 @@ test("a prefix is joined only to the beginning of a pooled array, which does not
   expect(pool.withPrefix(new Uint8Array(1000), copy)).toBeNull();
   expect(copy).toEqual(source.subarray(0, 50_000));
 });
+
+test("a small copy that will not be given back takes no buffer of the pool", () => {
+  const pool = new BufferPool();
+  pool.isGivenBack = (bytes, start) => bytes[start] === 0;
+  pool.give(pool.copy(source, 0, 300));
+  expect(pool.copy(source, 1, 301)).toEqual(source.slice(1, 301));
+  expect(pool.keptBytes).toBe(320);
+});

@@ -60,13 +60,14 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const colon = 0x3a;
 const space = 0x20;
+const noBytes: Uint8Array = new Uint8Array(0);
 const absent = -1;
 const maxSafeDigits = 15;
 
 const keysByLength: readonly (readonly KnownKey[])[] = knownKeys();
 
 export class NatsHeaders {
-  #bytes: Uint8Array = new Uint8Array(0);
+  #bytes: Uint8Array = noBytes;
   readonly #starts: Int32Array = new Int32Array(natsHeaderNames.length).fill(absent);
   readonly #ends: Int32Array = new Int32Array(natsHeaderNames.length);
   #found = 0;
