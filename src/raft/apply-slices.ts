@@ -6,6 +6,22 @@ import type { RaftLog } from "./log.ts";
 export const maxSliceEntries = 512;
 export const maxSliceBytes: number = 256 * 1024;
 
+/** The index of the first entry after `start` that reaches either limit, or `end` if that comes first. */
+export function endOfSlice(
+  log: RaftLog,
+  start: number,
+  end: number,
+  maxEntries: number,
+  maxBytes: number,
+): number {
+  const last = Math.min(end, start + maxEntries);
+  let index = start;
+  for (let bytes = 0; index < last && bytes < maxBytes; ) {
+    bytes += log.at(++index)?.bytes.length ?? 0;
+  }
+  return index;
+}
+
 export class ApplySlices {
   readonly #onPaused: (resume: () => void) => void;
   #isPaused = false;
@@ -24,18 +40,12 @@ export class ApplySlices {
 
   /** Returns the index up to which to apply now, between `applied` and `end`. */
   take(log: RaftLog, applied: number, end: number, hasCaughtUp: boolean): number {
-    if (hasCaughtUp && !this.hasRest(applied)) {
-      return end;
-    }
     if (this.#isPaused) {
       return applied;
     }
     // Live entries extend the slice, so that the backlog shrinks at any publish rate.
-    let index = applied + (hasCaughtUp ? Math.max(0, end - this.#backlogEnd) : 0);
-    const last = Math.min(end, index + maxSliceEntries);
-    for (let bytes = 0; index < last && bytes < maxSliceBytes; ) {
-      bytes += log.at(++index)?.bytes.length ?? 0;
-    }
+    const start = applied + (hasCaughtUp ? Math.max(0, end - this.#backlogEnd) : 0);
+    const index = endOfSlice(log, start, end, maxSliceEntries, maxSliceBytes);
     this.#backlogEnd = end;
     if (index < end) {
       this.#pause();

@@ -53,6 +53,11 @@ export interface LeaderDeps {
   readonly silent: ReadonlySet<MemberId>;
 }
 
+interface EntryRange {
+  readonly first: number;
+  last: number;
+}
+
 const none: readonly number[] = [];
 
 export class Leadership {
@@ -79,8 +84,8 @@ export class Leadership {
   readonly #matchOf = (id: MemberId): number => this.matchOf(id);
   readonly #reads: Reads = new Reads();
   #proposedBytes = 0;
-  /** Uncommitted ranges of entries that commit in one step, in log order. */
-  readonly #groups: { readonly first: number; last: number }[] = [];
+  /** Unapplied ranges of entries that are committed and applied in one step, in log order. */
+  readonly #groups: EntryRange[] = [];
   /** The target of a leadership transfer, or `noMember` if none is in progress. */
   #transferee: MemberId = noMember;
   /** The ticks until the transfer times out. */
@@ -441,15 +446,31 @@ export class Leadership {
     }
   }
 
+  /** The first index from `index` on at which applying may stop. */
+  endOfGroup(index: number): number {
+    return this.#groupSplitAt(index)?.last ?? index;
+  }
+
   #withoutPartialGroup(index: number): number {
-    const groups = this.#groups;
-    while (groups[0] !== undefined && groups[0].last <= index) {
-      groups.shift();
+    const group = this.#groupSplitAt(index);
+    return group === null ? index : group.first - 1;
+  }
+
+  /** The group that has both this entry and the next one. */
+  #groupSplitAt(index: number): EntryRange | null {
+    for (const group of this.#groups) {
+      if (group.last > index) {
+        return group.first <= index ? group : null;
+      }
     }
-    return Math.min(index, (groups[0]?.first ?? Number.POSITIVE_INFINITY) - 1);
+    return null;
   }
 
   applied(entries: readonly Entry[], upTo: number): void {
+    const groups = this.#groups;
+    while (groups[0] !== undefined && groups[0].last <= upTo) {
+      groups.shift();
+    }
     for (const { term, bytes } of entries) {
       this.#proposedBytes -= term === this.term ? bytes.length : 0;
     }

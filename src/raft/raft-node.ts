@@ -3,6 +3,7 @@
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import type { ApplyPace } from "./apply-pace.ts";
 import type { ApplySlices } from "./apply-slices.ts";
 import { Election } from "./election.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
@@ -45,6 +46,7 @@ export class RaftNode {
   readonly #draw: IntegerSource;
   readonly #paths: Paths;
   readonly #slices: ApplySlices | null;
+  readonly #pace: ApplyPace | null;
   readonly #silent: Set<MemberId> = new Set();
   #leader: MemberId = noMember;
   /** It belongs to the current term, in which this member voted for itself. */
@@ -76,8 +78,10 @@ export class RaftNode {
     stateIndex: number = saved.log.snapshotPoint.index,
     paths: Paths = localPaths,
     slices: ApplySlices | null = null,
+    pace: ApplyPace | null = null,
   ) {
     this.#slices = slices;
+    this.#pace = pace;
     this.#paths = paths;
     this.id = id;
     this.#store = new MemberStore(saved);
@@ -668,17 +672,10 @@ export class RaftNode {
 
   /**
    * Applies only entries that are locally durable, even if more are committed, so that the state is never ahead of the log after
-   * a restart. A serving leader takes no slices, because its state must show entries that commit together all at once.
+   * a restart.
    */
   #apply(actions: Action[]): void {
-    const end = Math.min(this.committed, this.#store.storedIndex);
-    const upTo =
-      this.#slices === null ||
-      this.#leadership?.isServing ||
-      this.lacksState ||
-      this.log.damaged > 0
-        ? end
-        : this.#slices.take(this.log, this.#applied, end, this.hasCaughtUp);
+    const upTo = this.#applyLimit(Math.min(this.committed, this.#store.storedIndex));
     const entries: Entry[] = [];
     while (this.#applied < upTo) {
       const entry = this.log.at(this.#applied + 1);
@@ -692,6 +689,23 @@ export class RaftNode {
       actions.push({ kind: "apply", entries });
       this.#leadership?.applied(entries, this.#applied);
     }
+  }
+
+  /** The index up to which this call applies. A leader that is about to step down postpones nothing, so that proposers get their results. */
+  #applyLimit(end: number): number {
+    const { log, hasCaughtUp } = this;
+    const applied = this.#applied;
+    const leadership = this.#leadership;
+    if (this.lacksState || log.damaged > 0) {
+      return end;
+    }
+    if (leadership?.isServing) {
+      const pace = leadership.refusal === "transferring" ? null : this.#pace;
+      return Math.min(end, leadership.endOfGroup(pace?.take(log, applied, end) ?? end));
+    }
+    return hasCaughtUp && this.#slices?.hasRest(applied) !== true
+      ? (this.#pace?.take(log, applied, end) ?? end)
+      : (this.#slices?.take(log, applied, end, hasCaughtUp) ?? end);
   }
 
   #serve(actions: Action[]): void {

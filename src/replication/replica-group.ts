@@ -4,6 +4,7 @@ import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { clearList } from "../base/lists.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
+import { ApplyPace } from "../raft/apply-pace.ts";
 import { ApplySlices } from "../raft/apply-slices.ts";
 import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
@@ -36,6 +37,7 @@ export interface GroupOwner extends PeerLevels, MemberPaths {
   /** Schedules the group's pending work for the end of the turn. */
   touch(group: ReplicaGroup): void;
   nextTurn(work: () => void): void;
+  endOfTurn(work: () => void): void;
   change(group: ReplicaGroup, changes: Changes): void;
   /** The message is valid only during the call. */
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
@@ -70,6 +72,7 @@ export class ReplicaGroup {
   isTouched = false;
   readonly linger: Linger = new Linger();
   readonly #slices: ApplySlices | null;
+  readonly #pace: ApplyPace | null;
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
   #node: RaftNode;
@@ -124,7 +127,15 @@ export class ReplicaGroup {
     this.#slices = state.appliesInSlices
       ? new ApplySlices((resume) => owner.nextTurn(() => this.withNode(resume)))
       : null;
-    this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex, this.paths, this.#slices);
+    this.#pace = state.appliesInSlices
+      ? new ApplyPace(owner, (resume) => owner.endOfTurn(() => this.withNode(resume)))
+      : null;
+    this.#node = this.#createNode(saved, this.#stateIndex);
+  }
+
+  #createNode(saved: SavedMember, stateIndex: number): RaftNode {
+    const { id, paths } = this;
+    return new RaftNode(id, saved, this.#owner.draw, stateIndex, paths, this.#slices, this.#pace);
   }
 
   // --- interface for the state machine
@@ -185,7 +196,8 @@ export class ReplicaGroup {
 
   /** True if this replica has applied nearly all entries that the leader reports as committed. */
   get isUpToDate(): boolean {
-    return this.#node.behind <= maxLagEntries && !this.#node.lacksState;
+    const lag = this.#node.behind - (this.#pace?.postponed ?? 0);
+    return lag <= maxLagEntries && !this.#node.lacksState;
   }
 
   /** True if another replica is the leader, or this one is and has applied all entries of earlier terms. */
@@ -417,14 +429,7 @@ export class ReplicaGroup {
     this.#compactedBytes = 0;
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
-    this.#node = new RaftNode(
-      this.id,
-      saved,
-      this.#owner.draw,
-      stateIndex,
-      this.paths,
-      this.#slices,
-    );
+    this.#node = this.#createNode(saved, stateIndex);
     this.#owner.touch(this);
   }
 
@@ -532,7 +537,9 @@ export class ReplicaGroup {
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = holdsCommit && linger.isRapid;
-    this.#perform(holdsCommit, mayDefer, storesFirst);
+    do {
+      this.#perform(holdsCommit, mayDefer, storesFirst);
+    } while (this.#pace?.continues(this.log, this.applied));
     if (this.#node.followers?.isDeferring === true) {
       linger.wait(this.#owner.monotonicMillis);
     }

@@ -356,6 +356,10 @@ export class Replicator {
     this.#options.storage.timers.after(0, () => this.#isStopped || work());
   }
 
+  endOfTurn(work: () => void): void {
+    this.#options.storage.timers.endOfTurn(() => this.#isStopped || work());
+  }
+
   change(group: ReplicaGroup, changes: Changes): void {
     this.#unstored.addChanges(this.#journal.change(group.name, changes), group, changes);
   }

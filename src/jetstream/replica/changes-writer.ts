@@ -13,6 +13,8 @@ import { changeKind, entryKind, entryVersion, runFlag } from "./entry-layout.ts"
 const maxKeptBytes = 1024 * 1024;
 /** An entry of this size takes no further change. */
 const maxChangesBytes = 256 * 1024;
+/** An entry with this many changes of subject takes no further message. An entry is applied in one step, and each subject costs a search of the index. */
+const maxSubjectGroups = 512;
 /** The content of a long run. Copying a shorter one costs less than the additional log entries would. */
 const minLongRunBytes = 64 * 1024;
 /** An upper bound on the encoding of a message or another change, apart from its subject and content. */
@@ -58,6 +60,7 @@ export class ChangesWriter {
   /** The sequence and time of a message that directly follows the last one written. */
   #nextSequence = 0;
   #nextMicros = 0;
+  #subjectGroups = 0;
   /** Set if the entry has a long run: the buffer that the log will keep, and the writer's usual one. */
   #long: { readonly pooled: Uint8Array; readonly usual: Uint8Array } | null = null;
 
@@ -78,11 +81,19 @@ export class ChangesWriter {
   /** Whether the entry should be taken before this change or ledger is added. An entry ends early rather than move a long run. */
   isFullFor(change: FrequentChange | Uint8Array): boolean {
     const { length } = this.#writer;
-    if (length < minLongRunBytes) {
-      return false;
-    }
     if (length >= maxChangesBytes) {
       return true;
+    }
+    // Removals stay with the messages that have caused them.
+    if (
+      this.#subjectGroups >= maxSubjectGroups &&
+      !(change instanceof Uint8Array) &&
+      change.kind === "append"
+    ) {
+      return true;
+    }
+    if (length < minLongRunBytes) {
+      return false;
     }
     return this.#long === null
       ? !(change instanceof Uint8Array) && isLongRun(change)
@@ -142,6 +153,7 @@ export class ChangesWriter {
     this.#writer.trim(maxKeptBytes);
     this.hasConsumers = false;
     this.#nextSequence = 0;
+    this.#subjectGroups = 0;
   }
 
   #begin(kind: number): void {
@@ -162,6 +174,7 @@ export class ChangesWriter {
     const sequence = draft.sequence + first;
     const timeMicros = draft.timeMicros + first;
     const follows = sequence === this.#nextSequence && timeMicros === this.#nextMicros;
+    this.#subjectGroups++;
     this.#begin(changeKind.run);
     writer.byte(
       (follows ? runFlag.follows : 0) |

@@ -1,8 +1,9 @@
 // Tests replicas of a key-value store on simulated machines, step by step: normal operation and recovery from failures.
 
 import { expect, test } from "bun:test";
+import { maxApplyMillis, maxStepEntries } from "../../../src/raft/apply-pace.ts";
 import { maxSliceEntries } from "../../../src/raft/apply-slices.ts";
-import type { MemberId } from "../../../src/raft/members.ts";
+import { type MemberId, noMember } from "../../../src/raft/members.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "./key-value-state.ts";
 import { ReplicatedServer } from "./replicated-server.ts";
@@ -215,6 +216,57 @@ test("a killed leader is replaced within 700 ms, and catches up after it restart
   trio.advance(2000);
   expect(trio.values("one")).toEqual(["1", "1", "1"]);
   expect(trio.values("two")).toEqual(["2", "2", "2"]);
+});
+
+/** Proposes a burst whose every step uses up the time of a turn. Returns the entries that each server applies in each turn. */
+function slowBurst(trio: Trio, count: number): ReadonlyMap<ReplicatedServer, number[]> {
+  const { time } = trio.simulation;
+  trio.advance(3000);
+  const turns = new Map(trio.servers.map((server) => [server, [] as number[]]));
+  for (const [server, applied] of turns) {
+    let inTurn = 0;
+    const onApplied = ({ length }: readonly unknown[]): void => {
+      if (inTurn === 0 && length > 0) {
+        time.endOfTurn(() => {
+          applied.push(inTurn);
+          inTurn = 0;
+        });
+      }
+      inTurn += length;
+      time.spend(maxApplyMillis);
+    };
+    Object.assign(server.running?.states.get("numbers") ?? {}, { onApplied });
+  }
+  for (let value = 1; value <= count; value++) {
+    trio.put("one", `${value}`);
+  }
+  return turns;
+}
+
+test("the leader and its followers spread a burst that is slow to apply over several turns", () => {
+  const trio = new Trio(1);
+  const turns = slowBurst(trio, 3 * maxStepEntries);
+  trio.advance(1000);
+  expect([...turns.values()]).toEqual(addresses.map(() => new Array(3).fill(maxStepEntries)));
+});
+
+test("a leader applies entries that commit together in one turn", () => {
+  const trio = new Trio(1);
+  const turns = slowBurst(trio, 3 * maxStepEntries);
+  const group = trio.leader().group("numbers");
+  group?.commitTogether(group.applied + 2, group.log.lastIndex - 1);
+  trio.advance(1000);
+  expect(turns.get(trio.leader())).toEqual([3 * maxStepEntries - 1, 1]);
+});
+
+test("a leader that transfers its leadership postpones no entry", () => {
+  const trio = new Trio(1);
+  const turns = slowBurst(trio, 3 * maxStepEntries);
+  const leader = trio.leader();
+  leader.group("numbers")?.transferLeadership(noMember);
+  trio.advance(1000);
+  expect(trio.leader() === leader).toBe(false);
+  expect(turns.get(leader)).toEqual([3 * maxStepEntries]);
 });
 
 test("restarted replicas apply their logs in slices, and offer no snapshot between them", () => {
