@@ -75,6 +75,12 @@ export class PatternSteps {
     return (bits & endBit) !== 0 && ((bits & (tokenBit | tailBit)) === 0 || (state & 1) === 1);
   }
 
+  /** Whether a `>` has matched, after which no byte changes the state. */
+  isInTail(state: number): boolean {
+    const bits = this.#nodes[(state >>> 1) * nodeWords + bitsWord] ?? 0;
+    return (bits & tailBit) !== 0 && (state & 1) === 1;
+  }
+
   /** The only byte that keeps the state alive, or `anyByte`, or `noByte`. */
   wanted(state: number): number {
     const nodes = this.#nodes;

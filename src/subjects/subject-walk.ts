@@ -70,8 +70,9 @@ export class SubjectBytes {
 
   add(page: Uint8Array, start: number, count: number): void {
     this.#reserve(this.length + count);
+    const { bytes, length } = this;
     for (let index = 0; index < count; index++) {
-      this.bytes[this.length + index] = page[start + index] ?? 0;
+      bytes[length + index] = page[start + index] ?? 0;
     }
     this.length += count;
   }
@@ -136,6 +137,8 @@ interface Level {
   /** The children at [position, end) remain. */
   position: number;
   end: number;
+  /** Only stored, so that the compiler keeps the reads of `#prefetch`. */
+  prefetched: number;
 }
 
 /** A depth-first walk with its own stack, because the depth of the tree grows with the length of the subjects. */
@@ -221,7 +224,7 @@ class Walk {
   #push(fork: number, from: number, to: number): void {
     const words = this.#arena.wordsOf(fork);
     const at = WordArena.offset(fork);
-    const level = this.#levels[this.#depth] ?? { fork, from, to, length: 0, position: 0, end: 0 };
+    const level = this.#levels[this.#depth] ?? { fork, from, to, length: 0, position: 0, end: 0, prefetched: 0 };
     this.#levels[this.#depth++] = level;
     level.fork = fork;
     level.from = from;
@@ -232,11 +235,23 @@ class Walk {
     if (wanted === anyByte) {
       level.position = 0;
       level.end = kindOf(words[at] ?? 0) === denseKind ? byteValues : countOf(words, at);
+      level.prefetched = this.#prefetch(words, childrenAt(words, at), level.end);
     } else {
       const offset = wanted < 0 ? -1 : childOffset(words, at, wanted);
       level.position = offset - childrenAt(words, at);
       level.end = offset < 0 ? level.position : level.position + 1;
     }
+  }
+
+  /** Reads the first word of each child. In a large tree each is a cache miss, and the CPU overlaps those of one short loop. */
+  #prefetch(words: Uint32Array, children: number, count: number): number {
+    const arena = this.#arena;
+    let heads = 0;
+    for (let at = children; at < children + count; at++) {
+      const child = words[at] ?? 0;
+      heads |= arena.wordsOf(child)[WordArena.offset(child)] ?? 0;
+    }
+    return heads;
   }
 
   /** Enters the fork's remaining children, until one of them is a fork too. Returns false if the walk has stopped. */
@@ -276,7 +291,8 @@ class Walk {
     let kept = to;
     for (let index = from; index < to; index++) {
       let state = this.#states[index] ?? deadState;
-      for (let offset = 0; offset < length && state !== deadState; offset++) {
+      const examined = this.#steps.isInTail(state) ? 0 : length;
+      for (let offset = 0; offset < examined && state !== deadState; offset++) {
         state = this.#steps.step(state, page[start + offset] ?? 0);
       }
       if (state !== deadState && kept < end) {

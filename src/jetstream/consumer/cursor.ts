@@ -213,7 +213,10 @@ export class Cursor {
     const { store } = this.#stream;
     const { filter } = this.#listener;
     const lasts = this.#lasts;
-    if (lasts !== null) {
+    if (lasts !== null && this.#areAllLast) {
+      const { firstSequence, lastSequence } = store.state;
+      lasts.addRange(Math.max(this.#next, firstSequence), Math.min(this.#resume, lastSequence));
+    } else if (lasts !== null) {
       yield* store.search.eachLast(filter, (last) => {
         if (last >= this.#next && last <= this.#resume) {
           lasts.add(last);
@@ -221,6 +224,13 @@ export class Cursor {
       });
     }
     return yield* store.search.count(filter, lasts === null ? this.#next : this.#resume + 1);
+  }
+
+  /** Whether every sequence of the stream has a message that matches and is alone on its subject. That saves a walk over the subjects. */
+  get #areAllLast(): boolean {
+    const { state, index } = this.#stream.store;
+    const count = state.lastSequence + 1 - state.firstSequence;
+    return state.subjects === count && index.countAtOnce(this.#listener.filter, 0) === count;
   }
 
   #cancelScans(): void {

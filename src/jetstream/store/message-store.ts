@@ -125,6 +125,8 @@ export interface StoreIndex {
   nextAbsent(from: number): number;
   /** Returns the number of messages from `first` to `last` inclusive. */
   countBetween(first: number, last: number): number;
+  /** The number of matching messages from a sequence on, or null if that needs a search. */
+  countAtOnce(filter: SubjectFilter, from: number): number | null;
   /** Returns the number of messages on a literal subject. */
   messagesOf(subject: TextBytes): number;
   /** Returns a copy of the deleted sequences between the first and the last. */
