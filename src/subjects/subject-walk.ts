@@ -224,7 +224,15 @@ class Walk {
   #push(fork: number, from: number, to: number): void {
     const words = this.#arena.wordsOf(fork);
     const at = WordArena.offset(fork);
-    const level = this.#levels[this.#depth] ?? { fork, from, to, length: 0, position: 0, end: 0, prefetched: 0 };
+    const level = this.#levels[this.#depth] ?? {
+      fork,
+      from,
+      to,
+      length: 0,
+      position: 0,
+      end: 0,
+      prefetched: 0,
+    };
     this.#levels[this.#depth++] = level;
     level.fork = fork;
     level.from = from;

@@ -84,6 +84,17 @@ test("last per subject: one message per subject with the pending count, then all
   expect(pendings(messages)).toEqual([4, 3, 2, 1, 0]);
 });
 
+test.each([
+  ["s.>", [1, 2, 3, 4]],
+  ["s.a.>", [1, 3, 4]],
+])("last per subject of %s, if each subject has one message", (filterSubject, expected) => {
+  const rig = new ConsumerRig({ deliverPolicy: "last_per_subject", filterSubject });
+  rig.store(1, "s.a.1").store(1, "s.b.1").store(1, "s.a.2").start();
+  rig.store(1, "s.a.1");
+  expect(rig.consumer.status().pending).toBe(expected.length);
+  expect(streams(fetched(rig, 9))).toEqual(expected);
+});
+
 test("last per subject on a stream that keeps one message per subject", () => {
   const rig = new ConsumerRig(
     { deliverPolicy: "last_per_subject", filterSubject: "s.>" },
