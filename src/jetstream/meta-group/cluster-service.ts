@@ -1,11 +1,9 @@
 // Runs the clustering of one server: it takes part in the meta group and keeps the replicas that the meta group assigns to it.
 // The streams themselves are behind the ReplicaHost interface.
 
-import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
-import { isChangesAt } from "../replica/changes-reader.ts";
 import { MetaGroup, type MetaGroupDeps } from "./meta-group.ts";
 import { PlacedReplicas, type ReplicaHost } from "./placed-replicas.ts";
 
@@ -47,7 +45,6 @@ export class ClusterService {
   constructor(deps: ClusterServiceDeps) {
     const { storage, directory, frames, host } = deps;
     this.#deps = deps;
-    entryBuffers.isGivenBack = isChangesAt;
     this.replicator = new Replicator({
       ...deps,
       directory: `${directory}/journal`,

@@ -25,7 +25,7 @@ import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { AnnouncedConsumers } from "./announced-consumers.ts";
-import { ChangesReader, isChanges } from "./changes-reader.ts";
+import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
 import {
   changesLevel,
   entryKind,
@@ -119,6 +119,8 @@ export class ReplicatedStream implements ReplicatedState {
 
   constructor(deps: ReplicatedStreamDeps) {
     this.#deps = deps;
+    // `release` gives back only these entries.
+    entryBuffers.isGivenBack = isChangesAt;
     let committer: LogCommitter | null = null;
     this.stream = deps.makeStream((target) => {
       committer = new LogCommitter(target, this.#log(), deps.createdNanos, deps.copyBytes);
