@@ -1,7 +1,7 @@
 // Remembers the pull requests that this server has forwarded to a stream's leader, so that it can end them if that leader fails.
 // It does not see their deliveries, so some of them are already complete. Clients tolerate a status for those.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import {
   PullRequestReader,
@@ -36,6 +36,8 @@ export class ForwardedPulls {
   #pulls: Map<string, Pull> = new Map();
   #pruneAt = minPrunedPulls;
   #sweeping: Gradual<void> | null = null;
+  /** True while `expireReachable` is looking for the requests to end. */
+  #isSorting = false;
 
   constructor(client: InternalClient) {
     this.#client = client;
@@ -58,16 +60,25 @@ export class ForwardedPulls {
     }
   }
 
-  /** Removes and returns the requests whose reply subjects have subscription interest now. */
-  takeReachable(): ForwardedPulls {
-    const taken = new ForwardedPulls(this.#client);
-    for (const [reply, pull] of this.#pulls) {
-      if (this.#client.hasInterest(reply)) {
-        this.#pulls.delete(reply);
-        taken.#pulls.set(reply, pull);
-      }
+  /** Like `expire`, but keeps the requests whose reply subjects have no subscription interest yet. */
+  expireReachable(nowMillis: number, deps: HoldingDeps, account: string): void {
+    if (!this.#isSorting) {
+      this.#run(this.#expireReachable(nowMillis, deps.clock), deps, account);
     }
-    return taken;
+  }
+
+  *#expireReachable(nowMillis: number, clock: HoldingDeps["clock"]): Gradual<void> {
+    const taken = new Map<string, Pull>();
+    const pulls = this.#pulls;
+    this.#isSorting = true;
+    yield* forEachInBatches(pulls, maxExpiredPerTurn, ([reply, pull]) => {
+      if (this.#client.hasInterest(reply)) {
+        pulls.delete(reply);
+        taken.set(reply, pull);
+      }
+    });
+    this.#isSorting = false;
+    yield* this.#expire(taken, nowMillis, clock, new Map());
   }
 
   /**
@@ -76,13 +87,17 @@ export class ForwardedPulls {
    */
   expire(
     nowMillis: number,
-    { clock, timers, clientOf }: HoldingDeps,
+    deps: HoldingDeps,
     account: string,
     unanswered: ReadonlyMap<string, string> = new Map(),
   ): void {
-    const steps = this.#expire(this.#pulls, nowMillis, clock, unanswered);
+    const steps = this.#expire(this.#pulls, nowMillis, deps.clock, unanswered);
     this.#pulls = new Map();
     this.#sweeping = null;
+    this.#run(steps, deps, account);
+  }
+
+  #run(steps: Gradual<void>, { timers, clientOf }: HoldingDeps, account: string): void {
     const step = (): void => {
       if (steps.next().done !== true) {
         // The account may be closed meanwhile.

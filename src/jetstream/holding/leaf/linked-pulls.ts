@@ -111,7 +111,7 @@ export class LinkedPulls implements Disposable {
     }
     const sinceMillis = clock.monotonicMillis();
     kept.timer ??= timers.every(graceMillis, () => {
-      kept.pulls.takeReachable().expire(sinceMillis, this.#deps, kept.account);
+      kept.pulls.expireReachable(sinceMillis, this.#deps, kept.account);
       if (clock.monotonicMillis() - sinceMillis >= maxReconnectMillis) {
         this.#drop(id);
       }

@@ -8,6 +8,14 @@ import type { HoldingDeps } from "../../../../src/jetstream/holding/holding-deps
 
 const body: Uint8Array = utf8Bytes('{"batch":10}');
 
+function depsOf(client: InternalClient, turns: (() => void)[]): HoldingDeps {
+  return {
+    clock: { monotonicMillis: () => 0 },
+    timers: { after: (_: number, turn: () => void) => turns.push(turn) },
+    clientOf: () => client,
+  } as unknown as HoldingDeps;
+}
+
 /** The first token of a reply subject says whether it has its `own` subscription, a `wildcard` or `none`. */
 function addAndExpire(replies: readonly string[]) {
   const ended: string[] = [];
@@ -28,11 +36,7 @@ function addAndExpire(replies: readonly string[]) {
   const pulls = new ForwardedPulls(client);
   const perAdd = replies.map((reply) => lookupsOf(() => pulls.add(reply, body, 0, body.length, 0)));
   const turns: (() => void)[] = [() => pulls.expire(0, deps, "A")];
-  const deps = {
-    clock: { monotonicMillis: () => 0 },
-    timers: { after: (_: number, turn: () => void) => turns.push(turn) },
-    clientOf: () => client,
-  } as unknown as HoldingDeps;
+  const deps = depsOf(client, turns);
   return { perAdd, perTurn: Array.from(turns, lookupsOf), ended };
 }
 
@@ -56,4 +60,30 @@ test("requests without interest and the older ones of a wildcard are forgotten w
 test("the oldest requests are forgotten beyond the limit", () => {
   const replies = repliesOf("own", 70_000);
   expect(addAndExpire(replies).ended).toEqual(replies.slice(-65_536));
+});
+
+test("reachable requests are found in steps, and the others are kept until they are reachable", () => {
+  const replies = repliesOf("own", 5000);
+  const ended: string[] = [];
+  let lookups = 0;
+  let unreachable = "own.0";
+  const client = {
+    hasListener: () => true,
+    hasInterest: (reply: string) => ++lookups > 0 && reply !== unreachable,
+    publish: (reply: string) => ended.push(reply),
+  } as unknown as InternalClient;
+  const pulls = new ForwardedPulls(client);
+  const turns: (() => void)[] = [() => pulls.expireReachable(0, deps, "A")];
+  const deps = depsOf(client, turns);
+  for (const reply of replies) {
+    pulls.add(reply, body, 0, body.length, 0);
+  }
+  for (const turn of turns) {
+    lookups = 0;
+    turn();
+    expect(lookups).toBeLessThanOrEqual(1024);
+  }
+  unreachable = "";
+  pulls.expireReachable(0, deps, "A");
+  expect(ended).toEqual([...replies.slice(1), "own.0"]);
 });
