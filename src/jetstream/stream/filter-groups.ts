@@ -202,6 +202,10 @@ export class FilterGroups {
     if (this.#patterns.isEmpty) {
       return this.#literals.get(subject) ?? noGroups;
     }
+    if (this.#byFilter.size > 2 * rememberedSubjects) {
+      // There are probably more subjects than the cache holds, and a miss costs more than the match.
+      return this.#match(subject);
+    }
     const known = this.#young.get(subject) ?? this.#remembered(subject);
     return known ?? this.#remember(subject, this.#match(subject));
   }
@@ -284,15 +288,10 @@ export class FilterGroups {
 
   /** Invalidates the subject cache after a group was added or removed. */
   #forget(): void {
-    this.#young = new Map();
-    this.#old = new Map();
-    let isUnfiltered = true;
-    for (const group of this.#byFilter.values()) {
-      isUnfiltered = group.filter.isAll;
-      if (!isUnfiltered) {
-        break;
-      }
-    }
+    this.#young.clear();
+    this.#old.clear();
+    const all = this.#byFilter.get("");
+    const isUnfiltered = this.#byFilter.size === (all === undefined ? 0 : 1);
     this.#unfiltered = isUnfiltered ? [...this.#byFilter.values()] : null;
     const few = this.#byFilter.size <= maxComparedPatterns ? [...this.#byFilter.values()] : null;
     const patterns = few?.reduce((sum, group) => sum + patternsOf(group).length, 0) ?? 0;
@@ -306,7 +305,7 @@ export class FilterGroups {
     if (found.length === 0) {
       return literal;
     }
-    return [...new Set(literal.concat(found))];
+    return literal.length + found.length === 1 ? found : [...new Set(literal.concat(found))];
   }
 
   #remembered(subject: string): readonly FilterGroup[] | undefined {
