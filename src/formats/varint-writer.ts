@@ -90,6 +90,13 @@ export class VarintWriter {
     this.#length++;
   }
 
+  /** Writes the bytes without their length. */
+  append(bytes: Uint8Array): void {
+    this.reserve(bytes.length);
+    this.#bytes.set(bytes, this.#length);
+    this.#length += bytes.length;
+  }
+
   /** Writes `length` bytes that alternate between two values. */
   repeat(even: number, odd: number, length: number): void {
     this.reserve(length);

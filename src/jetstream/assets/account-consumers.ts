@@ -15,7 +15,6 @@ import type {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
-import type { Pending } from "../consumer/ack/pending.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import {
   checkChangedOnWorkQueue,
@@ -48,6 +47,7 @@ import {
   type OpenConsumerStore,
 } from "../consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
+import type { CopiedPending } from "../consumer/state/removals.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
@@ -182,7 +182,7 @@ export class AccountConsumers implements ConsumerChanges {
   adopt(
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
-    pending?: Pending,
+    pending?: CopiedPending,
   ): Consumer {
     const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
     const state = isMisplaced ? this.#takeFromDisk({ name, config, createdNanos }) : snapshot;
@@ -447,7 +447,7 @@ export class AccountConsumers implements ConsumerChanges {
     createdNanos: bigint,
     snapshot: Uint8Array | null,
     isAdopted = false,
-    pending?: Pending,
+    pending?: CopiedPending,
   ): Consumer {
     const { accountDeps, location, stream } = this.#deps;
     const consumer = new Consumer({

@@ -8,20 +8,21 @@ import type { TurnWork } from "../../base/turn-work.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
-import { Pending } from "../consumer/ack/pending.ts";
+import { Pending, stepPending } from "../consumer/ack/pending.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { type ConsumerStatus, storedStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
-import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
-import { copyPending, type StateClock, stepPending } from "../consumer/state/consumer-state.ts";
-import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
+import type { ConsumerLedger, LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
+import { copyPending, type StateClock } from "../consumer/state/consumer-state.ts";
+import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
+import { areAllStored } from "../consumer/state/removals.ts";
 import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
-/** A new leader starts this many consumers however long that takes, so most streams serve at once. */
+/** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
 const startBatchSize = 32;
 /** The time per turn for further ones. It exceeds a turn's usual budget, because the stream's clients wait and retry meanwhile. */
 const startSliceMillis = 10;
@@ -111,10 +112,12 @@ export class LeaderConsumers implements ConsumerHost {
     this.#leadership = { log, consumers };
     const { longWork } = this.#deps;
     const waiting = takeOverAll({ log, consumers }, replica);
+    const firstBatch = replica.consumers.values().take(startBatchSize);
+    let untimed = firstBatch.some(({ ledger }) => isLarge(ledger)) ? 0 : startBatchSize;
     const startSome = replica.stream.guarded(() => {
       const until = replica.clock.now + startSliceMillis;
-      for (let count = 0; consumers.closedError === null; count++) {
-        if (this.#stopping > 0 || (count >= startBatchSize && replica.clock.now >= until)) {
+      for (; consumers.closedError === null; untimed--) {
+        if (this.#stopping > 0 || (untimed <= 0 && replica.clock.now >= until)) {
           return true;
         }
         if (waiting.next().done === true) {
@@ -144,24 +147,49 @@ export class LeaderConsumers implements ConsumerHost {
 /** Each step starts a consumer, or copies some of the pending messages of one that has many. */
 function* takeOverAll(
   { log, consumers }: Leadership,
-  { consumers: replicas, clock }: StreamReplica,
+  { consumers: replicas, clock, stream, hasSentAhead }: StreamReplica,
 ): Gradual<void> {
   for (const replica of replicas.values()) {
     const { name, config, createdNanos, ledger } = replica;
-    const pending = ledger.pending.size > stepPending ? new Pending() : undefined;
+    const pending = isLarge(ledger) ? new Pending() : undefined;
     if (pending !== undefined) {
       yield* copyPending(ledger.pending, pending, clock.now);
     }
+    const copied = pending && { pending, areStored: yield* areAllStored(pending, stream.store) };
     // An announced consumer may have been started and logged between two steps.
     if (config !== null && consumers.find(name) === null) {
-      log.isTakingOver = true;
+      log.takenOver = hasSentAhead ? "diverged" : ledger;
       consumers
-        .adopt({ name, config, createdNanos }, replica.snapshot(pending === undefined), pending)
+        .adopt({ name, config, createdNanos }, replica.snapshot(pending === undefined), copied)
         .inherit(replica.activity, replica.movedMillis);
-      log.isTakingOver = false;
+      log.takenOver = null;
     }
     yield;
   }
+}
+
+/**
+ * A new leader logs each consumer's state again, because starting may have dropped removed messages from it. That would stall all
+ * replicas if the state is large, so such a state is logged only if it has changed or a replica may differ.
+ */
+function loggedPartOf(started: ConsumerLedger, logged: LeadershipLog["takenOver"]): LoggedPart {
+  if (logged === null) {
+    return "nothing";
+  }
+  const isKept =
+    logged !== "diverged" && isLarge(started) && summaryOf(started) === summaryOf(logged);
+  return isKept ? "everything" : "configuration";
+}
+
+function isLarge({ pending }: ConsumerLedger): boolean {
+  return pending.size > stepPending;
+}
+
+function summaryOf(ledger: ConsumerLedger): string {
+  const { pending, exceeded, order } = ledger;
+  const sizes = [pending.size, exceeded.size, order?.heldBack.size, order?.blocked.size];
+  const delivered = [ledger.deliveredConsumer, ledger.deliveredStream, ledger.nextInStream];
+  return [sizes, delivered, ledger.floorConsumer, ledger.floorStream].join();
 }
 
 /** Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated. */
@@ -213,8 +241,8 @@ export class FollowerConsumer implements ApiConsumer {
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
-  /** The consumer that begins next is already in the log. */
-  isTakingOver = false;
+  /** The logged state of the consumer that begins next, unless that one is new or its replicas may differ. */
+  takenOver: ConsumerLedger | "diverged" | null = null;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
   readonly #announced: AnnouncedConsumers;
@@ -238,7 +266,7 @@ class LeadershipLog implements ConsumerLog {
 
   began(consumer: LoggedConsumer): LedgerRecorder {
     assert(this.#log !== null, "a consumer cannot start after leadership has ended");
-    return this.#log.began(consumer, this.isTakingOver);
+    return this.#log.began(consumer, loggedPartOf(consumer.ledger, this.takenOver));
   }
 
   moved(consumer: LoggedConsumer): void {

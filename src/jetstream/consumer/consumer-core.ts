@@ -105,6 +105,10 @@ export class ConsumerCore implements RemovalObserver {
     this.deps.events.onFailed(reason);
   }
 
+  inSteps(step: () => boolean): void {
+    this.deps.turns.add(this.deps.stream.guarded(step));
+  }
+
   writeLater(action: () => void): void {
     this.deps.turns.addLater(this.deps.stream.guarded(action));
   }

@@ -10,7 +10,6 @@ import type { StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
-import type { Pending } from "./ack/pending.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
@@ -31,7 +30,12 @@ import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 import type { ConsumerActivity } from "./state/consumer-state.ts";
-import { applyMissedRemovals, applyPurge, applyRemoval } from "./state/removals.ts";
+import {
+  applyMissedRemovals,
+  applyPurge,
+  applyRemoval,
+  type CopiedPending,
+} from "./state/removals.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
@@ -119,15 +123,15 @@ export class Consumer implements StreamListener, CoreOwner {
   // --- lifecycle
 
   /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
-  start(pending?: Pending): void {
+  start(copied?: CopiedPending): void {
     const core = this.#core;
-    if (pending !== undefined) {
-      core.ledger.pending.adopt(pending);
+    if (copied !== undefined) {
+      core.ledger.pending.adopt(copied.pending);
     }
     const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);
-    this.#choosePosition();
+    this.#choosePosition(copied?.areStored === true);
     core.stateStore.started();
     this.#applySettings();
     const unordered = checkKeyOrder(core.config);
@@ -563,7 +567,7 @@ export class Consumer implements StreamListener, CoreOwner {
 
   // --- start position and filter changes
 
-  #choosePosition(): void {
+  #choosePosition(arePendingStored: boolean): void {
     const core = this.#core;
     const { ledger, cursor, config } = core;
     const { store } = this.#deps.stream;
@@ -588,7 +592,7 @@ export class Consumer implements StreamListener, CoreOwner {
         ledger.cutTo(lastSequence);
         core.stateStore.moved();
       }
-      applyMissedRemovals(ledger, store);
+      applyMissedRemovals(ledger, store, arePendingStored);
       cursor.moveTo(ledger.nextInStream, this.#recovered);
     }
     if (config.replay === "original") {

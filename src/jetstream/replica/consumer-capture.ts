@@ -1,14 +1,27 @@
-// Encodes a replica's consumers as they were at one log index, over several turns. A consumer that is about to change is encoded first.
+// Encodes a replica's consumers as they were at one log index, over several turns. A consumer that is about to change is encoded first,
+// or frozen if it has many pending messages.
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import type { VarintWriter } from "../../formats/varint-writer.ts";
-import { type StateClock, writeSnapshot } from "../consumer/state/consumer-state.ts";
+import { stepPending } from "../consumer/ack/pending.ts";
+import {
+  SnapshotEncoder,
+  type StateClock,
+  writeSnapshot,
+} from "../consumer/state/consumer-state.ts";
 import { beginConsumerEntry } from "./consumer-recorder.ts";
 import type { ChangeWatcher, ConsumerReplica } from "./consumer-replica.ts";
 import { consumerChange } from "./entry-layout.ts";
 
 /** The consumers that one step encodes. */
 const stepConsumers = 256;
+
+const noBytes: Uint8Array = new Uint8Array(0);
+
+interface LargeConsumer {
+  readonly name: string;
+  readonly encoder: SnapshotEncoder;
+}
 
 export class ConsumerCapture implements ChangeWatcher, Disposable {
   /** Gets the entries that recreate the consumers, each as a range. */
@@ -17,6 +30,8 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
   readonly #clock: StateClock;
   readonly #unwritten: Set<ConsumerReplica>;
   readonly #order: Iterator<ConsumerReplica, undefined>;
+  /** The consumers whose configuration is written, but not yet their state. */
+  readonly #large: LargeConsumer[] = [];
 
   constructor(
     consumers: Iterable<ConsumerReplica>,
@@ -33,18 +48,31 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
 
   /** Returns whether consumers remain. */
   step(): boolean {
-    for (let left = stepConsumers; left > 0; left--) {
+    const large = this.#large.at(-1);
+    if (large !== undefined) {
+      const snapshot = large.encoder.step();
+      if (snapshot !== null) {
+        this.#large.pop();
+        this.#writeState(large.name, (writer) => writer.append(snapshot));
+      }
+      return true;
+    }
+    for (let left = stepConsumers, pending = 0; left > 0 && pending <= stepPending; left--) {
       const { value } = this.#order.next();
       if (value === undefined) {
         this[Symbol.dispose]();
         return false;
       }
+      pending += value.ledger.pending.size;
       this.beforeChange(value);
     }
     return true;
   }
 
-  /** Takes the entries out of the writer, and steps as needed. Unlike a generator, it also ends the capture if it was never read. */
+  /**
+   * Takes the entries out of the writer, and steps as needed. A step without output yields an empty array, at which the caller may
+   * pause. Unlike a generator, it also ends the capture if it was never read.
+   */
   [Symbol.iterator](): Iterator<Uint8Array, undefined> {
     const entries = this.#entries();
     return {
@@ -60,6 +88,9 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
     while (this.step() || this.#writer.length > 0) {
       const reader = new VarintReader(this.#writer.bytes);
       this.#writer.trim(0);
+      if (reader.isAtEnd) {
+        yield noBytes;
+      }
       while (!reader.isAtEnd) {
         yield reader.range();
       }
@@ -67,20 +98,32 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
   }
 
   beforeChange(consumer: ConsumerReplica): void {
-    const writer = this.#writer;
     const { name, configEntry, ledger, resume } = consumer;
-    if (this.#unwritten.delete(consumer) && configEntry !== null) {
-      writer.range(configEntry, 0, configEntry.length);
-      const entry = writer.beginRange();
-      beginConsumerEntry(writer, name, consumerChange.moved);
-      const snapshot = writer.beginRange();
-      writeSnapshot(writer, ledger, this.#clock, resume);
-      writer.endRange(snapshot);
-      writer.endRange(entry);
+    if (!this.#unwritten.delete(consumer) || configEntry === null) {
+      return;
+    }
+    this.#writer.range(configEntry, 0, configEntry.length);
+    if (ledger.pending.size > stepPending) {
+      this.#large.push({ name, encoder: new SnapshotEncoder(ledger, this.#clock, resume) });
+    } else {
+      this.#writeState(name, (writer) => writeSnapshot(writer, ledger, this.#clock, resume));
     }
   }
 
+  #writeState(name: string, write: (writer: VarintWriter) => void): void {
+    const writer = this.#writer;
+    const entry = writer.beginRange();
+    beginConsumerEntry(writer, name, consumerChange.moved);
+    const snapshot = writer.beginRange();
+    write(writer);
+    writer.endRange(snapshot);
+    writer.endRange(entry);
+  }
+
   [Symbol.dispose](): void {
+    for (const { encoder } of this.#large.splice(0)) {
+      encoder[Symbol.dispose]();
+    }
     this.#unwritten.clear();
     this.#watchers.delete(this);
   }

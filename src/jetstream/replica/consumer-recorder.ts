@@ -5,7 +5,7 @@ import { VarintWriter } from "../../formats/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 import { ChangeWriter, snapshotOf } from "../consumer/state/consumer-state.ts";
-import type { ConsumerLog, LoggedConsumer } from "../consumer/state/consumer-store.ts";
+import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
 import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 
@@ -40,7 +40,7 @@ export class ConsumerRecorder implements ConsumerLog {
     return this.#changes.has(name);
   }
 
-  began(consumer: LoggedConsumer, isLogged = false): LedgerRecorder {
+  began(consumer: LoggedConsumer, logged: LoggedPart = "nothing"): LedgerRecorder {
     const { clock } = consumer;
     const changes = new ChangeWriter(
       consumer.ledger,
@@ -58,11 +58,12 @@ export class ConsumerRecorder implements ConsumerLog {
     const { name } = consumer;
     changes.onFirstChange = (): void => void this.#changed.add(name);
     this.#changes.set(name, changes);
-    if (!isLogged) {
+    if (logged === "nothing") {
       this.configured(consumer);
     }
-    // A new leader logs the state too: a snapshot that it sent while replaying its log was ahead of the snapshot's index.
-    this.moved(consumer);
+    if (logged !== "everything") {
+      this.moved(consumer);
+    }
     return changes;
   }
 

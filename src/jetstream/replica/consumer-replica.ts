@@ -1,6 +1,7 @@
 // Holds a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
 // as a running consumer is.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { Pending } from "../consumer/ack/pending.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -10,6 +11,7 @@ import {
   type ConsumerActivity,
   Replay,
   readSnapshot,
+  readSnapshotInSteps,
   type StateClock,
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
@@ -103,14 +105,7 @@ export class ConsumerReplica implements StreamListener {
           // A new leader logs about the same pending messages again. After a reset, the arrays are freed instead.
           ledger.pending.reuse(this.ledger.pending);
         }
-        const resume = readSnapshot(ledger, bytes, this.#clock);
-        this.#noteActivity(this.ledger, ledger);
-        this.ledger = ledger;
-        this.#replay = null;
-        this.movedMillis = this.#clock.now;
-        this.resume = resume ?? 0;
-        dropMissingHeldBack(ledger, this.#stream.store);
-        return resume !== null;
+        return this.#replaceLedger(ledger, readSnapshot(ledger, bytes, this.#clock));
       }
       case consumerChange.ledger: {
         const { ledger } = this;
@@ -124,6 +119,24 @@ export class ConsumerReplica implements StreamListener {
       default:
         return false;
     }
+  }
+
+  /** Applies a `moved` change in steps. The former state stays in place until the last one. */
+  *load(snapshot: Uint8Array): Gradual<boolean> {
+    const ledger = new ConsumerLedger();
+    const resume = yield* readSnapshotInSteps(ledger, snapshot, this.#clock);
+    this.#beforeChange();
+    return this.#replaceLedger(ledger, resume);
+  }
+
+  #replaceLedger(ledger: ConsumerLedger, resume: number | null): boolean {
+    this.#noteActivity(this.ledger, ledger);
+    this.ledger = ledger;
+    this.#replay = null;
+    this.movedMillis = this.#clock.now;
+    this.resume = resume ?? 0;
+    dropMissingHeldBack(ledger, this.#stream.store);
+    return resume !== null;
   }
 
   stop(): void {

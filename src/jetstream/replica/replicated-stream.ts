@@ -15,6 +15,7 @@ import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {
   CommittedEntry,
   ReplicatedState,
+  SnapshotPoint,
   SnapshotSource,
   SnapshotTarget,
 } from "../../replication/replicated-state.ts";
@@ -95,7 +96,10 @@ export class ReplicatedStream implements ReplicatedState {
   /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
   #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
-  /** The log index of the consumers that were loaded at the start. They must not be saved under a lower one. */
+  /**
+   * The log index of the consumers that were loaded at the start. Until the log is replayed up to it, they match no index: some are
+   * ahead, and deleted ones may exist again. They must not be saved meanwhile.
+   */
   #recoveredIndex = 0;
   /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
   #stored = 0;
@@ -297,6 +301,8 @@ export class ReplicatedStream implements ReplicatedState {
 
   lead(_term: number): void {
     this.#installing.complete();
+    // Entries that a leader lacks are permanently lost, so there is nothing more to replay.
+    this.#recoveredIndex = 0;
     this.#isLeading = true;
     this.#isStarting = true;
     const lease = this.group?.lease ?? null;
@@ -366,8 +372,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   makeDurable(): void {
-    const isReplaying = this.#applied < this.#recoveredIndex && this.group?.isBetweenSlices;
-    if (!isReplaying && !this.#isSaving && this.#bytesUntilSave <= 0) {
+    if (this.#applied >= this.#recoveredIndex && !this.#isSaving && this.#bytesUntilSave <= 0) {
       this.#save(() => undefined);
     }
   }
@@ -398,6 +403,8 @@ export class ReplicatedStream implements ReplicatedState {
       };
       if (this.#file === null) {
         finish(null);
+      } else if (this.#applied < this.#recoveredIndex) {
+        finish("the log is being replayed");
       } else {
         this.#installing.complete();
         this.#encoding.run(this.#content(), (content) => {
@@ -484,7 +491,9 @@ export class ReplicatedStream implements ReplicatedState {
     return this.#hasLostIds ? 0 : awaited > 0 ? awaited - 1 : state.lastSequence;
   }
 
-  openSnapshot(position: number): SnapshotSource {
+  openSnapshot(position: number, { index }: SnapshotPoint): SnapshotSource {
+    // The snapshot cannot wait for the replay, which may need the receiver for a quorum.
+    this.replica.hasSentAhead ||= index < this.#recoveredIndex;
     this.#installing.complete();
     const consumers = this.replica.captureConsumers();
     return this.#erased.prependTo(new StreamSnapshot(this.stream, consumers, position));
@@ -522,6 +531,7 @@ export class ReplicatedStream implements ReplicatedState {
         this.#installing.run(replica.take(last, index), (isTaken) => {
           if (isTaken === true) {
             this.#applied = index;
+            this.#recoveredIndex = 0;
             this.#hasLostIds = false;
             this.#deps.onConfigured?.();
             this.#save(onDone);

@@ -16,11 +16,15 @@ import { originEntries } from "./entry-writer.ts";
 
 /** The entries that one step of `take` applies. */
 const takeBatchSize = 32;
+/** A larger consumer state takes steps of its own. */
+const maxBatchedBytes = 4096;
 
 export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
+  /** A snapshot from this replica had consumers that were ahead of its index, so the receiver applies some changes twice. */
+  hasSentAhead = false;
   /** The consumers that the entry being applied has changed. */
   readonly #changed: ConsumerReplica[] = [];
   readonly #reader: ChangesReader = new ChangesReader();
@@ -72,7 +76,9 @@ export class StreamReplica {
 
   /** Entries that recreate this replica's state other than its messages. The consumers come last. */
   entries(): readonly Uint8Array[] {
-    return [...originEntries(this.stream), ...this.captureConsumers()];
+    return [...originEntries(this.stream), ...this.captureConsumers()].filter(
+      ({ length }) => length > 0,
+    );
   }
 
   captureConsumers(writer: VarintWriter = new VarintWriter()): ConsumerCapture {
@@ -136,7 +142,7 @@ export class StreamReplica {
       }
       const known = deleted.get(entry.name)?.configEntry;
       deleted.delete(entry.name);
-      if (!((known && equalBytes(known, bytes)) || this.#change(index, entry))) {
+      if (!((known && equalBytes(known, bytes)) || (yield* this.#changeInSteps(index, entry)))) {
         return false;
       }
       if (at % takeBatchSize === takeBatchSize - 1) {
@@ -148,6 +154,17 @@ export class StreamReplica {
       this.consumers.delete(name);
     });
     return true;
+  }
+
+  *#changeInSteps(index: number, entry: ConsumerEntry): Gradual<boolean> {
+    const isLarge = entry.change === consumerChange.moved && entry.bytes.length > maxBatchedBytes;
+    const consumer = isLarge ? this.consumers.get(entry.name) : undefined;
+    if (consumer === undefined) {
+      return this.#change(index, entry);
+    }
+    yield;
+    consumer.index = index;
+    return yield* consumer.load(entry.bytes);
   }
 
   #change(index: number, { name, change, bytes }: ConsumerEntry): boolean {

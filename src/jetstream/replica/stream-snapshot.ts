@@ -25,6 +25,8 @@ import { runAt } from "./range-inventory.ts";
 /** A piece ends after the message that reaches this size or count. Publishers wait while a piece is built or applied. */
 const maxPieceBytes = 256 * 1024;
 const maxPieceMessages = 500;
+/** A piece also ends after this many steps of encoding a large consumer, even if it is empty. */
+const maxPieceSteps = 4;
 const maxRecordIds = 4096;
 
 export class StreamSnapshot implements SnapshotSource {
@@ -111,7 +113,9 @@ export class StreamSnapshot implements SnapshotSource {
     if (!this.#hasMore && this.#piece.length < maxPieceBytes) {
       this.#add(this.#tail);
       this.#tail = [];
-      this.#addConsumers();
+      if (this.#addConsumers()) {
+        return this.#piece.bytes.slice();
+      }
     }
     return this.#piece.length === 0 ? null : this.#piece.bytes.slice();
   }
@@ -140,14 +144,20 @@ export class StreamSnapshot implements SnapshotSource {
     }
   }
 
-  #addConsumers(): void {
-    while (this.#piece.length < maxPieceBytes) {
+  /** Returns whether consumers may remain. */
+  #addConsumers(): boolean {
+    for (let steps = 0; this.#piece.length < maxPieceBytes && steps < maxPieceSteps; ) {
       const { value } = this.#consumers.next();
       if (value === undefined) {
-        return;
+        return false;
       }
-      this.#add([value]);
+      if (value.length === 0) {
+        steps++;
+      } else {
+        this.#add([value]);
+      }
     }
+    return true;
   }
 
   #add(entries: readonly Uint8Array[]): void {

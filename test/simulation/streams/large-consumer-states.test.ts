@@ -1,7 +1,7 @@
 // Consumer states that take several turns to save, send, install or take over stay exact.
 
 import { expect, test } from "bun:test";
-import { stepPending } from "../../../src/jetstream/consumer/state/consumer-state.ts";
+import { stepPending } from "../../../src/jetstream/consumer/ack/pending.ts";
 import { LargeStream } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";

@@ -6,7 +6,7 @@ import { routes } from "../../../src/jetstream/api/api-routes.ts";
 import { keepNothing, tierOptions } from "../tier/tier-world.ts";
 import { LargeStream, routeRequests, streamRequests } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
-import { succeeded } from "./stored-files.ts";
+import { lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { VisitMeter } from "./visit-meter.ts";
 
@@ -254,3 +254,39 @@ test.each([1, 3])(
   },
   300_000,
 );
+
+test("many pending messages are saved, sent in a snapshot, recovered and taken over in steps", async () => {
+  const [count, batch] = [30_000, 1000];
+  const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3 });
+  const { cluster } = stream;
+  using meter = new VisitMeter(cluster.simulation.time);
+  // Alternating subjects leave no consecutive sequences, which would be encoded together.
+  const subjects = Array.from({ length: 2 * batch }, (_, at) => `s.${at % 2}`);
+  await cluster.play(async () => {
+    await stream.fill();
+    await stream.consumer("C", { filter_subject: "s.0", max_ack_pending: -1, ack_wait: 3600e9 });
+    for (let first = 0; first < count; first += batch) {
+      cluster.client(0).publishAll(subjects, "x");
+      await stream.fetch("C", batch);
+    }
+    meter.reset();
+    await cluster.pause(30_000);
+    for (const [at, how] of [
+      [1, "wipe"],
+      [2, "kill"],
+    ] as const) {
+      await cluster.ask(0, `$JS.ACK.S.C.1.${2 * at - 1}.${at}.0.0`, "", () => true);
+      cluster[how](at);
+      cluster.start(at);
+      await cluster.pause(30_000);
+      await lead(cluster, at, "S");
+      expect(await stream.api("CONSUMER.INFO.S.C")).toMatchObject({
+        num_ack_pending: count - at,
+        delivered: { consumer_seq: count },
+        ack_floor: { consumer_seq: at },
+      });
+    }
+    // The slices of a takeover are longer than others.
+    expect(meter.longest, meter.where).toBeLessThan(2 * maxVisits);
+  });
+}, 300_000);

@@ -1,6 +1,7 @@
 // Counts the records and subject tree nodes that each callback of a simulation visits. Every visit takes simulated time, so that the
 // servers' turn budgets work as on a real machine.
 
+import { Pending } from "../../../src/jetstream/consumer/ack/pending.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import { ConsumerCapture } from "../../../src/jetstream/replica/consumer-capture.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
@@ -18,6 +19,7 @@ const millisPerVisit = 0.001;
 const visits: readonly (readonly [object, readonly string[], number?])[] = [
   [Consumer.prototype, ["start", "stop", "expirePulls"], 40],
   [ConsumerCapture.prototype, ["beforeChange"], 10],
+  [Pending.prototype, ["add", "after", "firstFrom"]],
   [FilterGroups.prototype, ["add"], 40],
   [FileStore.prototype, ["describePresent", "read", "backLink"]],
   [RecordPass.prototype, ["describe"]],

@@ -17,6 +17,9 @@ const noDoubles: Float64Array = new Float64Array(0);
 const noWords: Uint32Array = new Uint32Array(0);
 const noBytes: Uint8Array = new Uint8Array(0);
 
+/** The pending messages that one step of a long job handles. */
+export const stepPending = 4096;
+
 /**
  * Entries are identified by their index, which is valid until the next add(). Sequences ascend. Removed entries remain as holes
  * until the space is needed.
@@ -35,6 +38,8 @@ export class Pending {
   #end = 0;
   #size = 0;
   #redelivered = 0;
+  /** The results of `freeze` that may still share arrays with this table. */
+  #frozen: Set<Pending> | null = null;
 
   get size(): number {
     return this.#size;
@@ -75,6 +80,11 @@ export class Pending {
 
   /** An empty table takes the arrays of another, which must not be used afterwards. The first writes to new large arrays are slow. */
   reuse(other: Pending): void {
+    other.#unshare();
+    this.#share(other);
+  }
+
+  #share(other: Pending): void {
     this.#sequences = other.#sequences;
     this.#consumerSequences = other.#consumerSequences;
     this.#times = other.#times;
@@ -85,11 +95,47 @@ export class Pending {
 
   /** Like `reuse`, but keeps the other table's entries. */
   adopt(other: Pending): void {
-    this.reuse(other);
+    this.#share(other);
     this.#head = other.#head;
     this.#end = other.#end;
     this.#size = other.#size;
     this.#redelivered = other.#redelivered;
+  }
+
+  /**
+   * Returns a read-only table with the current entries. It shares their arrays until this table overwrites an entry, which adding at
+   * the end and removing do not. Pass it to `release` afterwards.
+   */
+  freeze(): Pending {
+    const frozen = new Pending();
+    frozen.adopt(this);
+    frozen.#flags = this.#flags.slice(0, this.#end);
+    this.#frozen ??= new Set();
+    this.#frozen.add(frozen);
+    return frozen;
+  }
+
+  release(frozen: Pending): void {
+    if (this.#frozen?.delete(frozen) && this.#frozen.size === 0) {
+      this.#frozen = null;
+    }
+  }
+
+  /** Gives the frozen tables their own times and delivery counts, and also their own sequences if entries are about to move. */
+  #unshare(includesSequences = true): void {
+    if (this.#frozen === null) {
+      return;
+    }
+    for (const frozen of this.#frozen) {
+      if (frozen.#times === this.#times) {
+        frozen.#times = this.#times.slice(0, frozen.#end);
+        frozen.#deliveries = this.#deliveries.slice(0, frozen.#end);
+      }
+      if (includesSequences && frozen.#sequences === this.#sequences) {
+        frozen.#sequences = this.#sequences.slice(0, frozen.#end);
+        frozen.#consumerSequences = this.#consumerSequences.slice(0, frozen.#end);
+      }
+    }
   }
 
   /** Makes space for this many more entries at once. */
@@ -137,8 +183,8 @@ export class Pending {
     );
   }
 
-  /** The number of entries directly after this one that continue both of its sequences, with the same time and deliveries. */
-  rangeAfter(index: number): number {
+  /** The number of entries directly after this one that continue both of its sequences, with the same time and deliveries, up to `max`. */
+  rangeAfter(index: number, max: number): number {
     const sequences = this.#sequences;
     const consumerSequences = this.#consumerSequences;
     const times = this.#times;
@@ -148,7 +194,7 @@ export class Pending {
     const consumerSequence = (consumerSequences[index] ?? 0) - index;
     const time = times[index];
     const count = deliveries[index];
-    const end = this.#end;
+    const end = Math.min(this.#end, index + 1 + max);
     let next = index + 1;
     while (
       next < end &&
@@ -212,6 +258,7 @@ export class Pending {
     if (this.#sequences.length > keptCapacity) {
       this.#resize(0);
     }
+    this.#unshare();
   }
 
   sequence(index: number): number {
@@ -227,6 +274,7 @@ export class Pending {
   }
 
   setTime(index: number, time: number): void {
+    this.#unshare(false);
     this.#times[index] = time;
   }
 
@@ -236,6 +284,7 @@ export class Pending {
 
   /** Increments the delivery count and returns the new value. */
   addDelivery(index: number): number {
+    this.#unshare(false);
     const deliveries = (this.#deliveries[index] ?? 0) + 1;
     this.#deliveries[index] = deliveries;
     if (deliveries === 2) {
@@ -306,6 +355,7 @@ export class Pending {
    * must be space at the end.
    */
   #openHole(sequence: number): number {
+    this.#unshare();
     const flags = this.#flags;
     const index = this.#lowerBound(sequence);
     for (let below = index - 1, above = index; ; below--, above++) {
@@ -346,6 +396,7 @@ export class Pending {
     if (this.#size === this.#end) {
       return;
     }
+    this.#unshare();
     let to = 0;
     for (let from = this.#head; from < this.#end; from++) {
       if (((this.#flags[from] ?? 0) & isRemoved) !== 0) {
@@ -367,7 +418,9 @@ export class Pending {
 
   #resize(capacity: number): void {
     const resized = <T extends Column>(from: T, to: T): T => {
-      to.set(from.subarray(0, this.#end));
+      if (this.#end > 0) {
+        to.set(from.subarray(0, this.#end));
+      }
       return to;
     };
     this.#sequences = resized(this.#sequences, new Float64Array(capacity));

@@ -5,7 +5,7 @@
 // track them. Only redelivered or postponed messages are kept in the heap.
 
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
-import type { Pending } from "./pending.ts";
+import { type Pending, stepPending } from "./pending.ts";
 
 /** Added to every ack wait, so that a message acknowledged at the last moment is not redelivered. */
 const graceMillis = 1;
@@ -27,6 +27,8 @@ export class Redelivery {
   #backoffMillis: readonly number[] = [];
   /** Below this sequence, no message is still in its first ack wait. */
   #cursor = 0;
+  /** While the heap is being rebuilt, the first sequence that it may lack. */
+  #rebuildsFrom: number | null = null;
 
   constructor(pending: Pending) {
     this.#pending = pending;
@@ -69,6 +71,9 @@ export class Redelivery {
     if (this.#waitMillis === 0) {
       return Number.POSITIVE_INFINITY;
     }
+    if (this.#rebuildsFrom !== null) {
+      return 0;
+    }
     const index = this.#firstWaiting();
     const due =
       index === -1 ? Number.POSITIVE_INFINITY : this.#pending.time(index) + this.waitAfter(1);
@@ -79,7 +84,8 @@ export class Redelivery {
    * Returns up to `max` sequences whose ack wait has expired, in ascending order. They stop being timed but are not queued yet.
    */
   takeDue(now: number, max: number): Float64Array {
-    if (this.#waitMillis === 0) {
+    this.#continueRebuild();
+    if (this.#waitMillis === 0 || this.#rebuildsFrom !== null) {
       return new Float64Array(0);
     }
     const due: number[] = [];
@@ -122,17 +128,37 @@ export class Redelivery {
     this.#queue.clear();
     this.#heap = null;
     this.#cursor = 0;
+    this.#rebuildsFrom = null;
   }
 
-  /** Rebuilds the heap and resets the cursor from the pending messages. */
+  /** Rebuilds the heap and resets the cursor. With many pending messages, `takeDue` continues that and is due until it has ended. */
   rebuild(): void {
-    const pending = this.#pending;
     this.#heap = null;
     this.#cursor = 0;
-    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
-      if (pending.hasOwnDue(index) && !this.#queue.has(index)) {
+    this.#rebuildsFrom = 0;
+    this.#continueRebuild();
+  }
+
+  #continueRebuild(): void {
+    const from = this.#rebuildsFrom;
+    if (from === null) {
+      return;
+    }
+    const pending = this.#pending;
+    let index = pending.firstFrom(from);
+    let isAtCursor = this.#cursor === from;
+    for (let left = stepPending; index !== -1 && left > 0; left--) {
+      const hasOwnDue = pending.hasOwnDue(index);
+      // A queued message needs its entry too, because `waitFrom` relies on it.
+      if (hasOwnDue) {
         this.#addToHeap(pending.sequence(index), this.dueTime(index));
       }
+      isAtCursor &&= hasOwnDue;
+      index = pending.after(index);
+    }
+    this.#rebuildsFrom = index === -1 ? null : pending.sequence(index);
+    if (isAtCursor) {
+      this.#cursor = this.#rebuildsFrom ?? from;
     }
   }
 

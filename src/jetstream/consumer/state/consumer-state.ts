@@ -9,11 +9,11 @@
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
-import type { Gradual } from "../../../base/gradual.ts";
+import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
-import type { Pending } from "../ack/pending.ts";
+import { type Pending, stepPending } from "../ack/pending.ts";
 import type { ConsumerLedger, LedgerRecorder, OrderChange } from "./consumer-ledger.ts";
 import { OrderState } from "./order-state.ts";
 
@@ -311,15 +311,58 @@ export function writeSnapshot(
   resume: number,
   pending: Pending = ledger.pending,
 ): void {
-  const { exceeded, order } = ledger;
-  writer.byte(order === null ? snapshotVersion : orderedVersion);
+  writeHead(writer, ledger, clock, resume);
+  atOnce(writePending(writer, pending, clock.now));
+  writeTail(writer, ledger);
+}
+
+/** Encodes a snapshot of the ledger as it is now, in steps between which the ledger may change. */
+export class SnapshotEncoder implements Disposable {
+  readonly #writer: VarintWriter = new VarintWriter();
+  readonly #tail: VarintWriter = new VarintWriter();
+  readonly #source: Pending;
+  readonly #frozen: Pending;
+  readonly #steps: Gradual<void>;
+
+  constructor(ledger: ConsumerLedger, clock: StateClock, resume: number) {
+    this.#source = ledger.pending;
+    this.#frozen = ledger.pending.freeze();
+    writeHead(this.#writer, ledger, clock, resume);
+    writeTail(this.#tail, ledger);
+    this.#steps = writePending(this.#writer, this.#frozen, clock.now);
+  }
+
+  /** Returns null until the last step, which returns the snapshot. */
+  step(): Uint8Array | null {
+    if (this.#steps.next().done !== true) {
+      return null;
+    }
+    this[Symbol.dispose]();
+    this.#writer.append(this.#tail.bytes);
+    return this.#writer.bytes;
+  }
+
+  [Symbol.dispose](): void {
+    this.#source.release(this.#frozen);
+  }
+}
+
+function writeHead(
+  writer: VarintWriter,
+  ledger: ConsumerLedger,
+  clock: StateClock,
+  resume: number,
+): void {
+  writer.byte(ledger.order === null ? snapshotVersion : orderedVersion);
   writer.number(Math.max(0, Math.round(clock.wallMillis)));
   writer.number(resume);
   writer.number(ledger.deliveredConsumer);
   writer.number(ledger.deliveredStream);
   writer.number(ledger.floorConsumer);
   writer.number(ledger.floorStream);
-  writePending(writer, pending, clock.now);
+}
+
+function writeTail(writer: VarintWriter, { exceeded, order }: ConsumerLedger): void {
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -334,12 +377,17 @@ export function writeSnapshot(
 }
 
 /** The messages of one batch have equal entries, which are copied instead of being encoded again. */
-function writePending(writer: VarintWriter, pending: Pending, now: number): void {
+function* writePending(writer: VarintWriter, pending: Pending, now: number): Gradual<void> {
   writer.number(pending.size);
   writer.reserve(pending.size * usualEntryBytes);
   let sequence = 0;
   let consumerSequence = 0;
+  let stepEnd = pending.first() + stepPending;
   for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+    if (index >= stepEnd) {
+      stepEnd = index + stepPending;
+      yield;
+    }
     const start = writer.length;
     const step = pending.sequence(index) - sequence;
     const consumerStep = pending.consumerSequence(index) - consumerSequence;
@@ -347,7 +395,7 @@ function writePending(writer: VarintWriter, pending: Pending, now: number): void
     writer.signed(consumerStep);
     writer.signed(Math.round(now - pending.time(index)));
     writer.number(pending.deliveries(index));
-    const copies = step === 1 && consumerStep === 1 ? pending.rangeAfter(index) : 0;
+    const copies = step === 1 && consumerStep === 1 ? pending.rangeAfter(index, stepPending) : 0;
     writer.repeatFrom(start, copies);
     index += copies;
     sequence += step + copies;
@@ -364,9 +412,6 @@ function isDueInOrder(
 ): boolean {
   return deliveries === 1 && time >= previousTime && time <= now;
 }
-
-/** The pending messages that one step of a copy takes. */
-export const stepPending = 4096;
 
 /** Has the effect of writing and reading a snapshot, in steps. Entries may be removed between them, but not added. */
 export function* copyPending(from: Pending, into: Pending, now: number): Gradual<void> {
@@ -388,14 +433,19 @@ export function* copyPending(from: Pending, into: Pending, now: number): Gradual
 }
 
 /** `savedAt` is the time of the snapshot on the ledger's clock. Returns false if an entry is invalid. */
-function readPending(reader: VarintReader, pending: Pending, savedAt: number): boolean {
+function* readPending(reader: VarintReader, pending: Pending, savedAt: number): Gradual<boolean> {
   let sequence = 0;
   let consumerSequence = 0;
   let inOrderTime = Number.NEGATIVE_INFINITY;
   const count = reader.number();
   // An entry takes at least four bytes.
   pending.reserve(Math.min(count, Math.floor(reader.bytesLeft / 4)));
+  let stepEnd = stepPending;
   for (let left = count; left > 0; left--) {
+    if (pending.size >= stepEnd) {
+      stepEnd = pending.size + stepPending;
+      yield;
+    }
     const start = reader.offset;
     const step = reader.number();
     const consumerStep = reader.signed();
@@ -410,7 +460,7 @@ function readPending(reader: VarintReader, pending: Pending, savedAt: number): b
     inOrderTime = isInOrder ? time : inOrderTime;
     pending.setOwnDue(pending.add(sequence, consumerSequence, time, deliveries), !isInOrder);
     if (isInOrder && step === 1 && consumerStep === 1) {
-      const copies = reader.skipRepeats(start, left - 1);
+      const copies = reader.skipRepeats(start, Math.min(left - 1, stepPending));
       pending.addRange(sequence + 1, consumerSequence + 1, copies, time);
       sequence += copies;
       consumerSequence += copies;
@@ -429,6 +479,14 @@ export function readSnapshot(
   snapshot: Uint8Array,
   clock: StateClock,
 ): number | null {
+  return atOnce(readSnapshotInSteps(ledger, snapshot, clock));
+}
+
+export function* readSnapshotInSteps(
+  ledger: ConsumerLedger,
+  snapshot: Uint8Array,
+  clock: StateClock,
+): Gradual<number | null> {
   const reader = new VarintReader(snapshot);
   const version = reader.byte();
   if (version !== snapshotVersion && version !== orderedVersion) {
@@ -440,7 +498,7 @@ export function readSnapshot(
   ledger.deliveredStream = reader.number();
   ledger.floorConsumer = reader.number();
   ledger.floorStream = reader.number();
-  if (!readPending(reader, ledger.pending, clock.now - gone)) {
+  if (!(yield* readPending(reader, ledger.pending, clock.now - gone))) {
     return null;
   }
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
@@ -459,6 +517,7 @@ export function readSnapshot(
 }
 
 const noChanges: Uint8Array = new Uint8Array(0);
+const changeReader: VarintReader = new VarintReader(noChanges);
 
 /** Applies the changes from an unreplicated consumer's journal. See `Replay.run`. */
 export function replay(ledger: ConsumerLedger, changes: Uint8Array, clock: StateClock): boolean {
@@ -472,7 +531,6 @@ export function replay(ledger: ConsumerLedger, changes: Uint8Array, clock: State
  * commit, so a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
  */
 export class Replay {
-  readonly #reader: VarintReader = new VarintReader(noChanges);
   readonly #ledger: ConsumerLedger;
   readonly #clock: StateClock;
   readonly #isReplicated: boolean;
@@ -498,9 +556,9 @@ export class Replay {
     const delivered = this.#ledger.deliveredConsumer;
     this.#time = now;
     this.#lastAcknowledged = 0;
-    this.#reader.open(changes);
-    const isValid = this.#applyAll(this.#reader, now);
-    this.#reader.open(noChanges);
+    changeReader.open(changes);
+    const isValid = this.#applyAll(changeReader, now);
+    changeReader.open(noChanges);
     if (this.#ledger.deliveredConsumer > delivered) {
       this.#activity.lastDelivered = now;
     }

@@ -20,6 +20,8 @@ export interface StoredConsumer extends SnapshotDeps {
   onJournalFailed(reason: string): void;
   /** Runs the action at the end of a turn, after a short delay. */
   writeLater(action: () => void): void;
+  /** Runs the step at the end of each turn, for as long as it returns true. */
+  inSteps(step: () => boolean): void;
 }
 
 export interface ConsumerStore {
@@ -71,6 +73,8 @@ export interface LoggedConsumer extends ConsumerDescription {
   readonly resume: number;
 }
 
+export type LoggedPart = "nothing" | "configuration" | "everything";
+
 /**
  * Records a consumer's changes, for example to replicate them. Changes that follow from the stream's own entries, such as removed
  * messages, are not logged, because a replica derives them when it applies those entries.
@@ -79,10 +83,10 @@ export interface ConsumerLog {
   /** Absent if no other server can take over the consumers. */
   readonly lease?: Lease;
   /**
-   * The consumer has started with its current state. If `isLogged`, the log already has its configuration. The returned recorder
+   * The consumer has started with its current state. `logged` is what the log already has of it. The returned recorder
    * receives every change to the ledger.
    */
-  began(consumer: LoggedConsumer, isLogged?: boolean): LedgerRecorder;
+  began(consumer: LoggedConsumer, logged?: LoggedPart): LedgerRecorder;
   /** The consumer's position was reset. */
   moved(consumer: LoggedConsumer): void;
   configured(consumer: LoggedConsumer): void;

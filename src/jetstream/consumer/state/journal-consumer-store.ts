@@ -3,7 +3,8 @@
 
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
-import { ChangeWriter, replay, snapshotOf } from "./consumer-state.ts";
+import { stepPending } from "../ack/pending.ts";
+import { ChangeWriter, replay, SnapshotEncoder, snapshotOf } from "./consumer-state.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
 /** Below this size, replaying the changes is cheaper than writing a snapshot. */
@@ -13,6 +14,12 @@ const turnChangeBytes = 64 * 1024;
 /** For this long after a write, further changes are delayed so that they can be batched. */
 const restMillis = 100;
 
+/** A large snapshot that is being encoded. Later changes stay buffered, because the snapshot must include all that are durable. */
+interface Checkpoint {
+  readonly encoder: SnapshotEncoder;
+  readonly waiting: ((failure: string | null) => void)[];
+}
+
 type JournalledConsumer = Omit<StoredConsumer, "logged">;
 
 export class JournalConsumerStore implements ConsumerStore {
@@ -21,6 +28,7 @@ export class JournalConsumerStore implements ConsumerStore {
   readonly #changes: ChangeWriter;
   #initial: Uint8Array | null;
   #snapshotBytes = 0;
+  #checkpoint: Checkpoint | null = null;
   #failure: string | null = null;
   #writtenAt = Number.NEGATIVE_INFINITY;
   #isWriteDue = false;
@@ -106,16 +114,41 @@ export class JournalConsumerStore implements ConsumerStore {
     const { removedTicket, streamDurable } = this.#deps;
     this.#changes.settle();
     const isUseless = this.#isClosed || this.#failure !== null;
-    if (isUseless || this.#changes.isEmpty) {
+    if (isUseless || this.#checkpoint !== null || this.#changes.isEmpty) {
       return;
     }
     this.#writtenAt = this.#deps.now;
     const isLong = journal.changeBytes > Math.max(minChangeBytes, this.#snapshotBytes * 2);
     // A snapshot omits removed messages, so it must wait until their removal is durable in the stream.
-    if (isLong && removedTicket <= streamDurable) {
-      this.moved();
-    } else {
+    if (!isLong || removedTicket > streamDurable) {
       journal.append(this.#changes.take());
+    } else if (this.#deps.ledger.pending.size > stepPending) {
+      this.#beginCheckpoint();
+    } else {
+      this.moved();
+    }
+  }
+
+  #beginCheckpoint(): void {
+    const deps = this.#deps;
+    const checkpoint = {
+      encoder: new SnapshotEncoder(deps.ledger, deps, deps.resume),
+      waiting: [],
+    };
+    this.#changes.drop();
+    this.#checkpoint = checkpoint;
+    deps.inSteps(() => {
+      if (this.#checkpoint === checkpoint) {
+        this.#encode(checkpoint);
+      }
+      return this.#checkpoint === checkpoint;
+    });
+  }
+
+  #encode({ encoder }: Checkpoint): void {
+    const snapshot = encoder.step();
+    if (snapshot !== null) {
+      this.#replace(snapshot);
     }
   }
 
@@ -123,15 +156,31 @@ export class JournalConsumerStore implements ConsumerStore {
   moved(): void {
     this.#changes.drop();
     if (this.#failure === null) {
-      const snapshot = snapshotOf(this.#deps.ledger, this.#deps, this.#deps.resume);
-      this.#snapshotBytes = snapshot.length;
-      this.#journal.replace(snapshot);
+      this.#replace(snapshotOf(this.#deps.ledger, this.#deps, this.#deps.resume));
+    }
+  }
+
+  #replace(snapshot: Uint8Array): void {
+    const checkpoint = this.#checkpoint;
+    this.#checkpoint = null;
+    this.#snapshotBytes = snapshot.length;
+    this.#journal.replace(snapshot);
+    if (checkpoint !== null) {
+      checkpoint.encoder[Symbol.dispose]();
+      this.#flush();
+      for (const onDone of checkpoint.waiting) {
+        this.whenDurable(onDone);
+      }
     }
   }
 
   /** Calls `onDone` when all changes so far are durable, or with the reason why they never will be. */
   whenDurable(onDone: (failure: string | null) => void): void {
     this.#flush();
+    if (this.#checkpoint !== null) {
+      this.#checkpoint.waiting.push(onDone);
+      return;
+    }
     const journal = this.#journal;
     if (this.#failure !== null || journal.durable >= journal.written) {
       onDone(this.#failure);
@@ -143,6 +192,9 @@ export class JournalConsumerStore implements ConsumerStore {
 
   async close(): Promise<void> {
     this.#flush();
+    while (this.#checkpoint !== null) {
+      this.#encode(this.#checkpoint);
+    }
     // A delayed write may still fire after the files have been removed, so it must be disabled.
     this.#isClosed = true;
     this.#deps.ledger.recorder = null;

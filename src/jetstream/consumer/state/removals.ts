@@ -1,8 +1,10 @@
 // Updates a consumer's ledger for messages that were removed from its stream. Removals are not in a consumer's log, so a running
 // consumer and its replicas agree only because both use these functions.
 
+import type { Gradual } from "../../../base/gradual.ts";
 import { firstExisting } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import { type Pending, stepPending } from "../ack/pending.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 
 export interface RemovalObserver {
@@ -50,15 +52,45 @@ export function applyPurge(ledger: ConsumerLedger, store: MessageStore, isPrefix
   }
 }
 
+/** The pending messages that a new leader has copied from its replica of a consumer. */
+export interface CopiedPending {
+  readonly pending: Pending;
+  /** The result of `areAllStored`, from the same turn. */
+  readonly areStored: boolean;
+}
+
+/** Checks in steps that the stream has every pending message. Also returns false if the stream has changed meanwhile. */
+export function* areAllStored(pending: Pending, store: MessageStore): Gradual<boolean> {
+  const { messages, lastSequence } = store.state;
+  for (let index = pending.first(), checked = 1; index !== -1; checked++) {
+    if (isMissing(store, pending.sequence(index))) {
+      return false;
+    }
+    index = pending.firstFrom(store.index.nextAbsent(pending.sequence(index) + 1), index);
+    if (checked % stepPending === 0) {
+      yield;
+    }
+  }
+  return store.state.messages === messages && store.state.lastSequence === lastSequence;
+}
+
 /** Updates a recovered ledger. The stream may have lost messages, or removed them before the consumer recorded that. */
-export function applyMissedRemovals(ledger: ConsumerLedger, store: MessageStore): void {
+export function applyMissedRemovals(
+  ledger: ConsumerLedger,
+  store: MessageStore,
+  arePendingStored = false,
+): void {
   const firstSequence = firstExisting(store);
   if (ledger.deliveredStream < firstSequence - 1) {
     ledger.purgeBelow(firstSequence);
   } else {
     ledger.dropBelow(firstSequence);
   }
-  dropMissingPending(ledger, store, (index) => ledger.acknowledge(ledger.pending.sequence(index)));
+  if (!arePendingStored) {
+    dropMissingPending(ledger, store, (index) =>
+      ledger.acknowledge(ledger.pending.sequence(index)),
+    );
+  }
   dropMissingOrdered(ledger, store);
 }
 

@@ -1,5 +1,10 @@
 import { expect, test } from "bun:test";
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
+import {
+  readSnapshot,
+  replay,
+  snapshotOf,
+} from "../../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { JournalConsumerStore } from "../../../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import { MemoryJournal } from "../../../../../src/jetstream/store/memory-stores.ts";
 
@@ -33,6 +38,10 @@ class Stage {
 
   writeLater(action: () => void): void {
     this.later.push(action);
+  }
+
+  inSteps(step: () => boolean): void {
+    this.later.push(() => step() && this.inSteps(step));
   }
 
   /** Processes one message and ends the turn. */
@@ -133,3 +142,39 @@ test("a snapshot waits until the removal of the messages it omits is durable", (
   longest();
   expect(stage.written).toBeLessThan(90_000);
 });
+
+test.each(["steps", "close", "reset"])(
+  "a large snapshot that ends by %s keeps the changes made meanwhile, and confirms them afterwards",
+  async (end) => {
+    const stage = new Stage();
+    const { ledger, store, journal } = stage;
+    ledger.deliverRange(1, 530_000, stage.now);
+    ledger.acknowledgeAll(510_000, 510_000);
+    store.settle();
+    const failures: (string | null)[] = [];
+    for (const sequence of [510_005, 529_000]) {
+      ledger.acknowledge(sequence);
+      ledger.redeliver(ledger.pending.find(sequence + 1), stage.now);
+      store.whenDurable((failure) => failures.push(failure));
+      stage.later.shift()?.();
+      journal.settle();
+    }
+    expect(failures).toEqual([]);
+    if (end === "close") {
+      await store.close();
+    } else if (end === "reset") {
+      ledger.startAt(7);
+      store.moved();
+    }
+    for (const action of stage.later) {
+      action();
+    }
+    journal.settle();
+    expect(failures).toEqual([null, null]);
+    expect(journal.changeBytes).toBeLessThan(100);
+    const recovered = new ConsumerLedger();
+    readSnapshot(recovered, journal.contents?.snapshot ?? new Uint8Array(0), stage);
+    expect(journal.contents?.changes.every((bytes) => replay(recovered, bytes, stage))).toBe(true);
+    expect(snapshotOf(recovered, stage, 0)).toEqual(snapshotOf(ledger, stage, 0));
+  },
+);
