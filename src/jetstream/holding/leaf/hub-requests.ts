@@ -5,56 +5,40 @@ import { idOf, type StreamName } from "../../stream/stream-name.ts";
 import type { HeldStream } from "../held-stream.ts";
 import type { HoldingDeps } from "../holding-deps.ts";
 import { linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
+import { Rounds } from "./rounds.ts";
 
 /** A leader in a leaf cluster waits this long for its hubs to confirm that they hold a stream's messages. */
 const maxHubConfirmMillis = 1000;
 
-interface Request {
-  readonly awaited: Set<NoticeLink>;
-  readonly timer: Disposable;
-  readonly onDone: (isHeld: boolean) => void;
-}
-
 export class HubRequests {
   readonly #deps: HoldingDeps;
-  /** By round. */
-  readonly #requests: Map<number, Request> = new Map();
+  readonly #rounds: Rounds<NoticeLink>;
   /** The ids of the streams that this server is handing over. */
   readonly #leaving: Set<string> = new Set();
   readonly #served: Map<string, HeldStream> = new Map();
-  #lastRound = 0;
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
+    this.#rounds = new Rounds(deps.timers);
   }
 
   /** Calls `onDone` once, with true if no more messages will arrive from any hub. */
   hold(stream: HeldStream, onDone: (isHeld: boolean) => void): void {
-    const { hubLinksOf, timers } = this.#deps;
-    const links = hubLinksOf(stream.account);
-    const round = ++this.#lastRound;
+    const links = this.#deps.hubLinksOf(stream.account);
+    const round = this.#rounds.begin(links, maxHubConfirmMillis, (outcome) =>
+      onDone(outcome === "agreed"),
+    );
     const notice = encode(linkNoticeCodec, { kind: "leaving", stream, round });
     this.#leaving.add(idOf(stream));
-    if (links.length > 0 && links.every((link) => link.sendNotice(notice))) {
-      const timer = timers.after(maxHubConfirmMillis, () => this.#conclude(round, false));
-      this.#requests.set(round, { awaited: new Set(links), timer, onDone });
-    } else {
-      onDone(links.length === 0);
+    if (links.length === 0) {
+      this.#rounds.end(round, "agreed");
+    } else if (!links.every((link) => link.sendNotice(notice))) {
+      this.#rounds.end(round, "refused");
     }
   }
 
   onHolding(link: NoticeLink, round: number, isHeld: boolean): void {
-    const awaited = this.#requests.get(round)?.awaited;
-    if (awaited?.delete(link) && (awaited.size === 0 || !isHeld)) {
-      this.#conclude(round, isHeld);
-    }
-  }
-
-  #conclude(round: number, isHeld: boolean): void {
-    const request = this.#requests.get(round);
-    this.#requests.delete(round);
-    request?.timer[Symbol.dispose]();
-    request?.onDone(isHeld);
+    this.#rounds.onResponse(round, link, isHeld);
   }
 
   serving(stream: HeldStream): void {

@@ -5,6 +5,7 @@ import { unreachable } from "../../../base/assert.ts";
 import { byteTextOf } from "../../../base/byte-text.ts";
 import { leafHoldKey } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import { decode, encode, flag, number, record, text, variants } from "../../codec.ts";
 import { holdKeyOf, idOf } from "../../stream/stream-name.ts";
@@ -12,16 +13,14 @@ import { ackPatternsOf, type HeldStream, heldStreamCodec, pullPatternOf } from "
 import { type Sender, senderCodec } from "../hold-notices.ts";
 import type { HoldingDeps } from "../holding-deps.ts";
 import { openRefusingPlaceholder } from "../placeholder.ts";
-import { maxHoldMillis, StreamHold } from "../stream-hold.ts";
 import { LeafLeaders } from "./leaf-leaders.ts";
 import { linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
+import { TimedHolds } from "./timed-holds.ts";
 
 /** Followed by a server id. Servers of older releases do not subscribe. */
 const prefix = "$MIDGE.LEAFHOLD.";
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
-/** Without a notice of the next leader, the messages are forwarded anyway, and those that find no receiver are refused this much later. */
-export const lastAttemptMillis = 500;
 /** The round of a hold that no leader has asked for. */
 const failureRound = 0;
 
@@ -62,10 +61,7 @@ const codec = record<{ readonly from: Sender; readonly message: Message }>({
 });
 
 interface Held {
-  readonly hold: StreamHold;
-  readonly subjects: number;
-  order: Order;
-  timer: Disposable | null;
+  readonly order: Order;
   /** On the server that has the link: the servers that have yet to confirm. */
   confirmation: { readonly awaited: Set<string>; readonly send: () => void } | null;
   /** On the server whose link has closed, until all servers have confirmed. */
@@ -75,10 +71,8 @@ interface Held {
 export class LeafHolds implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #servers: ReadonlySet<string>;
-  readonly #total: { bytes: number };
-  readonly #held: Map<string, Held> = new Map();
+  readonly #holds: TimedHolds<Held>;
   readonly #leaders: LeafLeaders = new LeafLeaders();
-  #subjects = 0;
   #systemClient: InternalClient | null = null;
   #subscription: Disposable | null = null;
 
@@ -86,7 +80,7 @@ export class LeafHolds implements Disposable {
   constructor(deps: HoldingDeps, servers: ReadonlySet<string>, total: { bytes: number }) {
     this.#deps = deps;
     this.#servers = servers;
-    this.#total = total;
+    this.#holds = new TimedHolds(deps, total, closePlaceholder);
   }
 
   listen(systemClient: InternalClient): void {
@@ -120,12 +114,10 @@ export class LeafHolds implements Disposable {
   /** Another server may still have the former leader's link. */
   onLeading(link: NoticeLink, streamId: string): void {
     const id = idAtLink(link, streamId);
-    const held = this.#held.get(id);
+    const held = this.#holds.causeOf(id);
     this.#leaders.delete(id);
     this.#send(this.#servers, { kind: "release", id });
-    if (held !== undefined) {
-      forward(held);
-    }
+    this.#holds.forward(id, held);
   }
 
   onServing(link: NoticeLink, stream: HeldStream): void {
@@ -152,7 +144,7 @@ export class LeafHolds implements Disposable {
     const isAllowed = this.isSupported && cluster !== "" && mayHold(link, stream);
     const takesPulls = isAllowed && link.maySendAll(pullPatternOf(stream));
     const order: Order = { kind: "hold", account, cluster, stream, takesPulls, round };
-    const fits = this.#subjects + stream.subjects.length < maxLeafSubjects;
+    const fits = this.#holds.subjects + stream.subjects.length < maxLeafSubjects;
     return isAllowed && fits ? this.#hold(idAtLink(link, idOf(stream)), order) : null;
   }
 
@@ -202,22 +194,21 @@ export class LeafHolds implements Disposable {
   }
 
   #release(from: Sender, id: string): void {
-    const held = this.#held.get(id);
+    const held = this.#holds.causeOf(id);
     if (held === undefined) {
       return;
     }
-    const { order, placeholder } = held;
-    if (placeholder !== null) {
+    if (held.placeholder !== null) {
       // Some servers may get this server's order after the release.
       closePlaceholder(held);
       this.#send(this.#servers, { kind: "cancel", id });
     }
-    this.#deps.flushLinks(from, () => held.order === order && forward(held));
+    this.#deps.flushLinks(from, () => this.#holds.forward(id, held));
   }
 
   /** The last messages of another cluster may still be on a route of this one. */
   #confirm(server: Sender, id: string, round: number): void {
-    const held = this.#held.get(id);
+    const held = this.#holds.causeOf(id);
     const confirmation = held?.order.round === round ? held.confirmation : null;
     if (confirmation?.awaited.delete(server.id) && confirmation.awaited.size === 0) {
       this.#deps.flushLinks(null, confirmation.send);
@@ -227,97 +218,36 @@ export class LeafHolds implements Disposable {
   // --- holds
 
   #hold(id: string, order: Order): Held | null {
-    const { timers } = this.#deps;
-    const held = this.#held.get(id) ?? this.#open(id, order);
-    if (held !== null) {
-      held.order = order;
-      held.confirmation = null;
-      closePlaceholder(held);
-      held.hold.hold();
-      if (order.round === failureRound) {
-        held.hold.leaderFailed();
-      }
-      held.timer?.[Symbol.dispose]();
-      held.timer = timers.after(maxHoldMillis, () => {
-        forward(held);
-        held.timer = timers.after(lastAttemptMillis, () => this.#end(id));
-      });
-    }
-    return held;
-  }
-
-  #open(id: string, order: Order): Held | null {
-    const { account, cluster, stream, takesPulls } = order;
-    const { clientOf, leafLinkOf } = this.#deps;
-    const client = clientOf(account);
-    if (client === null) {
-      return null;
-    }
-    const hold = new StreamHold({
-      ...this.#deps,
-      client,
-      // The followers continue to serve direct gets.
-      stream: { ...stream, allowsDirect: false },
-      key: keyOf(order),
-      isReopening: false,
-      skipsPulls: !takesPulls,
-      skips: (message) => {
-        // The leaf cluster holds the messages of its own clients.
-        const link = leafLinkOf(message);
-        return link?.remoteCluster === cluster && link.account?.name === account;
-      },
-      total: this.#total,
-      onPullRefused: () => undefined,
-      onEnded: () => this.#end(id),
-    });
-    const held = {
-      hold,
-      subjects: stream.subjects.length + 1,
-      order,
-      timer: null,
-      confirmation: null,
-      placeholder: null,
+    const { account, cluster, stream, takesPulls, round } = order;
+    const skips = (message: PassingMessage): boolean => {
+      // The leaf cluster holds the messages of its own clients.
+      const link = this.#deps.leafLinkOf(message);
+      return link?.remoteCluster === cluster && link.account?.name === account;
     };
-    this.#held.set(id, held);
-    this.#subjects += held.subjects;
-    return held;
-  }
-
-  #end(id: string): void {
-    const held = this.#held.get(id);
-    if (held !== undefined) {
-      this.#held.delete(id);
-      this.#subjects -= held.subjects;
-      held.timer?.[Symbol.dispose]();
-      closePlaceholder(held);
-      held.hold.abandon();
+    const gates = { account, stream, key: keyOf(order), skipsPulls: !takesPulls, skips };
+    const held: Held = { order, confirmation: null, placeholder: null };
+    const hold = this.#holds.hold(id, gates, held);
+    if (round === failureRound) {
+      hold?.leaderFailed();
     }
+    return hold === null ? null : held;
   }
 
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
-    for (const [id, { order, hold }] of this.#held) {
-      order.account === name ? this.#end(id) : hold.dropFrom(client.account);
-    }
+    this.#holds.dropAccount(name, client);
   }
 
   [Symbol.dispose](): void {
     this.#subscription?.[Symbol.dispose]();
     this.#systemClient = null;
-    for (const id of this.#held.keys()) {
-      this.#end(id);
-    }
+    this.#holds[Symbol.dispose]();
   }
 }
 
 function closePlaceholder(held: Held): void {
   held.placeholder?.[Symbol.dispose]();
   held.placeholder = null;
-}
-
-function forward(held: Held): void {
-  closePlaceholder(held);
-  held.hold.forward();
 }
 
 function keyOf({ stream, cluster }: Order): number {

@@ -17,22 +17,24 @@ import { type HeldStream, heldStreamCodec } from "../held-stream.ts";
 import { channelOf, HoldNotices, type NoticeListener, type Sender } from "../hold-notices.ts";
 import type { HoldingDeps } from "../holding-deps.ts";
 import { maxConfirmMillis } from "../led-streams.ts";
-import { maxHoldMillis, StreamHold } from "../stream-hold.ts";
-import { lastAttemptMillis } from "./leaf-holds.ts";
+import { Rounds } from "./rounds.ts";
+import { TimedHolds } from "./timed-holds.ts";
 
 /** The longest path has a leaf node link, a gateway, a route and another leaf node link. */
 const farRounds = 2;
 
-type MoveNotice =
-  | { readonly kind: "asking"; readonly account: string; readonly round: number }
+type Request =
+  | { readonly kind: "asking"; readonly account: string }
   | {
       readonly kind: "leaving";
       readonly stream: HeldStream;
       /** More than two clusters take part. */
       readonly isFar: boolean;
-      readonly round: number;
     }
-  | { readonly kind: "flushing"; readonly round: number }
+  | { readonly kind: "flushing" };
+
+type MoveNotice =
+  | (Request & { readonly round: number })
   | { readonly kind: "response"; readonly round: number; readonly agrees: boolean }
   | { readonly kind: "leading"; readonly id: string };
 
@@ -47,38 +49,21 @@ const channel = channelOf(
   }),
 );
 
-interface Round {
-  readonly awaited: Set<string>;
-  /** The clusters of the servers that have responded. */
-  readonly clusters: Set<string>;
-  readonly timer: Disposable;
-  readonly onDone: (clusters: readonly string[] | null) => void;
-}
-
-/** Each "leaving" replaces it. */
-interface Held {
-  readonly account: string;
-  readonly hold: StreamHold;
-  readonly isFar: boolean;
-  timer: Disposable;
-}
-
 export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
   readonly #deps: HoldingDeps;
   readonly #meshServers: ReadonlySet<string>;
-  readonly #total: { bytes: number };
   readonly #notices: HoldNotices<MoveNotice>;
-  readonly #rounds: Map<number, Round> = new Map();
-  readonly #held: Map<string, Held> = new Map();
+  readonly #rounds: Rounds<string>;
+  readonly #holds: TimedHolds<{ readonly isFar: boolean }>;
   /** The streams that this server is handing over, by id. */
   readonly #leaving: Map<string, { isHeld: boolean }> = new Map();
-  #lastRound = 0;
 
   /** `meshServers` has the ids of the other servers of the supercluster. `total` is shared by all holds of this server. */
   constructor(deps: HoldingDeps, meshServers: ReadonlySet<string>, total: { bytes: number }) {
     this.#deps = deps;
     this.#meshServers = meshServers;
-    this.#total = total;
+    this.#rounds = new Rounds(deps.timers);
+    this.#holds = new TimedHolds(deps, total);
     this.#notices = new HoldNotices(deps.timers, deps.self, channel, this);
   }
 
@@ -92,11 +77,7 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
   }
 
   onLost(server: string): void {
-    for (const [round, { awaited }] of this.#rounds) {
-      if (awaited.delete(server) && awaited.size === 0) {
-        this.#conclude(round, true);
-      }
-    }
+    this.#rounds.onLost(server);
   }
 
   // --- on the leader
@@ -105,7 +86,7 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
   hold(stream: HeldStream, onDone: (isHeld: boolean) => void): void {
     const { isPlacedBeyond } = this.#deps;
     const id = idOf(stream);
-    if (this.#notices.servers.size === 0 || !(this.#held.has(id) || isPlacedBeyond(stream))) {
+    if (this.#notices.servers.size === 0 || !(this.#holds.causeOf(id) || isPlacedBeyond(stream))) {
       onDone(false);
       return;
     }
@@ -117,12 +98,12 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
       }
     };
     this.#leaving.set(id, leaving);
-    this.#ask({ kind: "asking", account: stream.account, round: ++this.#lastRound }, (clusters) => {
+    this.#ask({ kind: "asking", account: stream.account }, (clusters) => {
       if (clusters === null || isPlacedBeyond(stream, clusters)) {
         finish(false);
       } else if (this.#leaving.get(id) === leaving) {
         const isFar = clusters.length > 2;
-        this.#ask({ kind: "leaving", stream, isFar, round: ++this.#lastRound }, () =>
+        this.#ask({ kind: "leaving", stream, isFar }, () =>
           this.#flushAll(isFar ? farRounds : 0, () => this.#flushOwn(() => finish(true))),
         );
       }
@@ -136,12 +117,12 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
   /** The flush follows the stream's subscription interest, which is written at the end of the turn. */
   serving(stream: StreamName): void {
     const id = idOf(stream);
-    const held = this.#held.get(id);
+    const held = this.#holds.causeOf(id);
     if (held === undefined || this.#leaving.has(id)) {
       return;
     }
     const release = (): unknown =>
-      this.#held.get(id) === held && this.#notices.broadcast({ kind: "leading", id });
+      this.#holds.causeOf(id) === held && this.#notices.broadcast({ kind: "leading", id });
     this.#deps.timers.after(0, () =>
       this.#flushOwn(() => this.#flushAll(held.isFar ? farRounds : 0, release)),
     );
@@ -159,44 +140,29 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
 
   #flushAll(rounds: number, onDone: () => void): void {
     const next = (): void => this.#flushAll(rounds - 1, onDone);
-    rounds === 0 ? onDone() : this.#ask({ kind: "flushing", round: ++this.#lastRound }, next);
+    rounds === 0 ? onDone() : this.#ask({ kind: "flushing" }, next);
   }
 
   /** As a round, it also ends if a link closes. */
   #flushOwn(onDone: () => void): void {
-    this.#ask({ kind: "flushing", round: ++this.#lastRound }, onDone, []);
+    this.#ask({ kind: "flushing" }, onDone, []);
   }
 
   /** `onDone` gets null if a server disagrees. One that does not respond in time is left out. */
   #ask(
-    notice: MoveNotice & { readonly round: number },
-    onDone: Round["onDone"],
+    request: Request,
+    onDone: (clusters: readonly string[] | null) => void,
     others: Iterable<string> = this.#notices.servers,
   ): void {
-    const { self, isSilent, timers, maxRoundTripMillis } = this.#deps;
+    const { self, isSilent, maxRoundTripMillis } = this.#deps;
     const servers = [...others, self().id].filter((server) => !isSilent(server));
-    const { round } = notice;
     const millis = maxConfirmMillis + 2 * maxRoundTripMillis();
-    const timer = timers.after(millis, () => this.#conclude(round, true));
-    this.#rounds.set(round, { awaited: new Set(servers), clusters: new Set(), timer, onDone });
+    const round = this.#rounds.begin(servers, millis, (outcome, clusters) =>
+      onDone(outcome === "refused" ? null : clusters),
+    );
     for (const server of servers) {
-      this.#notices.send(server, notice);
+      this.#notices.send(server, { ...request, round });
     }
-  }
-
-  #onResponse(from: Sender, round: number, agrees: boolean): void {
-    const open = this.#rounds.get(round);
-    open?.clusters.add(from.cluster);
-    if (open?.awaited.delete(from.id) && (open.awaited.size === 0 || !agrees)) {
-      this.#conclude(round, agrees);
-    }
-  }
-
-  #conclude(round: number, isAgreed: boolean): void {
-    const open = this.#rounds.get(round);
-    this.#rounds.delete(round);
-    open?.timer[Symbol.dispose]();
-    open?.onDone(isAgreed ? [...open.clusters] : null);
   }
 
   // --- on every server
@@ -218,11 +184,11 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
           flushSharedLinks(() => respond(notice.round, true));
           break;
         case "response":
-          this.#onResponse(from, notice.round, notice.agrees);
+          this.#rounds.onResponse(notice.round, from.id, notice.agrees, from.cluster);
           break;
         case "leading": {
-          const held = this.#held.get(notice.id);
-          this.#flushOwn(() => this.#held.get(notice.id) === held && held?.hold.forward());
+          const held = this.#holds.causeOf(notice.id);
+          this.#flushOwn(() => this.#holds.forward(notice.id, held));
           break;
         }
         default:
@@ -242,58 +208,18 @@ export class MoveHolds implements NoticeListener<MoveNotice>, Disposable {
   }
 
   #hold(stream: HeldStream, isFar: boolean): void {
-    const { clientOf, timers } = this.#deps;
-    const id = idOf(stream);
-    const client = clientOf(stream.account);
-    if (client === null) {
-      return;
-    }
-    const earlier = this.#held.get(id);
-    earlier?.timer[Symbol.dispose]();
-    const hold =
-      earlier?.hold ??
-      new StreamHold({
-        ...this.#deps,
-        client,
-        // The followers continue to serve direct gets.
-        stream: { ...stream, allowsDirect: false },
-        key: moveHoldKey(holdKeyOf(stream)),
-        isReopening: false,
-        total: this.#total,
-        onPullRefused: () => undefined,
-        onEnded: () => this.#end(id),
-      });
-    const timer = timers.after(maxHoldMillis, () => {
-      hold.forward();
-      held.timer = timers.after(lastAttemptMillis, () => this.#end(id));
-    });
-    const held: Held = { account: stream.account, hold, isFar, timer };
-    this.#held.set(id, held);
-    hold.hold();
-  }
-
-  #end(id: string): void {
-    const held = this.#held.get(id);
-    this.#held.delete(id);
-    held?.timer[Symbol.dispose]();
-    held?.hold.abandon();
+    const key = moveHoldKey(holdKeyOf(stream));
+    this.#holds.hold(idOf(stream), { account: stream.account, stream, key }, { isFar });
   }
 
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
-    for (const [id, { account, hold }] of this.#held) {
-      account === name ? this.#end(id) : hold.dropFrom(client.account);
-    }
+    this.#holds.dropAccount(name, client);
   }
 
   [Symbol.dispose](): void {
     this.#notices[Symbol.dispose]();
-    for (const { timer } of this.#rounds.values()) {
-      timer[Symbol.dispose]();
-    }
-    this.#rounds.clear();
-    for (const id of this.#held.keys()) {
-      this.#end(id);
-    }
+    this.#rounds[Symbol.dispose]();
+    this.#holds[Symbol.dispose]();
   }
 }
