@@ -38,7 +38,6 @@ import {
 } from "./deliver";
 import {
   endHeld,
-  entersHere,
   held,
   isHeldForLeaf,
   isHoldGroup,
@@ -53,7 +52,7 @@ import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } 
 import { displayPrefix, message } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
-import { logForwarded } from "./traffic-log";
+import { isForStreams, logSent } from "./traffic-log";
 
 /** The source of the current message. The queue groups that a link named are marked in `QueueName.namedBy`. */
 @unmanaged
@@ -730,22 +729,14 @@ function offerToGates(items: usize, plain: u32, areOfMoves: bool): u32 {
   return taken;
 }
 
-function wasSentToMesh(): bool {
-  for (let index: u32 = 0; index < source.chosenCount; index++) {
-    const slot = chosenAt(index).slot;
-    if (slot != null && isOfMesh(slot)) {
-      return true;
-    }
-  }
-  return false;
-}
-
-/** Logs a message that entered here and went on to another server, and passes it to the observers. A gate has its own copy. */
+/** Logs a message that went on to another server, and passes it to the observers if it entered here. A gate has its own copy. */
 function reportForwarded(match: Match): void {
-  if (!entersHere(source.kind) || held.count > 2 * held.isReleased || !wasSentToMesh()) {
+  if (
+    held.count > 2 * held.isReleased ||
+    !logSent(source.kind, source.chosen, source.chosenCount)
+  ) {
     return;
   }
-  logForwarded();
   for (let index: u32 = 0; match.links & SUB_OBSERVER && index < match.plain; index++) {
     const subscription = memberAt(matchItems(match), index);
     if (subscription.flags & SUB_OBSERVER) {
@@ -782,7 +773,7 @@ export function deliverWithLinks(match: Match): u32 {
     receivers += deliverToGroups(match);
   }
   receivers += sendToChosen();
-  if (message.account.logsTraffic != 0) {
+  if (message.account.logsTraffic != 0 || isForStreams()) {
     reportForwarded(match);
   }
   if (held.count != 0) {

@@ -232,8 +232,8 @@ export function deliverMatch(
   source.count++;
   source.cluster = slot.kind == KIND_LEAF || slot.kind == KIND_HUB ? slot.cluster : cluster;
   markQueues(slot, queues, queuesLength);
-  if (message.account.logsTraffic != 0 && isOfMesh(slot)) {
-    logArrived();
+  if (message.account.logsTraffic != 0) {
+    logArrived(isOfMesh(slot));
   }
   const isSimple =
     (match.links | held.count) == 0 && source.reroutedTo == null && source.isReturned == 0;
@@ -327,8 +327,8 @@ function takeWrappedResponse(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON) {
     return 0;
   }
-  if (message.account.logsTraffic != 0 && isOfMesh(slot)) {
-    logArrived();
+  if (message.account.logsTraffic != 0) {
+    logArrived(isOfMesh(slot));
   }
   unwrapReply();
   splitReply();

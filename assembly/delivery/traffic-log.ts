@@ -5,6 +5,9 @@ import { alloc } from "../memory/arena";
 import { copyBytes, equalBytes } from "../memory/copy";
 import { Account } from "../subject/account";
 import { isAcknowledgement } from "../subject/prefix-match";
+import { Subscription } from "../subject/subscription";
+import { entersHere } from "./holds";
+import { KIND_GATEWAY, KIND_HUB, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 
 /** The size of one half. It must match `maxTrafficLogBytes` in src/base/holds.ts. */
@@ -18,13 +21,21 @@ const MAX_BODY_BYTES: u32 = 5;
 /** The body of a direct get is cut off here. It matches `maxLoggedGetBytes` in src/base/holds.ts. */
 const MAX_GET_BYTES: u32 = 256;
 
+// The flags in `Account.logsTraffic`.
+const LOGS_MESH: u32 = 1;
+/** Set by the account's first direct get on a leaf node link. */
+const LOGS_LEAF_GETS: u32 = 2;
+
+const KIND_BITS: u32 = 2;
+
 // Text as little-endian words.
 const STREAMS: u32 = 0x2e534a24; // $JS.
-const API: u64 = 0x2e4950412e534a24; // $JS.API.
-const DIRECT: u64 = 0x472e544345524944; // DIRECT.G
+const GET_START: u64 = 0x5249442e4950412e; // .API.DIR
+const GET_END: u64 = 0x2e5445472e544345; // ECT.GET.
 const STORED: u64 = 0x6d6165727473227b; // {"stream
 const REFUSED: u64 = 0x22726f727265227b; // {"error"
-const UNDERSCORE: u8 = 95;
+const UNDERSCORE: u32 = 95;
+const DOT: u8 = 46;
 const SPACE: u8 = 32;
 /** The length of `NATS/1.0`, after which a space begins a status. */
 const VERSION_BYTES: u32 = 8;
@@ -37,7 +48,7 @@ class Entry {
   subjectLength: u16;
   replyLength: u16;
   bodyLength: u32;
-  /** 0 for a request, 2 for a status, and 1 for any other response. */
+  /** 0 for a request, 2 for a status, and 1 for any other response. Above `KIND_BITS`, the slot of a leaf node link. */
   kind: u32;
 }
 
@@ -48,13 +59,25 @@ let olderBytes: u32 = 0;
 let total: u64 = 0;
 let latest: Entry | null = null;
 
+/** One bit for each byte with which the reply subject of a logged JetStream request has begun. Clients choose their inbox prefixes. */
+const inboxInitials: usize = memory.data(32);
+
 /** The memory is allocated on first use. Without it, nothing is logged. */
-export function setLogsTraffic(account: Account, isOn: u32): void {
-  if (isOn != 0 && current == 0) {
+function enable(account: Account, flag: u32): bool {
+  if (current == 0) {
     current = alloc(2 * (HALF_BYTES + SLACK_BYTES));
     older = current + HALF_BYTES + SLACK_BYTES;
   }
-  account.logsTraffic = current == 0 ? 0 : isOn;
+  account.logsTraffic |= current == 0 ? 0 : flag;
+  return current != 0;
+}
+
+export function setLogsTraffic(account: Account, isOn: u32): void {
+  if (isOn != 0) {
+    enable(account, LOGS_MESH);
+  } else {
+    account.logsTraffic &= ~LOGS_MESH;
+  }
 }
 
 export function trafficLogStart(isOlder: u32): usize {
@@ -105,36 +128,94 @@ function add(replyLength: usize, bodyLength: u32, kind: u32): void {
   }
 }
 
-/** The current message was sent to a route or gateway. A consumer's deliveries are not requests. */
-export function logForwarded(): void {
+/**
+ * The current message, from this kind of source, was sent to the links of `count` subscriptions. Returns whether the observers get it.
+ * A direct get is also logged where it crosses a leaf node link, because its entry server notices no failure beyond that link.
+ */
+export function logSent(kind: u32, chosen: usize, count: u32): bool {
+  const isGet = isDirectGet();
+  let isSentToMesh = false;
+  for (let index: u32 = 0; index < count; index++) {
+    const slot = changetype<Subscription>(<usize>load<u32>(chosen + ((<usize>index) << 2))).slot;
+    if (slot == null) {
+      continue;
+    }
+    if (slot.kind == KIND_ROUTE || slot.kind == KIND_GATEWAY) {
+      isSentToMesh = true;
+    } else if (isGet && enable(message.account, LOGS_LEAF_GETS)) {
+      logRequest(true, slot.index);
+    }
+  }
+  if (!isSentToMesh || (message.account.logsTraffic & LOGS_MESH) == 0) {
+    return false;
+  }
+  if (entersHere(kind) || (isGet && kind == KIND_HUB)) {
+    logRequest(isGet, 0);
+  }
+  return entersHere(kind);
+}
+
+/** A consumer's deliveries are not requests. */
+function logRequest(isGet: bool, link: u32): void {
   const replyLength = message.replyLength;
   const bodyLength = message.payloadLength - message.headerLength;
+  if (replyLength > 0 && isForStreams()) {
+    const initial = <u32>load<u8>(message.reply);
+    const at = inboxInitials + <usize>(initial >> 3);
+    store<u8>(at, <u32>load<u8>(at) | (1 << (initial & 7)));
+  }
   if (isAcknowledgement(message.subject, message.subjectLength)) {
     if (bodyLength <= MAX_BODY_BYTES) {
-      add(replyLength, bodyLength, 0);
+      add(replyLength, bodyLength, link << KIND_BITS);
     }
   } else if (replyLength > 0 && (replyLength < 4 || load<u32>(message.reply) != STREAMS)) {
-    add(replyLength, isDirectGet() ? min(bodyLength, MAX_GET_BYTES) : 0, 0);
+    add(replyLength, isGet ? min(bodyLength, MAX_GET_BYTES) : 0, link << KIND_BITS);
   }
 }
 
+export function isForStreams(): bool {
+  return message.subjectLength >= 4 && load<u32>(message.subject) == STREAMS;
+}
+
+/** A domain may precede `API`. */
 function isDirectGet(): bool {
-  const subject = message.subject;
+  if (message.replyLength == 0 || !isForStreams()) {
+    return false;
+  }
+  let dot: usize = 4;
+  while (dot < message.subjectLength && load<u8>(message.subject + dot) != DOT) {
+    dot++;
+  }
+  return hasGetAt(3) || hasGetAt(dot);
+}
+
+function hasGetAt(offset: usize): bool {
+  const at = message.subject + offset;
   return (
-    message.subjectLength >= 16 && load<u64>(subject) == API && load<u64>(subject, 8) == DIRECT
+    offset + 16 <= message.subjectLength &&
+    load<u64>(at) == GET_START &&
+    load<u64>(at, 8) == GET_END
+  );
+}
+
+function mayBeInbox(): bool {
+  const initial = <u32>load<u8>(message.subject);
+  return (
+    initial == UNDERSCORE ||
+    (<u32>load<u8>(inboxInitials + <usize>(initial >> 3)) & (1 << (initial & 7))) != 0
   );
 }
 
 /** A consumer's delivery to an inbox responds to a pull request. One entry is enough for consecutive ones. */
 function logDelivery(): void {
   const subject = message.subject;
-  if (load<u8>(subject) != UNDERSCORE || !isAcknowledgement(message.reply, message.replyLength)) {
+  if (!mayBeInbox() || !isAcknowledgement(message.reply, message.replyLength)) {
     return;
   }
   const last = latest;
   const isRepeated =
     last != null &&
-    last.kind != 0 &&
+    (last.kind == 1 || last.kind == 2) &&
     last.account == message.account.index &&
     <usize>last.subjectLength == message.subjectLength &&
     equalBytes(changetype<usize>(last) + offsetof<Entry>(), subject, message.subjectLength);
@@ -143,16 +224,21 @@ function logDelivery(): void {
   }
 }
 
-/** The current message came from a route or gateway. A stream responds with JSON, or to an inbox with headers or an empty body. */
-export function logArrived(): void {
+/** The current message came from a link. A stream responds with JSON, or to an inbox with headers or an empty body. */
+export function logArrived(isFromMesh: bool): void {
+  if (
+    !isFromMesh &&
+    ((message.account.logsTraffic & LOGS_LEAF_GETS) == 0 || message.replyLength > 0)
+  ) {
+    return;
+  }
   if (message.replyLength > 0) {
     logDelivery();
     return;
   }
   const bodyLength = message.payloadLength - message.headerLength;
   const opening: u64 = bodyLength < 8 ? 0 : load<u64>(message.payload + message.headerLength);
-  const isForInbox =
-    (bodyLength == 0 || message.headerLength > 0) && load<u8>(message.subject) == UNDERSCORE;
+  const isForInbox = (bodyLength == 0 || message.headerLength > 0) && mayBeInbox();
   if (opening == STORED || opening == REFUSED || isForInbox) {
     const isStatus =
       message.headerLength > VERSION_BYTES && load<u8>(message.payload + VERSION_BYTES) == SPACE;

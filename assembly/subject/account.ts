@@ -40,7 +40,7 @@ export class Account {
   firstAdvertising: u32;
   /** The number of remembered replies (delivery/gateway-replies.ts). */
   gatewayReplies: u32;
-  /** Forwarded requests and their responses are logged (delivery/traffic-log.ts). */
+  /** Flags that say which forwarded requests and responses are logged (delivery/traffic-log.ts). */
   logsTraffic: u32;
   /** The account has been introduced to all gateways up to this sequence number. */
   knownToGateway: u32;

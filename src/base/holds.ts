@@ -48,6 +48,12 @@ export const maxTrafficLogBytes: number = 1024 * 1024;
 /** The traffic log cuts the body of a direct get off at this length. */
 export const maxLoggedGetBytes = 256;
 
+/** Whether the subject is that of a direct get, with or without a domain. */
+export function isDirectGet(subject: string): boolean {
+  const hasGetAt = (at: number): boolean => subject.startsWith(".API.DIRECT.GET.", at);
+  return subject.startsWith("$JS.") && (hasGetAt(3) || hasGetAt(subject.indexOf(".", 4)));
+}
+
 /** A request or acknowledgement that was forwarded to another server, or a response from one. Strings are byte text. */
 export interface LoggedMessage {
   readonly position: number;
@@ -56,6 +62,8 @@ export interface LoggedMessage {
   readonly isResponse: boolean;
   /** The response has a status code, as the last one of a batch does. */
   readonly isStatus: boolean;
+  /** The slot of the leaf node link on which a direct get was sent, and otherwise 0. */
+  readonly link: number;
   readonly subject: string;
   readonly reply: string;
   /** Empty except for an acknowledgement or a direct get. */

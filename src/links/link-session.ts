@@ -98,6 +98,8 @@ export abstract class LinkSession implements Link {
   compression: LinkCompression | null = null;
   /** Both ends announced `midge_moves`. */
   isMovable = false;
+  /** A MOVE was sent or received. */
+  isMoving = false;
   /** Called on a dialled link when the peer is about to stop, and another server can replace it. */
   onMove: (() => void) | null = null;
   #onSynced: (() => void) | null = null;
@@ -351,6 +353,7 @@ export abstract class LinkSession implements Link {
 
   /** Asks the dialling side to pause its clients until it has a link to another server. */
   announceMove(): void {
+    this.isMoving = true;
     this.connection.write(moveLine);
   }
 
@@ -369,6 +372,7 @@ export abstract class LinkSession implements Link {
       return false;
     }
     if (verb === "MOVE") {
+      this.isMoving = true;
       this.onMove?.();
     } else if (verb === "SYNC") {
       deps.broker.interests.whenAdvertised(connection.slot, () => connection.write(syncedLine));

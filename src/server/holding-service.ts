@@ -78,7 +78,7 @@ export class HoldingService implements Service {
     );
     const { leafnodes } = this.#deps.leafnodes;
     leafnodes.onJoined = (link): void => this.holding.onLinkJoined(link);
-    leafnodes.onLeft = (link): void => this.holding.onLinkLeft(link);
+    leafnodes.onLeft = (link): void => this.#onLinkLeft(link);
     leafnodes.onNotice = (link, notice): void => this.holding.onLinkNotice(link, notice);
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
@@ -95,6 +95,17 @@ export class HoldingService implements Service {
 
   close(): void {
     this.holding[Symbol.dispose]();
+  }
+
+  /** After a planned move, the responses to direct gets arrive on the next link. */
+  #onLinkLeft(link: LeafnodeSession): void {
+    const { account, connection, isMoving } = link;
+    const { holds } = this.#deps.broker.fabric;
+    const from = isMoving ? null : holds.firstGetOn(connection.slot, connection.startMillis);
+    this.holding.onLinkLeft(link);
+    if (account !== null && from !== null) {
+      this.holding.onGetsLost(account.name, connection.slot, from);
+    }
   }
 
   #clientOf(name: string): InternalClient | null {

@@ -732,6 +732,8 @@ export interface Holds {
   readonly logPosition: number;
   /** The account's messages at or after a position that the log still has, oldest first. */
   readLog(account: AccountIndex, from: number): readonly LoggedMessage[];
+  /** The position of the first logged direct get that was sent on a leaf node link since this time. */
+  firstGetOn(link: SlotIndex, sinceMillis: number): number | null;
 }
 
 /**

@@ -73,8 +73,12 @@ export class HeldMessage {
   }
 
   /** Whether the message entered at this server, and no gate has a copy of it. */
+  get isForwarded(): boolean {
+    return this.#keys.size === 0 || this.isReleased;
+  }
+
   get isForwardedFromHere(): boolean {
-    return this.#entersHere && (this.#keys.size === 0 || this.isReleased);
+    return this.#entersHere && this.isForwarded;
   }
 
   /** Returns how many gates took the message. */

@@ -20,6 +20,7 @@ export function plainHolds(
     get logPosition(): number {
       return state.trafficLog.position;
     },
+    firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
     readLog: (account, from) => state.trafficLog.read(account, from),
   };
 }

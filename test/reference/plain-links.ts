@@ -2,6 +2,7 @@
 // queue group, and writes one line per link.
 
 import { assert } from "../../src/base/assert.ts";
+import { isDirectGet } from "../../src/base/holds.ts";
 import {
   type AccountShare,
   accountIntroduction,
@@ -65,7 +66,7 @@ export interface Source {
   readonly takesMoves?: boolean;
   /** A released copy that is for this server only. */
   readonly isLocal?: boolean;
-  /** It came from a route or gateway in an account with a traffic log. */
+  /** It came from a link whose responses the account logs. */
   readonly isLogged?: boolean;
 }
 
@@ -164,14 +165,21 @@ export class LinkDelivery {
   }
 
   #reportForwarded(): void {
-    const { logsTraffic } = this.#state.account(this.#message.account);
-    if (
-      logsTraffic &&
-      this.#held.isForwardedFromHere &&
-      this.#chosen.some((one) => isOfMesh(this.#link(one)))
-    ) {
-      this.#state.trafficLog.forwarded(this.#message, this.#state.now);
+    const { trafficLog, now } = this.#state;
+    const message = this.#message;
+    const account = this.#state.account(message.account);
+    const isGet = message.reply !== "" && isDirectGet(message.subject) && this.#held.isForwarded;
+    const ofLeaves = this.#chosen.filter((one) => !isOfMesh(this.#link(one)));
+    for (const { slot } of isGet ? ofLeaves : []) {
+      account.logsLeafGets = true;
+      trafficLog.forwarded({ ...message, link: slot }, now);
+    }
+    const isLogged = account.logsTraffic && ofLeaves.length < this.#chosen.length;
+    if (isLogged && this.#held.isForwardedFromHere) {
+      trafficLog.forwarded(message, now);
       this.#held.offerToObservers(this.#plain);
+    } else if (isLogged && isGet && this.#from.kind === hub) {
+      trafficLog.forwarded(message, now);
     }
   }
 
@@ -736,7 +744,7 @@ export function arrived(
   if (asked !== null && (answer !== null || state.interest.match(account, subject).length > 0)) {
     state.gatewayReplies.remember(account, message.reply, message.wrap, slot.index);
   }
-  const isLogged = state.account(account).logsTraffic && isOfMesh(slot.link);
+  const isLogged = state.account(account).logsArrival(isOfMesh(slot.link), message.reply);
   if (answer !== null) {
     if (isLogged) {
       state.trafficLog.arrived(message, state.now);

@@ -46,12 +46,17 @@ export class PlainAccount {
   mappedSubjects: readonly string[] = [];
   tracesParents = false;
   logsTraffic = false;
+  logsLeafGets = false;
   /** The account's name on links. */
   name = "";
   /** The account's name on the hub, or "" if it is the same. */
   setRemoteAccountName = "";
   /** Whether the account has dedicated routes. */
   isDedicated = false;
+
+  logsArrival(isFromMesh: boolean, reply: string): boolean {
+    return isFromMesh ? this.logsTraffic || this.logsLeafGets : this.logsLeafGets && reply === "";
+  }
 }
 
 /** A message being delivered, from a client or from the server itself. */

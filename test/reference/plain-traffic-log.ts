@@ -1,7 +1,12 @@
 // Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
 // entries take in the WASM fabric.
 
-import { type LoggedMessage, maxLoggedGetBytes, maxTrafficLogBytes } from "../../src/base/holds.ts";
+import {
+  isDirectGet,
+  type LoggedMessage,
+  maxLoggedGetBytes,
+  maxTrafficLogBytes,
+} from "../../src/base/holds.ts";
 
 const entryHeadBytes = 24;
 const maxSubjectBytes = 1024;
@@ -12,6 +17,7 @@ interface Seen {
   readonly reply: string;
   readonly headers: string;
   readonly body: string;
+  readonly link?: number;
 }
 
 type Entry = LoggedMessage & { readonly account: number };
@@ -20,15 +26,19 @@ export class PlainTrafficLog {
   position = 0;
   #older: Entry[] = [];
   #current: Entry[] = [];
+  readonly #inboxInitials: Set<string> = new Set("_");
 
   forwarded(message: Seen, millis: number): void {
     const { subject, reply, body } = message;
+    if (reply !== "" && subject.startsWith("$JS.")) {
+      this.#inboxInitials.add(reply.charAt(0));
+    }
     if (/^\$JS\.ACK\../s.test(subject)) {
       if (body.length <= "+TERM".length) {
         this.#add(message, millis, false);
       }
     } else if (reply !== "" && !reply.startsWith("$JS.")) {
-      const logged = subject.startsWith("$JS.API.DIRECT.G") ? body : "";
+      const logged = isDirectGet(subject) ? body : "";
       this.#add({ ...message, body: logged.slice(0, maxLoggedGetBytes) }, millis, false);
     }
   }
@@ -38,16 +48,21 @@ export class PlainTrafficLog {
     const last = this.#current.at(-1);
     const isRepeated =
       last?.isResponse && last.account === message.account && last.subject === subject;
-    if (subject.startsWith("_") && /^\$JS\.ACK\../s.test(reply) && !isRepeated) {
+    const mayBeInbox = this.#inboxInitials.has(subject.charAt(0));
+    if (mayBeInbox && /^\$JS\.ACK\../s.test(reply) && !isRepeated) {
       this.#add({ ...message, reply: "", body: "" }, millis, true);
     }
     const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
-    if (
-      reply === "" &&
-      (isJson || ((body === "" || message.headers !== "") && subject.startsWith("_")))
-    ) {
+    if (reply === "" && (isJson || ((body === "" || message.headers !== "") && mayBeInbox))) {
       this.#add({ ...message, body: "" }, millis, true, message.headers["NATS/1.0".length] === " ");
     }
+  }
+
+  firstGetOn(wanted: number, sinceMillis: number): number | null {
+    const all = [...this.#older, ...this.#current];
+    return (
+      all.find(({ link, millis }) => link === wanted && millis >= sinceMillis)?.position ?? null
+    );
   }
 
   read(wanted: number, from: number): readonly LoggedMessage[] {
@@ -57,7 +72,7 @@ export class PlainTrafficLog {
   }
 
   #add(
-    { account, subject, reply, body }: Seen,
+    { account, subject, reply, body, link = 0 }: Seen,
     millis: number,
     isResponse: boolean,
     isStatus = false,
@@ -72,6 +87,16 @@ export class PlainTrafficLog {
       this.#older = this.#current;
       this.#current = [];
     }
-    this.#current.push({ account, position, millis, isResponse, isStatus, subject, reply, body });
+    this.#current.push({
+      account,
+      position,
+      millis,
+      isResponse,
+      isStatus,
+      link,
+      subject,
+      reply,
+      body,
+    });
   }
 }

@@ -21,6 +21,7 @@ import { linkNoticeCodec, type NoticeLink } from "./leaf/link-notices.ts";
 import { LinkedPulls } from "./leaf/linked-pulls.ts";
 import { MoveHolds } from "./leaf/move-holds.ts";
 import { LedStreams } from "./led-streams.ts";
+import { LostGets } from "./lost-gets.ts";
 
 const reviewMillis = 1000;
 /** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
@@ -32,6 +33,7 @@ export class Holding implements NoticeListener, Disposable {
   readonly #notices: HoldNotices;
   readonly #led: LedStreams;
   readonly #known: KnownStreams;
+  readonly #lostGets: LostGets;
   readonly #hubs: HubRequests;
   readonly #leaves: LeafHolds;
   readonly #moves: MoveHolds;
@@ -46,6 +48,7 @@ export class Holding implements NoticeListener, Disposable {
     this.#led = new LedStreams(deps, this.#notices);
     this.#resources.defer(() => this.#led.dropPlaceholders());
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#total));
+    this.#lostGets = this.#resources.use(new LostGets(deps));
     this.linkedPulls = this.#resources.use(new LinkedPulls(deps));
     this.#moves = this.#resources.use(new MoveHolds(deps, this.#notices.servers, this.#total));
     this.#hubs = new HubRequests(deps);
@@ -196,6 +199,13 @@ export class Holding implements NoticeListener, Disposable {
     }
   }
 
+  /** See `LostGets.linkLost`. */
+  onGetsLost(account: string, link: number, from: number): void {
+    if (!this.#resources.disposed) {
+      this.#lostGets.linkLost(account, link, from);
+    }
+  }
+
   onJoined(server: string): void {
     this.#led.onJoined(server);
     this.#known.serverJoined();
@@ -205,6 +215,7 @@ export class Holding implements NoticeListener, Disposable {
   onLost(server: string): void {
     if (!this.#resources.disposed) {
       this.#led.onLost(server);
+      this.#lostGets.serverLost(this.#known.loggedAccounts);
       this.#known.lost(server);
     }
   }

@@ -12,7 +12,6 @@ import { ForwardedPulls } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldNotices, Sender } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { LostGets } from "./lost-gets.ts";
 import { StreamHold } from "./stream-hold.ts";
 
 const tickMillis = 100;
@@ -56,7 +55,6 @@ export class KnownStreams implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #notices: HoldNotices;
   readonly #failovers: Failovers;
-  readonly #lostGets: LostGets;
   readonly #known: Map<string, Known> = new Map();
   readonly #holding: Set<Known> = new Set();
   readonly #watches: Map<string, Watch> = new Map();
@@ -69,8 +67,12 @@ export class KnownStreams implements Disposable {
     this.#deps = deps;
     this.#notices = notices;
     this.#failovers = new Failovers(deps);
-    this.#lostGets = new LostGets(deps);
     this.#total = total;
+  }
+
+  /** The accounts whose requests to routes and gateways are logged. */
+  get loggedAccounts(): readonly string[] {
+    return [...this.#watches.keys()];
   }
 
   acknowledges(account: string, subject: string): boolean {
@@ -153,7 +155,6 @@ export class KnownStreams implements Disposable {
 
   /** A link to the server has closed, or the server has stopped answering. */
   lost(server: string): void {
-    this.#lostGets.serverLost([...this.#watches.keys()]);
     for (const known of this.#known.values()) {
       if (known.tenure.leader.id === server) {
         this.#failed(known);
@@ -379,7 +380,6 @@ export class KnownStreams implements Disposable {
 
   [Symbol.dispose](): void {
     this.#failovers[Symbol.dispose]();
-    this.#lostGets[Symbol.dispose]();
     for (const known of this.#known.values()) {
       this.#forget(known);
     }

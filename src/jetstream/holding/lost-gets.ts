@@ -1,8 +1,8 @@
-// Repeats the direct gets that have no response when a server fails. Any replica may have been chosen for them, not only a leader, and
+// Repeats the direct gets that have no response when a server or a leaf node link fails. Any replica may have been chosen for them, and
 // repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
-import { type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
+import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
 import { graceMillis } from "./failovers.ts";
@@ -13,11 +13,18 @@ import { sendNoResponders } from "./refusals.ts";
 /** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
 const maxBatchPauseMillis = 500;
 
+/** Stands for all routes and gateways in `LoggedMessage.link`. */
+const anyMeshLink = 0;
+
+/** The parts of the traffic log whose gets may be lost, by link. */
+type Losses = Map<number, { readonly from: number; readonly until: number }>;
+
 export class LostGets implements Disposable {
   readonly #deps: HoldingDeps;
-  /** The position in the traffic log up to which gets have been repeated, and that of the latest failure. */
-  #from = 0;
-  #until = 0;
+  /** The position in the traffic log at the latest failure of a server. */
+  #serverLostAt = 0;
+  /** By account. */
+  #losses: Map<string, Losses> = new Map();
   #timer: Disposable | null = null;
   readonly #watches: Set<Disposable> = new Set();
 
@@ -27,50 +34,57 @@ export class LostGets implements Disposable {
 
   /** `accounts` are those whose traffic is logged. */
   serverLost(accounts: readonly string[]): void {
-    const { clientOf, timers } = this.#deps;
-    const client = accounts[0] === undefined ? null : clientOf(accounts[0]);
-    if (client !== null) {
-      this.#until = client.logPosition;
-      this.#timer ??= timers.after(graceMillis, () => this.#repeat(accounts));
-    }
-  }
-
-  #repeat(accounts: readonly string[]): void {
-    const { clientOf, clock } = this.#deps;
-    const [from, until] = [this.#from, this.#until];
-    const sinceMillis = clock.monotonicMillis() - maxRepeatedMillis;
-    this.#timer = null;
-    this.#from = until;
+    const from = this.#serverLostAt;
     for (const account of accounts) {
-      const client = clientOf(account);
-      if (client === null) {
-        continue;
-      }
-      for (const get of unansweredRequests(client, from)) {
-        if (get.position < until && get.millis >= sinceMillis && this.#kindOf(get) === "single") {
-          client.publish(get.subject, byteTextBytes(get.body), { reply: get.reply });
-        }
-      }
-      this.#watch(account, this.#openBatches(client, from, until));
+      this.#serverLostAt = this.#deps.clientOf(account)?.logPosition ?? this.#serverLostAt;
+      this.linkLost(account, anyMeshLink, from);
     }
   }
 
-  /** Returns the reply subjects of the batches that were requested in this part of the log, and have not ended. */
-  #openBatches(client: InternalClient, from: number, until: number): ReadonlySet<string> {
-    const open: Map<string, LoggedMessage> = new Map();
-    for (const logged of client.readLog(from)) {
-      if (logged.isStatus) {
-        open.delete(logged.subject);
-      } else if (logged.position < until && mayBeBatch(logged)) {
-        open.set(logged.reply, logged);
+  /** The link has closed, and carried gets from this position of the log on. */
+  linkLost(account: string, link: number, from: number): void {
+    const { clientOf, timers } = this.#deps;
+    const until = clientOf(account)?.logPosition ?? from;
+    const losses: Losses = this.#losses.get(account) ?? new Map();
+    losses.set(link, { from: losses.get(link)?.from ?? from, until });
+    this.#losses.set(account, losses);
+    this.#timer ??= timers.after(graceMillis, () => {
+      const all = this.#losses;
+      this.#losses = new Map();
+      this.#timer = null;
+      for (const [name, ofAccount] of all) {
+        this.#makeUp(name, ofAccount);
+      }
+    });
+  }
+
+  #makeUp(account: string, losses: Losses): void {
+    const { clientOf, clock } = this.#deps;
+    const client = clientOf(account);
+    if (client === null) {
+      return;
+    }
+    const from = losses
+      .values()
+      .reduce((min, loss) => Math.min(min, loss.from), client.logPosition);
+    const sinceMillis = clock.monotonicMillis() - maxRepeatedMillis;
+    const isLost = ({ link, position, subject }: LoggedMessage): boolean => {
+      const loss = losses.get(link);
+      return (
+        loss !== undefined && position >= loss.from && position < loss.until && isDirectGet(subject)
+      );
+    };
+    for (const get of unansweredRequests(client, from).filter(isLost)) {
+      const { subject, reply, body, millis } = get;
+      const isRepeated = millis >= sinceMillis && this.#kindOf(get) === "single";
+      if (isRepeated && client.publish(subject, byteTextBytes(body), { reply }) === 0) {
+        sendNoResponders(client, reply);
       }
     }
-    return new Set(
-      open
-        .values()
-        .filter((get) => this.#kindOf(get) === "batch")
-        .map(({ reply }) => reply),
+    const batches = unansweredRequests(client, from, "isStatus").filter(
+      (get) => isLost(get) && this.#kindOf(get) === "batch",
     );
+    this.#watch(account, new Set(batches.map(({ reply }) => reply)));
   }
 
   /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
@@ -90,11 +104,8 @@ export class LostGets implements Disposable {
     this.#watches.add(timer);
   }
 
-  /** The log has only the responses to inboxes, and only the start of a long request. */
+  /** The log has only the start of a long request. */
   #kindOf(get: LoggedMessage): "single" | "batch" | null {
-    if (!(get.subject.startsWith("$JS.API.DIRECT.GET.") && get.reply.startsWith("_"))) {
-      return null;
-    }
     if (get.body.length === maxLoggedGetBytes) {
       return mayBeBatch(get) ? "batch" : null;
     }

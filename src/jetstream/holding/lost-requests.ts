@@ -47,10 +47,15 @@ export function lostRequests<Tenure extends LostTenure>(
     .filter(isLost);
 }
 
-export function unansweredRequests(client: InternalClient, from: number): readonly LoggedMessage[] {
+/** With `isStatus`, only a status counts as a response, as for a batch. */
+export function unansweredRequests(
+  client: InternalClient,
+  from: number,
+  endedBy: "isResponse" | "isStatus" = "isResponse",
+): readonly LoggedMessage[] {
   const all = client.readLog(from);
   const answeredAt = new Map(
-    all.flatMap(({ isResponse, subject, position }) => (isResponse ? [[subject, position]] : [])),
+    all.flatMap((logged) => (logged[endedBy] ? [[logged.subject, logged.position]] : [])),
   );
   return all.filter(
     ({ isResponse, reply, position }) => !isResponse && (answeredAt.get(reply) ?? -1) < position,
@@ -62,8 +67,7 @@ function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {
     return false;
   }
   if (kind === "pull") {
-    // The log has only the deliveries to inboxes.
-    return logged.reply.startsWith("_");
+    return true;
   }
   // Most messages of a fast batch get no response of their own.
   return kind === "publish"

@@ -225,6 +225,25 @@ describeFabrics("holds", ({ create }) => {
     ]);
   });
 
+  test.each([leaf, hub])(
+    "a direct get on a leaf node link of kind %d is logged with the responses to its inbox",
+    (kind) => {
+      const { holds } = here.fabric;
+      const [other, client] = [link(kind, ">"), here.client()];
+      client.send("SUB * 1\r\nPUB s r 0\r\n\r\nPUB $JS.a.b.API.DIRECT.GET.S r 0\r\n\r\n");
+      expect(holds.firstGetOn(other.slot, 0)).toBeNull();
+      client.send("PUB $JS.d.API.DIRECT.GET.S r 2\r\n{}\r\n");
+      for (const subject of ["x", "r"]) {
+        other.send(`HMSG ${subject} 16 16\r\nNATS/1.0 204\r\n\r\n\r\n`);
+      }
+      expect(holds.readLog(here.account, 0)).toMatchObject([
+        { isResponse: false, link: other.slot, body: "{}" },
+        { isStatus: true, link: 0, subject: "r" },
+      ]);
+      expect([0, 1e15].map((since) => holds.firstGetOn(other.slot, since))).toEqual([0, null]);
+    },
+  );
+
   test("the log has one entry for consecutive deliveries to an inbox", () => {
     const { holds } = here.fabric;
     holds.setLogsTraffic(here.account, true);
