@@ -16,6 +16,10 @@ const finishMillis = 400;
 const quietMillis = 15;
 /** A closing connection that is never quiet moves on after this long. */
 const maxQuietWaitMillis = 150;
+/** The `lang` of nats.js with its three transports. It discards what is published while it reconnects. */
+const discardingLanguages: readonly string[] = ["nats.js", "nats.deno", "nats.ws"];
+/** A closing connection of nats.js gets this long to send a request, so that it reconnects while its application waits for the reply. */
+const maxRequestWaitMillis = 600;
 /** A half-closed connection is read for this long if its peer does not close it, and its inboxes are awaited for as long. */
 const maxCloseWaitMillis = 1000;
 /** The same for an idle connection. */
@@ -25,10 +29,11 @@ const maxStepsPerTurn = 500;
 
 /**
  * - `finishing`: it is served as usual, except by queue groups.
+ * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its consumers continue.
  * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
  * - `reading`: it is half-closed.
  */
-type Phase = "finishing" | "settling" | "reading";
+type Phase = "finishing" | "blocking" | "settling" | "reading";
 
 interface Departure {
   readonly opened: OpenConnection;
@@ -114,17 +119,23 @@ export class Departures implements Disposable {
     const roundTrip = Math.min(connection.roundTripMillis, maxQuietWaitMillis);
     if (departure.phase === "finishing") {
       departure.isIdle = silence >= idleMillis;
-      const isFinished = silence >= finishMillis || (waited >= finishMillis && beginsGap(silence));
-      if (!isFinished && waited < finishMillis + maxQuietWaitMillis) {
+      if (silence < finishMillis && !hasWaited(finishMillis, waited, silence)) {
+        return false;
+      }
+      this.#finish(departure);
+    } else if (departure.phase === "blocking") {
+      if (
+        !(
+          this.#inboxes.hasMessagesFor(departure.opened) ||
+          hasWaited(maxRequestWaitMillis, waited, silence)
+        )
+      ) {
         return false;
       }
       this.#settle(departure);
     } else if (departure.phase === "settling") {
-      const isSettled = connection.pingsOut === 0 && silence >= quietMillis;
-      if (!(isSettled || departure.isIdle) && waited < maxQuietWaitMillis + roundTrip) {
-        return false;
-      }
-      if (!this.#halfClose(departure) && waited < maxCloseWaitMillis) {
+      const isDue = isSettled(departure, silence) || waited >= maxQuietWaitMillis + roundTrip;
+      if (!isDue || (!this.#halfClose(departure) && waited < maxCloseWaitMillis)) {
         return false;
       }
       departure.phase = "reading";
@@ -137,12 +148,29 @@ export class Departures implements Disposable {
     return true;
   }
 
+  #finish(departure: Departure): void {
+    const { session } = departure.opened;
+    const discards =
+      session.kind === "client" && discardingLanguages.includes(session.details.language);
+    if (discards && !departure.isIdle && this.#deps.isSupportedByPeers()) {
+      departure.phase = "blocking";
+      this.#keepInboxes(departure);
+    } else {
+      this.#settle(departure);
+    }
+  }
+
+  #keepInboxes(departure: Departure): void {
+    departure.opened.connection.afterInput = (): void => this.#takeSubscriptions(departure);
+    departure.subscriptions = -1;
+    this.#takeSubscriptions(departure);
+  }
+
   #settle(departure: Departure): void {
     const { connection, session } = departure.opened;
     departure.phase = "settling";
     if (session.kind === "client") {
-      connection.afterInput = (): void => this.#takeSubscriptions(departure);
-      this.#takeSubscriptions(departure);
+      this.#keepInboxes(departure);
       if (!departure.isIdle && session.identity !== null) {
         this.#deps.broker.keepalive.ping(connection);
       }
@@ -162,6 +190,7 @@ export class Departures implements Disposable {
     }
     departure.phase = "reading";
     departure.subscriptions = -1;
+    this.#inboxes.restartTimes(departure.opened);
     this.#takeSubscriptions(departure);
     return true;
   }
@@ -175,7 +204,11 @@ export class Departures implements Disposable {
       return;
     }
     if ((session.kind === "client" || session.kind === "leafnode") && isSupportedByPeers()) {
-      this.#inboxes.takeFrom(departure.opened, closeWaitOf(departure));
+      this.#inboxes.takeFrom(
+        departure.opened,
+        closeWaitOf(departure),
+        departure.phase === "blocking",
+      );
     }
     if (departure.phase === "reading") {
       session.onPeerClosed?.();
@@ -191,9 +224,14 @@ export class Departures implements Disposable {
   }
 }
 
-/** A client that sends at intervals then has the most time to reconnect. nats.js discards what is published meanwhile. */
-function beginsGap(silenceMillis: number): boolean {
-  return silenceMillis >= quietMillis && silenceMillis < quietMillis + 2 * tickMillis;
+/** A wait ends at the start of a gap in the traffic if possible. A client that sends at intervals then has the most time to reconnect. */
+function hasWaited(millis: number, waitedMillis: number, silenceMillis: number): boolean {
+  const beginsGap = silenceMillis >= quietMillis && silenceMillis < quietMillis + 2 * tickMillis;
+  return waitedMillis >= millis + (beginsGap ? 0 : maxQuietWaitMillis);
+}
+
+function isSettled({ opened, isIdle }: Departure, silenceMillis: number): boolean {
+  return isIdle || (opened.connection.pingsOut === 0 && silenceMillis >= quietMillis);
 }
 
 function closeWaitOf({ isIdle }: Departure): number {

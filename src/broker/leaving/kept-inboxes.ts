@@ -46,9 +46,10 @@ interface Inbox {
   readonly catcher: Disposable;
   /** Makes the other servers send them. Null once the inbox has appeared elsewhere. */
   standby: Disposable | null;
-  readonly sinceMillis: number;
-  /** Until then the inbox delays a shutdown even without messages. */
-  readonly awaitedMillis: number;
+  /** When it was taken, and later when its connection was half-closed. */
+  sinceMillis: number;
+  /** For this long the inbox delays a shutdown even without messages. */
+  readonly awaitMillis: number;
   messages: OutgoingMessage[];
 }
 
@@ -58,6 +59,7 @@ export class KeptInboxes implements AccountListener, Disposable {
   /** By account and subject, oldest first. */
   readonly #inboxes: Map<string, Inbox> = new Map();
   readonly #watches: Map<AccountIndex, Disposable> = new Map();
+  readonly #byOwner: WeakMap<OpenConnection, Inbox[]> = new WeakMap();
   #keptBytes = 0;
 
   constructor(broker: Broker, clock: Clock) {
@@ -75,11 +77,22 @@ export class KeptInboxes implements AccountListener, Disposable {
     const now = this.#clock.monotonicMillis();
     return this.#inboxes
       .values()
-      .some((one) => one.standby !== null && (one.messages.length > 0 || now < one.awaitedMillis));
+      .some(
+        (one) =>
+          one.standby !== null &&
+          (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
+      );
   }
 
-  /** Replaces the connection's inbox subscriptions. `awaitMillis` is how long its client may need to reconnect. */
-  takeFrom(owner: OpenConnection, awaitMillis: number): void {
+  hasMessagesFor(owner: OpenConnection): boolean {
+    return this.#byOwner.get(owner)?.some(({ messages }) => messages.length > 0) === true;
+  }
+
+  /**
+   * Replaces the connection's inbox subscriptions, or only those with a wildcard, on which nats.js receives replies. `awaitMillis` is
+   * how long its client may need to reconnect.
+   */
+  takeFrom(owner: OpenConnection, awaitMillis: number, isForReplies: boolean): void {
     const { fabric } = this.#broker;
     const page = { after: null, listed: 0, max: maxSearchedSubscriptions };
     for (const found of fabric.subscriptionsOf(owner.connection.slot, page)) {
@@ -87,11 +100,24 @@ export class KeptInboxes implements AccountListener, Disposable {
       const isKept =
         queue === "" &&
         inboxSubject.test(subject) &&
+        (!isForReplies || subject.endsWith("*") || subject.endsWith(">")) &&
         this.#inboxes.size < maxKeptInboxes &&
         this.#subscribersOf(account, subject).length === 1;
       if (isKept) {
         this.#keep(owner, account, subject, awaitMillis);
         fabric.unsubscribe(ref);
+      }
+    }
+  }
+
+  /** The connection is half-closed, so the time for its client to reconnect begins. */
+  restartTimes(owner: OpenConnection): void {
+    for (const inbox of this.#byOwner.get(owner) ?? []) {
+      const key = keyOf(inbox.account, inbox.subject);
+      if (this.#inboxes.get(key) === inbox) {
+        inbox.sinceMillis = this.#clock.monotonicMillis();
+        this.#inboxes.delete(key);
+        this.#inboxes.set(key, inbox);
       }
     }
   }
@@ -116,10 +142,13 @@ export class KeptInboxes implements AccountListener, Disposable {
       catcher: client.subscribe(subject, catching, "", interestSource.unshared),
       standby: client.subscribe(subject, { deliver: () => undefined }, group),
       sinceMillis,
-      awaitedMillis: sinceMillis + awaitMillis,
+      awaitMillis,
       messages: [],
     };
     this.#inboxes.set(key, inbox);
+    const owned = this.#byOwner.get(owner) ?? [];
+    owned.push(inbox);
+    this.#byOwner.set(owner, owned);
     this.#broker.flushList.want();
   }
 

@@ -182,6 +182,31 @@ describe.each([
     },
   );
 
+  test.each([40, 90, 300])(
+    "nats.js reconnects while it waits for a reply, if it rests %d ms between requests",
+    async (restMillis) => {
+      const servers = await cluster();
+      respond(servers.client(2), "echo");
+      const client = Object.assign(roamingClient(servers, 350), { language: "nats.js" });
+      let discarded = 0;
+      let repliesAfterwards = 0;
+      const request = (): void => {
+        discarded += client.isConnected ? 0 : 1;
+        client.publish("echo", "", "_INBOX.x.1");
+      };
+      client.subscribe("_INBOX.x.*", () => {
+        repliesAfterwards += client.connections - 1;
+        servers.simulation.time.after(restMillis, request);
+      });
+      await servers.run(100);
+      request();
+      stop(servers);
+      await servers.run(4000);
+      expect(discarded).toBe(0);
+      expect(repliesAfterwards).toBeGreaterThan(1);
+    },
+  );
+
   test("every request to a queue group gets one reply", async () => {
     const servers = await cluster();
     respond(roamingClient(servers), "echo q");
@@ -198,6 +223,18 @@ describe.each([
     );
     expect(received()).toEqual(sent);
   });
+});
+
+test("the consumers of nats.js continue while its server waits for a request", async () => {
+  const servers = await cluster();
+  const client = Object.assign(roamingClient(servers), { language: "nats.js" });
+  client.subscribe("_INBOX.watch", () => undefined);
+  await servers.run(100);
+  const { broker, accounts } = servers.at(2);
+  const leader = broker.internalClient(accounts.find("A") ?? accounts.global);
+  void servers.at(0).stop();
+  expect(await servers.millisUntil(() => !leader.hasListener("_INBOX.watch"))).toBeGreaterThan(600);
+  expect(await servers.millisUntil(() => leader.hasListener("_INBOX.watch"))).toBeLessThan(100);
 });
 
 test("a JetStream delivery that was kept still shows its own subject", async () => {

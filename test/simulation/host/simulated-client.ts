@@ -34,6 +34,8 @@ export class SimulatedClient {
   readonly name: string;
   /** The delay between connection attempts. Long outages are cheaper to simulate with a longer one. */
   reconnectMillis = 40;
+  /** The `lang` of its next CONNECT. */
+  language: string | undefined;
   readonly #deps: TestClientDeps;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
   /** Pending requests, with callbacks for the reply and for a lost connection. */
@@ -224,7 +226,7 @@ export class SimulatedClient {
     const { user } = this.#deps;
     const login = user === undefined ? {} : { user, pass: user };
     const options = { verbose: false, headers: true, no_responders: true, protocol: 1, ...login };
-    this.#send(`CONNECT ${JSON.stringify(options)}\r\n`);
+    this.#send(`CONNECT ${JSON.stringify({ ...options, lang: this.language })}\r\n`);
     for (const [sid, [subject]] of this.#subscriptions) {
       this.#send(`SUB ${subject} ${sid}\r\n`);
     }
