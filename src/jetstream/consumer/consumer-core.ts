@@ -5,6 +5,7 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
+import type { LostDeliveries } from "./ack/lost-deliveries.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
@@ -60,6 +61,8 @@ export class ConsumerCore implements RemovalObserver {
   lastAcknowledged = 0;
   /** Whether a message was acknowledged in this turn. */
   hasAcknowledged = false;
+  /** Set while acknowledgements wait for the consumer to reach their messages. */
+  lostDeliveries: LostDeliveries | null = null;
   /** True once the consumer has stopped. It then receives and sends nothing. */
   hasEnded = false;
   /** The ticket of the stream's last change that removed a pending message. */

@@ -192,6 +192,7 @@ export class Delivery {
     let bytes = 0;
     let passed = 0;
     for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
+      core.lostDeliveries?.restore();
       if (!receiver.isReady) {
         return outcome.noReceiver;
       }
@@ -260,7 +261,7 @@ export class Delivery {
 
   /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
   #sendBatch(max: number, pending: number, now: number): number {
-    if (pending < 2 || this.#isDeferring) {
+    if (pending < 2 || this.#isDeferring || this.#core.lostDeliveries !== null) {
       return 0;
     }
     this.#batches ??= new BatchSender(this.#core, this.#receiver);

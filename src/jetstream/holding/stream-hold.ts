@@ -85,6 +85,7 @@ export class StreamHold implements Backlog {
   #sinceMillis: number;
   #serverJoinedMillis = Number.NEGATIVE_INFINITY;
   #hasLeaderFailed = false;
+  #hasNewRepeats = false;
   #nextSlice: Disposable | null = null;
 
   constructor(deps: StreamHoldDeps) {
@@ -198,6 +199,19 @@ export class StreamHold implements Backlog {
   /** Adds an acknowledgement that the former leader may have lost. */
   repeatAck(message: KeptMessage, sentMillis: number): void {
     this.#add("ack", { ...message, sentMillis });
+    this.#hasNewRepeats = true;
+  }
+
+  /** Repeated acknowledgements are older than the held pull requests, which would otherwise get their messages again. */
+  #putRepeatsFirst(): void {
+    if (this.#hasNewRepeats) {
+      const rankOf = ({ message }: Held): number => (message.sentMillis === undefined ? 1 : 0);
+      this.#queue = this.#queue
+        .slice(this.#first)
+        .sort((one, other) => rankOf(one) - rankOf(other));
+      this.#first = 0;
+      this.#hasNewRepeats = false;
+    }
   }
 
   #add(kind: HeldKind, message: HeldMessage): void {
@@ -270,6 +284,7 @@ export class StreamHold implements Backlog {
     const { client, clock, timers, onEnded } = this.#deps;
     this.#nextSlice?.[Symbol.dispose]();
     this.#nextSlice = null;
+    this.#putRepeatsFirst();
     const state = this.#state;
     const end = this.#bytes - maxSliceBytes;
     let pulls = 0;

@@ -133,7 +133,6 @@ export class ConsumerReplica implements StreamListener {
     this.#noteActivity(this.ledger, ledger);
     this.ledger = ledger;
     this.#replay = null;
-    this.movedMillis = this.#clock.now;
     this.resume = resume ?? 0;
     dropMissingHeldBack(ledger, this.#stream.store);
     return resume !== null;
@@ -173,6 +172,13 @@ export class ConsumerReplica implements StreamListener {
   /** The state of an ephemeral consumer is logged as a whole, and so is that of a consumer that was reset. */
   #noteActivity(former: ConsumerLedger, next: ConsumerLedger): void {
     const { activity } = this;
+    const isUnmoved =
+      this.movedMillis !== 0 &&
+      next.deliveredConsumer === former.deliveredConsumer &&
+      next.deliveredStream === former.deliveredStream &&
+      next.floorConsumer === former.floorConsumer;
+    // A new leader logs the same state again.
+    this.movedMillis = isUnmoved ? this.movedMillis : this.#clock.now;
     if (next.deliveredConsumer === 0) {
       activity.lastDelivered = 0;
       activity.lastAcknowledged = 0;

@@ -1,6 +1,7 @@
 // Checks the responses that clients get when the server that has their stream fails.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { ChangeWriter } from "../../../src/jetstream/consumer/state/consumer-state.ts";
 import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -133,6 +134,44 @@ test.each(["kill", "freeze"])(
       }
       await cluster.pause(fault === "kill" ? 1000 : 4000);
       expect(new Set(responses.map(String))).toEqual(new Set(['{"stream,503', "x,x,204", "503"]));
+    });
+  },
+  120_000,
+);
+
+test.each([
+  ["long", 6000],
+  ["soon", 1500],
+])(
+  "unreplicated deliveries are acknowledged in any order if their leader crashes %s after its election",
+  async (_, ledMillis) => {
+    const cluster = new StreamCluster(598);
+    await cluster.play(async () => {
+      await create(cluster, "C");
+      const config = { durable_name: "w", ack_policy: "explicit" };
+      await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.w", { stream_name: "S", config }, succeeded);
+      await cluster.pause(6000);
+      await cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+      await cluster.pause(ledMillis);
+      const { leader } = await stateOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      const jobs: Received[] = [];
+      client.subscribe("jobs", (job) => job.reply !== "" && jobs.push(job));
+      for (const body of "abcde") {
+        await cluster.ask(client, "s.a", body, succeeded);
+      }
+      {
+        using _unlogged = spyOn(ChangeWriter.prototype, "take").mockReturnValue(new Uint8Array(0));
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "5", "jobs");
+        await cluster.pause(100);
+        cluster.kill(leader);
+      }
+      const acks = [3, 1, 0].map((at) => client.request(jobs[at]?.reply ?? "", "+ACK", "", 4000));
+      await cluster.pause(50);
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "5", "jobs");
+      expect((await Promise.all(acks)).map((reply) => reply?.headers)).toEqual(["", "", ""]);
+      await cluster.pause(200);
+      expect(jobs.map(({ body }) => body).join("")).toBe("abcdece");
     });
   },
   120_000,

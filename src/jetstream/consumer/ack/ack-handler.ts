@@ -8,10 +8,10 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
-import { MessageView } from "../../store/message-view.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
+import { LostDeliveries } from "./lost-deliveries.ts";
 import { isRepeatedFromBefore } from "./repeated-ack.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -118,8 +118,9 @@ export class AckHandler {
       case null:
         break;
       case "ack":
-        this.#restoreDelivery();
-        if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
+        if (this.#isOfLostDelivery) {
+          this.#keepForLostDelivery(message);
+        } else if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
           this.#replyLater(message);
         }
         break;
@@ -152,31 +153,34 @@ export class AckHandler {
   expectLostDeliveries(movedMillis: number): void {
     const { now } = this.#core;
     this.#movedMillis = movedMillis;
+    this.#core.lostDeliveries = null;
     this.#restoresUntil = now - movedMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
   }
 
-  /** Records the delivery that `numbers` acknowledges, if it is exactly the one that this consumer would make next. */
-  #restoreDelivery(): void {
-    const { ledger, cursor, config, order, now } = this.#core;
-    const { deliveries, streamSequence, consumerSequence } = numbers;
-    const isNext =
-      deliveries === 1 &&
-      consumerSequence === ledger.deliveredConsumer + 1 &&
-      streamSequence >= cursor.next;
-    if (
-      !isNext ||
-      now >= this.#restoresUntil ||
-      order !== null ||
-      config.ackPolicy !== "explicit" ||
-      cursor.isCounting
-    ) {
-      return;
-    }
-    const view = new MessageView();
-    if (cursor.read(view) === "found" && view.sequence === streamSequence) {
-      cursor.take(streamSequence);
-      ledger.deliver(streamSequence, now);
-    }
+  /** Whether `numbers` may be those of a first delivery that the previous leader did not replicate. */
+  get #isOfLostDelivery(): boolean {
+    const core = this.#core;
+    return (
+      numbers.streamSequence >= core.cursor.next &&
+      numbers.consumerSequence > core.ledger.deliveredConsumer &&
+      numbers.deliveries === 1 &&
+      core.now < this.#restoresUntil &&
+      core.order === null &&
+      core.config.ackPolicy === "explicit"
+    );
+  }
+
+  #keepForLostDelivery(message: PassingMessage): void {
+    const core = this.#core;
+    const { streamSequence, consumerSequence } = numbers;
+    const reply = message.hasReply ? replyOf(message) : null;
+    core.lostDeliveries ??= new LostDeliveries(core, this.#restoresUntil, (ack) => {
+      core.acknowledge(ack.streamSequence);
+      if (ack.reply !== null) {
+        this.#replies.push(ack.reply);
+      }
+    });
+    core.lostDeliveries.add({ subject: message.subject, streamSequence, consumerSequence, reply });
   }
 
   /** Returns whether the acknowledgement may be confirmed. */
