@@ -7,7 +7,9 @@ import { keyOf } from "./hosting/replica-markers.ts";
 
 const pollMillis = 4;
 /** A stream that is handed over or scaled waits this long for its running API requests. */
-const maxDrainMillis = 500;
+const maxDrainMillis = 2000;
+/** New requests are paused for this long at the start and at the end of that wait. In between, they do not wait for a slow one. */
+const maxPausedMillis = 500;
 
 interface Pause {
   readonly isWanted: () => boolean;
@@ -34,8 +36,20 @@ export class RequestPauses {
     count === 0 ? this.#running.delete(key) : this.#running.set(key, count);
   }
 
-  isPaused(stream: StreamLocation): boolean {
+  has(stream: StreamLocation): boolean {
     return this.#pauses.get(keyOf(stream))?.isWanted() === true;
+  }
+
+  /** Whether a new request must wait now. */
+  isPaused(stream: StreamLocation): boolean {
+    const pause = this.#pauses.get(keyOf(stream));
+    if (pause?.isWanted() !== true) {
+      return false;
+    }
+    const { onDrained, waitedMillis } = pause;
+    return (
+      onDrained === null || Math.min(waitedMillis, maxDrainMillis - waitedMillis) < maxPausedMillis
+    );
   }
 
   /** Whether no request is running, or a pause has waited for them long enough. */

@@ -321,7 +321,7 @@ export class LocalReplicas implements ReplicaHost {
   /** While API requests are running, further ones are paused, and the assignment is checked again when they have finished. */
   #mayReopen({ location }: Replica): boolean {
     const { pauses, storage, onChanged } = this.#deps;
-    if (!(pauses.isDrained(location) || pauses.isPaused(location))) {
+    if (!(pauses.isDrained(location) || pauses.has(location))) {
       let isWanted = true;
       const onDrained = (): void => {
         onChanged();
