@@ -18,6 +18,8 @@ export class VarintWriter {
   #length = 0;
   /** The last result of `bytes`, which is used again while the buffer and the length are the same. */
   #output: Uint8Array = noBytes;
+  /** Likewise, the last result of `parts` without borrowed arrays. */
+  #whole: readonly Uint8Array[] | null = null;
   readonly #copy: CopyBytes;
   readonly #minBorrowedBytes: number;
   /** The arrays that the buffer omits, each with the offset at which it belongs. */
@@ -36,7 +38,9 @@ export class VarintWriter {
   /** The output as consecutive parts. They are valid until the next write, or until a borrowed array changes. */
   get parts(): readonly Uint8Array[] {
     if (this.#borrowed === null) {
-      return [this.bytes];
+      const { bytes } = this;
+      this.#whole = this.#whole?.[0] === bytes ? this.#whole : [bytes];
+      return this.#whole;
     }
     const parts: Uint8Array[] = [];
     let start = 0;
@@ -81,6 +85,7 @@ export class VarintWriter {
     buffer.set(former.subarray(0, this.#length));
     this.#bytes = buffer;
     this.#output = noBytes;
+    this.#whole = null;
     return former;
   }
 
@@ -223,6 +228,7 @@ export class VarintWriter {
     if (this.#bytes.length > max) {
       this.#bytes = noBytes;
       this.#output = noBytes;
+      this.#whole = null;
     }
   }
 

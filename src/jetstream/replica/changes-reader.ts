@@ -13,6 +13,10 @@ export type Change = MessageDraft | RemoveEntry | PurgeEntry | ConsumerEntry;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const headBytes = 3;
+/** One array of each short length, which all readers share. A view or a copy of a few bytes would be several times their size. */
+const shortLedgers: readonly Uint8Array[] = Array.from({ length: 64 }, (_, length) => {
+  return new Uint8Array(length);
+});
 
 export function isChanges(entry: Uint8Array): boolean {
   return isChangesAt(entry, 0);
@@ -53,7 +57,7 @@ export class ChangesReader {
     return this;
   }
 
-  /** The result is valid until the next call. Returns null at the end of the entry. */
+  /** The result is valid until the next call, and a ledger until that of any reader. Returns null at the end of the entry. */
   next(): Change | null {
     const reader = this.#reader;
     const change = reader.isAtEnd ? null : this.#read(reader);
@@ -100,12 +104,24 @@ export class ChangesReader {
         };
       case changeKind.ledger:
         this.#ledger.name = reader.text(this.#ledger.name);
-        this.#ledger.bytes = reader.copy();
+        this.#ledger.bytes = this.#readLedger(reader);
         return this.#ledger;
       default:
         reader.isBroken = true;
         return null;
     }
+  }
+
+  #readLedger(reader: VarintReader): Uint8Array {
+    const start = reader.skip(reader.size());
+    const short = shortLedgers[reader.offset - start];
+    if (short === undefined) {
+      return this.#entry.slice(start, reader.offset);
+    }
+    for (let at = 0; at < short.length; at++) {
+      short[at] = this.#entry[start + at] ?? 0;
+    }
+    return short;
   }
 
   /** Reads a change of kind `run`, and those directly after it that continue it with other subjects. */
