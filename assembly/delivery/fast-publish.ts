@@ -153,7 +153,7 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   if (
     permissions != null &&
     (!listsAllow(permissions, subject, subjectLength) ||
-      (inline.always(mayNeedInspection(permissions, account, subject)) &&
+      (inline.always(mayNeedInspection(permissions, account, subject, replyLength)) &&
         isInspected(
           permissions,
           account,

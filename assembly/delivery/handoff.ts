@@ -85,13 +85,14 @@ function isFastBatchReply(start: usize, length: usize): bool {
 }
 
 // Text as little-endian words: "NATS/1.0", "Nats-Msg-Id: " in two overlapping parts, and the beginnings of the names that
-// streams interpret, "Nats", "KV-O" and "Nmqt".
+// streams interpret, "Nats", "KV-O", "Nmqt" and "Midg".
 const VERSION: u64 = 0x302e312f5354414e;
 const ID_WORD_0: u64 = 0x67734d2d7374614e;
 const ID_WORD_5: u64 = 0x203a64492d67734d;
 const NATS_PREFIX: u32 = 0x7374614e;
 const KV_PREFIX: u32 = 0x4f2d564b;
 const MQTT_PREFIX: u32 = 0x74716d4e;
+const MIDGE_PREFIX: u32 = 0x6764694d;
 const CRLF: u16 = 0x0a0d;
 const VERSION_LINE_BYTES: u32 = 10;
 const ID_NAME_BYTES: u32 = 13;
@@ -122,7 +123,12 @@ function readPlainHeaders(row: Row): bool {
       return false;
     }
     const prefix = load<u32>(line);
-    if (prefix == NATS_PREFIX || prefix == KV_PREFIX || prefix == MQTT_PREFIX) {
+    if (
+      prefix == NATS_PREFIX ||
+      prefix == KV_PREFIX ||
+      prefix == MQTT_PREFIX ||
+      prefix == MIDGE_PREFIX
+    ) {
       const id = line + ID_NAME_BYTES;
       const isId =
         id < stop - 1 &&

@@ -11,6 +11,7 @@ const NATS: u32 = 0x7374614e; // Nats
 const FAST_BATCH: u32 = 0x4946242e; // .$FI
 const HYPHEN: u8 = 45;
 const SPACE: u8 = 32;
+const QUOTE: u8 = 34;
 const OPENING_BRACE: u8 = 123;
 const LOWER_CASE: u32 = 0x20202020;
 const ESCAPE: u32 = 0x3030755c; // \u00
@@ -19,11 +20,25 @@ const SUBJECT: u32 = 0x656a6275; // ubje
 const REPUBLISH: u32 = 0x62757065; // epub
 const MIRROR: u32 = 0x6f727269; // irro
 const SOURCES: u32 = 0x65637275; // urce
+const DEAD_LETTER: u32 = 0x64616564; // dead
+// The beginnings of the top-level fields of a consumer request.
+const STREAM_NAME: u32 = 0x65727473; // stre
+const CONFIG: u32 = 0x666e6f63; // conf
+const ACTION: u32 = 0x69746361; // acti
+const PEDANTIC: u32 = 0x61646570; // peda
 
 /** Is inlined before the other functions, so that a user who is not confined usually pays for a lookup only under `$JS.`. */
-export function mayNeedInspection(set: PermissionSet, account: Account, subject: usize): bool {
+export function mayNeedInspection(
+  set: PermissionSet,
+  account: Account,
+  subject: usize,
+  replyLength: usize,
+): bool {
   return (
-    set.inboxes != null || load<u32>(subject) == STREAMS || account.inspectedForRestricted != 0
+    set.inboxes != null ||
+    load<u32>(subject) == STREAMS ||
+    account.inspectedForRestricted != 0 ||
+    replyLength > 0
   );
 }
 
@@ -48,7 +63,9 @@ export function isInspected(
       (inboxes != null || load<u32>(subject) == STREAMS) &&
       contains(inspected, subject, subjectLength)) ||
     (inboxes != null && replyLength > 0 && !isPlainInbox(inboxes, reply, replyLength)) ||
-    (inboxes != null && mayBeApiRequest(body, bodyLength))
+    (inboxes != null
+      ? mayBeApiRequest(body, bodyLength)
+      : replyLength > 0 && maySetDeadLetters(body, body + bodyLength))
   );
 }
 
@@ -89,11 +106,36 @@ function mayBeApiRequest(body: usize, length: usize): bool {
   return false;
 }
 
+/** Scans only a body that begins like a consumer request. `isRecognizable` in redirected-requests.ts relies on this selection. */
+function maySetDeadLetters(body: usize, end: usize): bool {
+  if (load<u8>(body) != OPENING_BRACE) {
+    return false;
+  }
+  let at = body + 1;
+  while (at < end && load<u8>(at) <= SPACE) {
+    at++;
+  }
+  if (at + 5 > end || load<u8>(at) != QUOTE) {
+    return false;
+  }
+  const field = load<u32>(at, 1);
+  if (field != STREAM_NAME && field != CONFIG && field != ACTION && field != PEDANTIC) {
+    return false;
+  }
+  for (; at + 4 <= end; at++) {
+    if (load<u32>(at) == DEAD_LETTER) {
+      return true;
+    }
+  }
+  return false;
+}
+
 /** Decides for the publish in `message`. */
 export function needsInspection(set: PermissionSet | null): bool {
   const subject = message.subject;
   const account = message.account;
-  if (set == null || !inline.always(mayNeedInspection(set, account, subject))) {
+  const replyLength = message.replyLength;
+  if (set == null || !inline.always(mayNeedInspection(set, account, subject, replyLength))) {
     return false;
   }
   return (
@@ -103,7 +145,7 @@ export function needsInspection(set: PermissionSet | null): bool {
       subject,
       message.subjectLength,
       message.reply,
-      message.replyLength,
+      replyLength,
       message.payload + <usize>message.headerLength,
       <usize>(message.payloadLength - message.headerLength),
     ) ||

@@ -162,7 +162,7 @@ export interface HandoffRows {
    * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong to the same subscription, have at most
    * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). All or
    * none of them have headers, and all or none have a message id. A header block has no status, and its lines end in CRLF. Except
-   * for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O" or "Nmqt", like the headers that streams interpret.
+   * for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O", "Nmqt" or "Midg", which streams may interpret.
    */
   plainRows(row: number, longest: number, max: number): number;
   /** The message id within the header block of a row that `plainRows` has counted. A length of 0 means none. */

@@ -55,11 +55,20 @@ export function needsInspection(
   }
   const isListed = inspected.some((pattern) => matches(pattern, subject));
   if (inboxes === null) {
-    return isListed && subject.startsWith("$JS.");
+    return (isListed && subject.startsWith("$JS.")) || (reply !== "" && maySetDeadLetters(body));
   }
   const hasOtherReply =
     reply !== "" && (reply.endsWith(".$FI") || !inboxes.some((pattern) => matches(pattern, reply)));
   return isListed || hasOtherReply || headers.includes("Nats-") || mayBeApiRequest(body);
+}
+
+function maySetDeadLetters(body: string): boolean {
+  const field = body.split("").findIndex((one, at) => at > 0 && one > " ");
+  return (
+    body.startsWith("{") &&
+    ['"stre', '"conf', '"acti', '"peda'].some((start) => body.startsWith(start, field)) &&
+    body.includes("dead")
+  );
 }
 
 function mayBeApiRequest(body: string): boolean {

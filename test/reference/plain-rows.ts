@@ -28,7 +28,7 @@ const idLine = /\nNats-Msg-Id: ([^ \n][^\n]*)\r(?=\n)/d;
 
 function arePlain(headers: string): boolean {
   const isWellFormed = /^NATS\/1\.0\r\n(?:[^\n]*\r\n)*$/.test(headers);
-  const interpreted = headers.match(/\n(?:Nats|KV-O|Nmqt)/g)?.length ?? 0;
+  const interpreted = headers.match(/\n(?:Nats|KV-O|Nmqt|Midg)/g)?.length ?? 0;
   return headers === "" || (isWellFormed && interpreted === (idLine.test(headers) ? 1 : 0));
 }
 

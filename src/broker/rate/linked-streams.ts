@@ -74,16 +74,23 @@ export class LinkedStreams {
     );
   }
 
-  /** Returns whether it sends a trace. */
+  /** Returns whether it sends a trace. It sends none if a recent response has settled the question, or if others would see the events. */
   trace(subject: string, nowMillis: number): boolean {
     const target = this.#targetOf(subject, nowMillis);
-    if (target === null || nowMillis - target.tracedMillis < refreshMillis) {
+    if (
+      target === null ||
+      nowMillis - Math.max(target.tracedMillis, target.acknowledgedMillis, target.servedMillis) <
+        refreshMillis
+    ) {
       return false;
     }
     target.tracedMillis = nowMillis;
-    const { timers, random, sendTrace } = this.#deps;
+    const { fabric, timers, random, sendTrace } = this.#deps;
     const { account } = this.#client;
     const inbox = `_INBOX.${newNuid(random)}`;
+    if (fabric.match(account.index, inbox).some(({ slot }) => slot !== noSlot)) {
+      return false;
+    }
     const listening = this.#listen(inbox, interestSource.local, ({ events }) => {
       if (Array.isArray(events) && events.some((event) => event?.type === "js")) {
         target.streamInTraceMillis = nowMillis;

@@ -56,6 +56,10 @@ export const snapshotKind: Kind<{
 /** Accepts any JSON value without checking it. */
 const anything: Kind<JsonValue> = { zero: null, typeName: "any", read: (value) => value };
 
+export function isRestoreRequest(text: string): boolean {
+  return decodeRequest(text, restoreKind, { isStrict: true }).ok;
+}
+
 const restoreKind = shape("server.JSApiStreamRestoreRequest", {
   config: streamConfigKind,
   state: shape("server.StreamState", {

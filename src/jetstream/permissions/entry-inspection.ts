@@ -15,6 +15,7 @@ import {
 import { narrowRequest } from "./granted-requests.ts";
 import {
   envelopeError,
+  mayBecomeRequest,
   renamedRequestError,
   requestError,
   storageError,
@@ -102,13 +103,16 @@ function checkDestinations(
 ): { readonly error: string | null; readonly isMarked: boolean } {
   const { isConfined } = permissions;
   const request = textWithFields(publish.body, isConfined ? confinedFields : deadLetterFields);
-  const needsRights = request !== null || storageError(unknownRights(isConfined), publish) !== null;
+  const hasHeaders = storageError(unknownRights(isConfined), publish) !== null;
   const isCircle = destinations.every(isOnlyForwarded);
   let error: string | null = null;
   let isMarked = false;
   for (const destination of destinations) {
     const rights = rightsIn(deps, permissions, home, destination.account);
-    const crosses = needsRights && deps.mayCrossLeafLink(destination);
+    const crosses =
+      (hasHeaders || request !== null) &&
+      deps.mayCrossLeafLink(destination) &&
+      (hasHeaders || mayBecomeRequest(destination.subject, request ?? "", isConfined));
     isMarked ||= crosses;
     error ??= storageError(rights, publish);
     if (crosses || isCircle || !isOnlyForwarded(destination)) {

@@ -11,7 +11,7 @@ import { goQuote } from "../../formats/go-quote.ts";
 import { decodeRequest, type Kind, type Strictness } from "../../formats/json-kinds.ts";
 import { headerEntries } from "../../protocol/headers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
-import { snapshotKind } from "../api/stream-snapshots.ts";
+import { isRestoreRequest, snapshotKind } from "../api/stream-snapshots.ts";
 import { infoKind } from "../api/streams.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
@@ -19,7 +19,7 @@ import { deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 import { isFastBatchReply } from "../stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
-import type { Rights } from "./rights.ts";
+import { type Rights, unknownRights } from "./rights.ts";
 
 type HeaderRules<User> = ReadonlyMap<string, HeaderRule<User>>;
 type HeaderRule<User> = (user: User, value: string) => boolean;
@@ -118,6 +118,26 @@ export function isSameRequest(subject: string, other: string): boolean {
 /** Checks a text that may become an API request elsewhere. Only the fields that an application would not use identify one. */
 export function renamedRequestError(rights: Rights, text: string): string | null {
   return consumerRule(rights, text, true) ?? snapshotRule(rights, text, true);
+}
+
+/**
+ * Whether a rule could deny the text if an import turned it into an API request. Applications also use the field names of a stream's
+ * configuration, so under their subjects a text counts as one only if it has a name and no unknown field.
+ */
+export function mayBecomeRequest(subject: string, text: string, isConfined: boolean): boolean {
+  const none: Rights = { ...unknownRights(isConfined), mayDirectTo: () => false };
+  if (!isConfined) {
+    return consumerRule(none, text) !== null;
+  }
+  if (requestRules.some(([tokens]) => subject.includes(tokens))) {
+    return true;
+  }
+  const stream = decodeStreamRequest(text, { isStrict: true });
+  return (
+    (stream.ok && stream.value.config.name !== "") ||
+    isRestoreRequest(text) ||
+    (renamedRequestError(none, text) ?? infoRule(none, text, true)) !== null
+  );
 }
 
 /** All publishers of a stream share its batch ids and its limit on open batches. */

@@ -3,6 +3,7 @@
 
 import { consumerCreations } from "../../accounts/inspected-subjects.ts";
 import { readableText } from "../../base/byte-text.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { ConnectionRegistry } from "../../broker/connection/connection-registry.ts";
 import type { Redirect, RedirectGuard } from "../../broker/imports/redirect-guard.ts";
@@ -66,7 +67,7 @@ export class RedirectedRequests implements RedirectGuard {
   }
 
   /** Returns null if the publisher is not restricted, or if its inspection has covered this redirect. */
-  #rightsOfPublisher({ origin, from, to, headers }: Redirect): Rights | null {
+  #rightsOfPublisher({ origin, from, to, reply, headers, body }: Redirect): Rights | null {
     if (!this.#isLeafLink(origin)) {
       const permissions =
         this.#deps.connections.clientAt(origin)?.session.permissionSet?.permissions;
@@ -76,16 +77,29 @@ export class RedirectedRequests implements RedirectGuard {
     if (restriction === "confined") {
       return unknownRights(true);
     }
-    // The requests of other users are inspected and marked only under the usual subjects.
-    const wasInspected = consumerCreations.some((pattern) => matches(pattern, from.subject));
-    return wasInspected && (restriction === null || from.account === to.account)
-      ? null
-      : unknownRights(false);
+    const wasInspected =
+      consumerCreations.some((pattern) => matches(pattern, from.subject)) ||
+      (reply !== "" && isRecognizable(utf8Text(body)));
+    const isUnchanged = from.account === to.account && isSameRequest(from.subject, to.subject);
+    return wasInspected && (restriction === null || isUnchanged) ? null : unknownRights(false);
   }
 
   #isLeafLink(origin: Redirect["origin"]): boolean {
     return this.#deps.connections.at(origin)?.session.kind === "leafnode";
   }
+}
+
+/**
+ * Whether a restricted user's server inspects this consumer request under any subject: see `maySetDeadLetters` in the fabric. That
+ * holds for the JSON that clients write, so a request without a mark is an unrestricted user's.
+ */
+function isRecognizable(text: string): boolean {
+  const fields = text.startsWith("{") ? text.slice(1).trimStart() : "";
+  return (
+    ['"stream_name"', '"config"', '"action"', '"pedantic"'].some((name) =>
+      fields.startsWith(name),
+    ) && text.includes("dead_letter")
+  );
 }
 
 /** Unlike `headerValue`, this allocates nothing. */

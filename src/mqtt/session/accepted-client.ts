@@ -29,7 +29,13 @@ import type { ConnectedClient, MqttAccount } from "./mqtt-account.ts";
 import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
-import { type Holder, isRestricted, loginOf, mayTakeOver } from "./session-ownership.ts";
+import {
+  type Holder,
+  hasOwnName,
+  isRestricted,
+  loginOf,
+  mayTakeOver,
+} from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
   readonly session: AdmittedClient;
@@ -39,8 +45,9 @@ export class AcceptedClient implements Device, ConnectedClient {
   readonly connectedAtMillis: number;
   takeovers = 0;
   stored: StoredSession | null = null;
-  /** CONNACK has been sent. */
   readonly login: Holder["login"];
+  readonly hasOwnName: boolean;
+  /** CONNACK has been sent. */
   isAcknowledged = false;
   /** Null after CONNACK. */
   #terms: ConnectTerms | null;
@@ -59,6 +66,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.mqttAccount = mqttAccount;
     this.clientId = terms.clientId;
     this.login = loginOf(session.deps.sessions.crypto, session.identity, terms.userName);
+    this.hasOwnName = hasOwnName(session.identity, terms.userName, readableText(terms.clientId));
     this.limits = terms.limits;
     this.#terms = terms;
     this.#expirySeconds = terms.expirySeconds;
@@ -153,7 +161,7 @@ export class AcceptedClient implements Device, ConnectedClient {
 
   rejectIfForeign(connected?: Holder): boolean {
     const stored = this.mqttAccount.store?.state.sessions.get(this.clientId);
-    const isForeign = !mayTakeOver(this.session, this.login, stored, connected);
+    const isForeign = !mayTakeOver(this.session, this, stored, connected);
     if (isForeign) {
       this.end(reasonCode.notAuthorized, "the client ID belongs to another user's session");
     }

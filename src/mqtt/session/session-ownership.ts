@@ -18,6 +18,12 @@ export interface Holder {
   readonly login: readonly string[] | undefined;
 }
 
+/** A connection that asks for a client id. */
+interface Claimant extends Pick<Holder, "login"> {
+  /** The result of `hasOwnName`. */
+  readonly hasOwnName: boolean;
+}
+
 /** A longer publish allow list is stored as one digest. */
 const maxLoginSubjects = 64;
 const digestLength = 12;
@@ -40,6 +46,12 @@ export function loginOf(
     .map((part) => digestToken(crypto.sha256(utf8Bytes(part)), digestLength));
 }
 
+/** Whether the name from an auth callout confirms one that the client sent, and so is not a label for several users. */
+export function hasOwnName(identity: Identity | null, sentName: string, clientId: string): boolean {
+  const name = identity?.token?.user.name ?? "";
+  return name !== "" && (name === sentName || name === clientId);
+}
+
 /** Whether the user's rule allows a client id that the client has chosen. */
 export function isClientIdAllowed({ mqttClientIds }: Identity, clientId: string): boolean {
   return mqttClientIds?.some((pattern) => matches(pattern, clientId)) ?? true;
@@ -56,7 +68,7 @@ export function isRestricted({ permissionSet: set }: User): boolean {
  */
 export function mayTakeOver(
   { identity, permissionSet }: User,
-  login: Holder["login"],
+  claimant: Claimant,
   session: StoredSession | undefined,
   connected?: Holder,
 ): boolean {
@@ -72,12 +84,15 @@ export function mayTakeOver(
       .every(({ subject, queue }) =>
         permissions.maySubscribe(readableText(subject), readableText(queue)),
       ) ?? true;
-  // A user who has gained permissions is still the same user.
+  const { login } = claimant;
+  // Permissions can change, so they tell users apart only if the names may not.
+  const mayBeAnother =
+    login !== undefined && (permissions.isConfined ? !claimant.hasOwnName : holder === "");
+  const compared = mayBeAnother ? heldLogin : heldLogin?.slice(0, 1);
   if (
     holder === userKeyOf(identity) &&
-    (heldLogin ?? []).every((part) => login?.includes(part) ?? true)
+    (compared ?? []).every((part) => login?.includes(part) ?? true)
   ) {
-    const mayBeAnother = login !== undefined && (permissions.isConfined || holder === "");
     return !mayBeAnother || mayReceiveAll();
   }
   // A session of an earlier release has no user, and may be this user's own from before a change of permissions.

@@ -271,6 +271,26 @@ describeFabrics("inspection", (implementation) => {
     }
   });
 
+  test.each([
+    ['{"stream_name":"dead', "r", true],
+    ['{\n "config":"dead', "r", true],
+    ['{"action":"dead', "r", true],
+    ['{"pedantic":"dead', "r", true],
+    ['{"config":"dea', "r", false],
+    ['{"other":"dead', "r", false],
+    ['{"config":"dead', "", false],
+  ])(
+    "selects a possible dead letter subject under any subject: %j %s",
+    (body, reply, isSelected) => {
+      const here = new Stage(implementation.create(1));
+      for (const verbose of [false, true]) {
+        const client = here.client({ permissions: here.permissions({}), verbose });
+        const [first = ""] = client.send(`PUB a ${reply} ${body.length}\r\n${body}\r\n`);
+        expect(first.startsWith("traced")).toBe(isSelected);
+      }
+    },
+  );
+
   test("selects the subjects that the account lists for restricted and for confined users", () => {
     const here = new Stage(implementation.create(1));
     const clients = [

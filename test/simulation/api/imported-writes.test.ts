@@ -1,6 +1,7 @@
 // Tests the indirect writes of restricted users through imports, on their own server and beyond a leaf node link.
 
 import { describe, expect, test } from "bun:test";
+import { connect, dial } from "../../unit/config/key-effects/probe.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 
@@ -101,13 +102,23 @@ describe.each([
         expect(await user.succeeds(subject, dead("orders.ann.k"))).toBe(false);
         expect(await user.succeeds(subject, dead("orders.app.k"))).toBe(at === 0);
       }
+      const plain = JSON.stringify(dead("orders.ann.k"));
+      for (const text of [
+        ` ${plain}`,
+        plain.replace("dead", "DEAD"),
+        plain.replace("dead", "\\u0064ead"),
+        plain.replace("stream", "Stream"),
+      ]) {
+        const response = await servers.finish(listed.client.request(subject, text, "", 200));
+        expect(response?.body ?? "").toBe("");
+      }
       const received: string[] = [];
       ann.client.subscribe("_INBOX.ann.same", (message) => received.push(message.subject));
       expect([
         await ann.succeeds(subject, pushing("_INBOX.ann.same")),
         await ann.succeeds(subject, pushing("push.ann.k")),
         await listed.succeeds(subject, pushing("push.bob.k")),
-        await free.succeeds(create, dead("orders.ann.k")),
+        await free.succeeds(subject, dead("orders.ann.k")),
       ]).toEqual([true, at === 0, true, true]);
       await servers.run(200);
       expect(received).toEqual(["S"]);
@@ -123,6 +134,39 @@ describe.each([
         await user.succeeds("do.stream", stream),
         await user.succeeds("mapped", stream),
       ]).toEqual(Array(3).fill(user === free));
+    }
+  });
+
+  test("an application's JSON gets no header, and streams do not store the mark", async () => {
+    const { servers, ann, listed, free } = await start(at);
+    const watcher = dial(servers, 4222);
+    await watcher.follow(servers, [
+      200,
+      connect({ user: "free", pass: "free", headers: true }),
+      "SUB own.> 1\r\n",
+      100,
+    ]);
+    for (const body of [
+      { sources: [{ name: "a" }] },
+      { name: "Ann", age: 9, subjects: ["art"] },
+      { action: "dead_letter" },
+    ]) {
+      expect([
+        await ann.succeeds("own.ann.k", body),
+        await listed.succeeds("own.ann.k", body),
+      ]).toEqual([true, true]);
+    }
+    expect(watcher.received.split("\nMSG own.ann.k").length - 1).toBe(6);
+    for (const headers of ["", schedule("own.ann.j")]) {
+      expect(await ann.succeeds("own.ann.k", { name: "Ann", subjects: ["art"] }, headers)).toBe(
+        true,
+      );
+      const stored = await servers.finish(
+        free.client.request("$JS.hub.API.STREAM.MSG.GET.O", '{"last_by_subj":"own.ann.k"}'),
+      );
+      expect(atob(JSON.parse(stored?.body ?? "").message.hdrs ?? "")).toBe(
+        headers && `NATS/1.0\r\n${headers}Nats-Rollup: sub\r\n\r\n`,
+      );
     }
   });
 

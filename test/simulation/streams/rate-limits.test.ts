@@ -296,3 +296,27 @@ test.each([
     expect(served).toBe(1);
   },
 );
+
+test("a subscriber to all subjects sees no trace of throttled requests", async () => {
+  const servers = new ConfiguredServers();
+  servers.start(0, "rate_limit { messages: 10 }, leafnodes { port: 7422 }");
+  servers.start(1, `leafnodes { remotes: [{ url: "nats://${ip(0)}:7422" }] }`);
+  await servers.run(2000);
+  const { network, timers } = servers.simulation.machine("10.0.3.1").begin();
+  const watcher = new SimulatedClient("all", {
+    network,
+    timers,
+    server: { host: ip(1), port: 4222 },
+  });
+  const subjects: string[] = [];
+  watcher.subscribe(">", ({ subject }) => subjects.push(subject));
+  await dial(servers, 4222).follow(servers, [
+    200,
+    connect(),
+    pub("core", "x", "r").repeat(50),
+    6000,
+  ]);
+  expect(subjects.filter((subject) => !subject.startsWith("$SYS."))).toEqual(
+    Array(50).fill("core"),
+  );
+});

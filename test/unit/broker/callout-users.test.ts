@@ -4,15 +4,15 @@ import { expect, test } from "bun:test";
 import { Permissions } from "../../../src/accounts/permissions.ts";
 import type { Client } from "../../../src/broker/session/client.ts";
 import { MessageIdScopes } from "../../../src/broker/session/message-id-scopes.ts";
-import { loginOf, mayTakeOver } from "../../../src/mqtt/session/session-ownership.ts";
+import { hasOwnName, loginOf, mayTakeOver } from "../../../src/mqtt/session/session-ownership.ts";
 import type { StoredSession } from "../../../src/mqtt/store/stored-session.ts";
 
-function user(name: string, publish: string[], subscribe: string): Client {
+function user(name: string, publish: string[], subscribe: string, isConfined = true): Client {
   const permissions = {
     publish: { allow: publish, deny: [] },
     subscribe: { allow: [subscribe], deny: [] },
     responses: null,
-    isConfined: true,
+    isConfined,
   };
   const token = { isByCallout: true, user: { name } };
   return {
@@ -39,7 +39,7 @@ test("the name that a client sends does not give it another user's MQTT session"
   const session = { user: "sent", subscriptions } as unknown as StoredSession;
   expect(
     [user("", [], "ann"), user("", [], "bob"), user("sent", [], "bob")].map((one) =>
-      mayTakeOver(one, [], session),
+      mayTakeOver(one, { login: [], hasOwnName: false }, session),
     ),
   ).toEqual([true, false, false]);
 });
@@ -59,6 +59,35 @@ test.each([
     const subscriptions = new Map([["news", { subject: "news", queue: "" }]]);
     const session = { user: "n", login, subscriptions } as unknown as StoredSession;
     const other = user("n", publish, subscribe);
-    expect(mayTakeOver(other, loginOf(crypto, other.identity, sent), session)).toBe(isOwn);
+    expect(
+      mayTakeOver(
+        other,
+        { login: loginOf(crypto, other.identity, sent), hasOwnName: false },
+        session,
+      ),
+    ).toBe(isOwn);
+  },
+);
+
+test.each([
+  ["is not confined", false, "token", "token", "phone", true],
+  ["is named after its user name", true, "n", "n", "phone", true],
+  ["is named after its client id", true, "", "", "n", true],
+  ["may share its name", true, "token", "token", "phone", false],
+  ["sends the shared name to pass for the holder", true, "ann", "n", "phone", false],
+  ["is not confined, and sends another name", false, "ann", "bob", "phone", false],
+])(
+  "the MQTT session after a change of permissions, for a user that %s",
+  (_, isConfined, first, sent, id, isKept) => {
+    const crypto = { sha256: (bytes: Uint8Array) => Bun.CryptoHasher.hash("sha256", bytes) };
+    const login = loginOf(crypto, user("n", ["a"], "news").identity, first);
+    const subscriptions = new Map([["news", { subject: "news", queue: "" }]]);
+    const session = { user: "n", login, subscriptions } as unknown as StoredSession;
+    const changed = user("n", ["b"], "other", isConfined);
+    const claimant = {
+      login: loginOf(crypto, changed.identity, sent),
+      hasOwnName: hasOwnName(changed.identity, sent, id),
+    };
+    expect(mayTakeOver(changed, claimant, session)).toBe(isKept);
   },
 );

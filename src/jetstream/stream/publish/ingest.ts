@@ -183,7 +183,7 @@ function extendRun(draft: MessageDraft, message: PassingMessage, total: number):
   }
 }
 
-/** Parses the headers, removes the status and Nats-Request-Info, which must not be stored, and disables tracing. */
+/** Parses the headers, removes the status and the servers' own headers, which must not be stored, and disables tracing. */
 function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, length: number): void {
   if (bytes[start + versionLength] === carriageReturn) {
     draft.setHeaders(bytes, start, length);
@@ -194,6 +194,11 @@ function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, leng
     draft.publisherReply = fastReplyIn(draft.headers.text(natsHeader.requestInfo));
     draft.setHeaders(
       withoutHeader(draft.headerBlock, natsHeaderNames[natsHeader.requestInfo] ?? ""),
+    );
+  }
+  if (draft.headers.has(natsHeader.restriction)) {
+    draft.setHeaders(
+      withoutHeader(draft.headerBlock, natsHeaderNames[natsHeader.restriction] ?? ""),
     );
   }
   if (draft.headers.has(natsHeader.traceDestination)) {

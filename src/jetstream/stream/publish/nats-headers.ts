@@ -38,6 +38,7 @@ const keys = {
   traceDestination: "Nats-Trace-Dest",
   mqttOverdraft: "Nmqtt-Overdraft",
   mqttRetainedAt: "Nmqtt-RTime",
+  restriction: "Midge-Restricted",
 } as const;
 
 export const natsHeaderNames: readonly string[] = Object.values(keys);
