@@ -70,7 +70,7 @@ export class EngineCluster {
     const { storage, accountDeps } = deps;
     this.#deps = deps;
     this.#markers = new ReplicaMarkers(accountDeps.stores);
-    this.#pauses = new RequestPauses(storage.timers);
+    this.#pauses = new RequestPauses(storage.clock, storage.timers);
     this.#batches = new CarriedBatches(deps.systemClient, storage.timers);
     this.#transfer = new LeadershipTransfer({
       clock: storage.clock,

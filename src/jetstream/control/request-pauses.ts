@@ -1,6 +1,7 @@
 // Pauses the API requests of a stream that is about to stop on this server, and waits for those that are running. A request that the stop
 // interrupted would have an unknown outcome. The owners of paused requests offer them again (cluster-dispatch.ts).
 
+import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { keyOf } from "./hosting/replica-markers.ts";
@@ -15,17 +16,19 @@ interface Pause {
   readonly isWanted: () => boolean;
   /** Null once it has been called. */
   onDrained: (() => void) | null;
-  waitedMillis: number;
+  readonly sinceMillis: number;
 }
 
 export class RequestPauses {
+  readonly #clock: Clock;
   readonly #timers: Timers;
   /** The number of running requests of each stream that has any. */
   readonly #running: Map<string, number> = new Map();
   readonly #pauses: Map<string, Pause> = new Map();
   #timer: Disposable | null = null;
 
-  constructor(timers: Timers) {
+  constructor(clock: Clock, timers: Timers) {
+    this.#clock = clock;
     this.#timers = timers;
   }
 
@@ -46,7 +49,8 @@ export class RequestPauses {
     if (pause?.isWanted() !== true) {
       return false;
     }
-    const { onDrained, waitedMillis } = pause;
+    const { onDrained, sinceMillis } = pause;
+    const waitedMillis = this.#clock.monotonicMillis() - sinceMillis;
     return (
       onDrained === null || Math.min(waitedMillis, maxDrainMillis - waitedMillis) < maxPausedMillis
     );
@@ -61,7 +65,7 @@ export class RequestPauses {
   /** Replaces an earlier pause, and lasts while `isWanted`. Calls `onDrained`, at once if possible, unless the pause ends first. */
   pause(stream: StreamLocation, isWanted: () => boolean, onDrained: () => void): void {
     const key = keyOf(stream);
-    const pause = { isWanted, onDrained, waitedMillis: 0 };
+    const pause = { isWanted, onDrained, sinceMillis: this.#clock.monotonicMillis() };
     this.#pauses.set(key, pause);
     this.#timer ??= this.#timers.every(pollMillis, () => this.#poll());
     this.#review(key, pause);
@@ -69,7 +73,6 @@ export class RequestPauses {
 
   #poll(): void {
     for (const [key, pause] of this.#pauses) {
-      pause.waitedMillis += pollMillis;
       pause.isWanted() ? this.#review(key, pause) : this.#pauses.delete(key);
     }
     if (this.#pauses.size === 0) {
@@ -79,7 +82,8 @@ export class RequestPauses {
   }
 
   #review(key: string, pause: Pause): void {
-    const { onDrained, waitedMillis } = pause;
+    const { onDrained, sinceMillis } = pause;
+    const waitedMillis = this.#clock.monotonicMillis() - sinceMillis;
     if (!this.#running.has(key) || waitedMillis >= maxDrainMillis) {
       pause.onDrained = null;
       onDrained?.();

@@ -13,7 +13,7 @@ test.each([
   "a request of %d ms is awaited for %d ms, and new ones do not wait for it",
   async (takesMillis, awaitedMillis) => {
     const { time } = new Simulation(1);
-    const pauses = new RequestPauses(time);
+    const pauses = new RequestPauses(time, time);
     const onDrained = mock();
     pauses.count(stream, 1);
     time.after(takesMillis, () => pauses.count(stream, -1));
@@ -28,3 +28,15 @@ test.each([
     expect(pauses.isPaused(stream)).toBe(true);
   },
 );
+
+test("long turns do not extend the wait", async () => {
+  const { time } = new Simulation(1);
+  const clock = new Simulation(2).time;
+  const pauses = new RequestPauses(clock, time);
+  const onDrained = mock();
+  pauses.count(stream, 1);
+  pauses.pause(stream, () => true, onDrained);
+  await clock.run(2000);
+  await time.run(10);
+  expect(onDrained).toHaveBeenCalledTimes(1);
+});
