@@ -349,17 +349,32 @@ export function countEmptySectors(parts: readonly Uint8Array[], origin: number):
   // Null while no byte of the current sector has been seen.
   let isZero: boolean | null = null;
   for (const part of parts) {
+    let view: DataView | null = null;
     for (let at = 0; at < part.length; ) {
       const length = Math.min(left, part.length - at) | 0;
-      isZero = isZero !== false && areZeros(part, at, at + length);
+      if (length === sectorBytes && areZeros(part, at, at + 8)) {
+        view ??= new DataView(part.buffer, part.byteOffset, part.length);
+        isZero = isEmptySector(view, at);
+      } else {
+        isZero = isZero !== false && areZeros(part, at, at + length);
+      }
       at += length;
       left -= length;
       if (left === 0) {
-        count += isZero ? 1 : 0;
+        count += Number(isZero);
         isZero = null;
         left = sectorBytes;
       }
     }
   }
   return count + (isZero === true ? 1 : 0);
+}
+
+/** Payloads of zeros are read in full, which is several times faster in words than in bytes. */
+function isEmptySector(view: DataView, start: number): boolean {
+  let bits = 0;
+  for (let at = start; at < start + sectorBytes; at += 8) {
+    bits |= view.getInt32(at, true) | view.getInt32(at + 4, true);
+  }
+  return bits === 0;
 }
