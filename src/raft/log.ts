@@ -43,6 +43,11 @@ export class RaftLog {
     return this.#snapshotPoint.index + this.#entries.length;
   }
 
+  /** The size with the overhead of each entry, which is most of a log of removals or acknowledgements, in memory and in the journal. */
+  get grossBytes(): number {
+    return this.bytes + this.#entries.length * entryOverhead;
+  }
+
   get lastTerm(): number {
     return this.#entries.at(-1)?.term ?? this.#snapshotPoint.term;
   }

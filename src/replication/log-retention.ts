@@ -70,10 +70,10 @@ export class LogRetention {
   applied(): void {
     const { log } = this.#group;
     this.#idleTicks = 0;
-    this.#shortenedBytes = Math.min(this.#shortenedBytes, log.bytes);
-    if (log.bytes > Math.max(largeLogBytes, this.#shortenedBytes + largeLogStepBytes)) {
+    this.#shortenedBytes = Math.min(this.#shortenedBytes, log.grossBytes);
+    if (log.grossBytes > Math.max(largeLogBytes, this.#shortenedBytes + largeLogStepBytes)) {
       this.shorten(maxRetainedBytes, largeLogBytes);
-      this.#shortenedBytes = log.bytes;
+      this.#shortenedBytes = log.grossBytes;
     }
   }
 
@@ -87,8 +87,12 @@ export class LogRetention {
     this.#ticksUntilSave = applied === this.#appliedAtTrim ? 0 : this.#ticksUntilSave - ticks;
     const mayWait =
       this.#ticksUntilSave > 0 &&
-      log.bytes < Math.min(maxUnsavedBytes, maxSharedBytes / busyGroups, budgetBytes);
-    if (!mayWait && state.durableIndex < applied && log.bytes > (isIdle ? maxIdleBytes : share)) {
+      log.grossBytes < Math.min(maxUnsavedBytes, maxSharedBytes / busyGroups, budgetBytes);
+    if (
+      !mayWait &&
+      state.durableIndex < applied &&
+      log.grossBytes > (isIdle ? maxIdleBytes : share)
+    ) {
       this.#ticksUntilSave = saveTicks;
       state.makeDurable();
     }
@@ -112,7 +116,10 @@ export class LogRetention {
   shorten(keptBytes: number, maxBytes: number): void {
     const { log, state, applied } = this.#group;
     this.#compactTo(Math.min(log.indexBefore(keptBytes), this.#neededIndex));
-    if (log.bytes > maxBytes && state.durableIndex < Math.min(applied, log.indexBefore(maxBytes))) {
+    if (
+      log.grossBytes > maxBytes &&
+      state.durableIndex < Math.min(applied, log.indexBefore(maxBytes))
+    ) {
       state.makeDurable();
     }
   }

@@ -694,7 +694,7 @@ export class Replicator {
       const log = this.#logOf(name);
       if (log !== undefined && bytes < maxRewriteBytes) {
         this.#journal.complete(name, log);
-        bytes += log.bytes;
+        bytes += log.grossBytes;
       }
     }
   }

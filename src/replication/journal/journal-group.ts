@@ -59,7 +59,7 @@ export class JournalGroup implements GroupPart {
 
   /** An estimate of the bytes that `complete` would write. */
   get rewriteBytes(): number {
-    return this.#log.bytes + summaryBytes;
+    return this.#log.grossBytes + summaryBytes;
   }
 
   /** An assertion fails before anything has changed, so it concerns only this group. */

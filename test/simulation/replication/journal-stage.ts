@@ -94,6 +94,18 @@ export class JournalStage {
     this.#write(name, store);
   }
 
+  /** Appends entries of one byte to a group. */
+  appendTiny(name: string, count: number): void {
+    const store = this.stores.get(name);
+    if (store !== undefined) {
+      for (let left = count; left > 0; left--) {
+        const [index, bytes] = [store.log.lastIndex + 1, Uint8Array.of(1)];
+        store.append({ index, term: store.state.term, kind: entryKind.data, bytes });
+      }
+      this.#write(name, store);
+    }
+  }
+
   /** Compacts a group's whole log. */
   compact(name: string): void {
     const store = this.stores.get(name);

@@ -101,6 +101,17 @@ test("the journal shrinks when the logs are compacted, although nothing more is 
   });
 });
 
+test("a log of tiny entries is not rewritten, because that would free nothing", () => {
+  const stage = new JournalStage(1);
+  stage.appendTiny("group 1", 2000);
+  for (let second = 0; second < 5; second++) {
+    stage.endTurn();
+    stage.time.advance(1000);
+    stage.journal.rest();
+    expect(stage.journal.stragglers()).toEqual([]);
+  }
+});
+
 test("a disk failure during any operation preserves durable entries", () => {
   runAll((stage) => {
     for (let life = 0; life < 4; life++) {
