@@ -74,14 +74,18 @@ export class LostGets implements Disposable {
         loss !== undefined && position >= loss.from && position < loss.until && isDirectGet(subject)
       );
     };
-    for (const get of unansweredRequests(client, from).filter(isLost)) {
+    const logged = client.readLog(from);
+    if (!logged.some(isLost)) {
+      return;
+    }
+    for (const get of unansweredRequests(logged).filter(isLost)) {
       const { subject, reply, body, millis } = get;
       const isRepeated = millis >= sinceMillis && this.#kindOf(get) === "single";
       if (isRepeated && client.publish(subject, byteTextBytes(body), { reply }) === 0) {
         sendNoResponders(client, reply);
       }
     }
-    const batches = unansweredRequests(client, from, "isStatus").filter(
+    const batches = unansweredRequests(logged, "isStatus").filter(
       (get) => isLost(get) && this.#kindOf(get) === "batch",
     );
     this.#watch(account, new Set(batches.map(({ reply }) => reply)));

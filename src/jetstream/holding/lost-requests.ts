@@ -42,18 +42,16 @@ export function lostRequests<Tenure extends LostTenure>(
       wanted.add(pattern, { kind: "ack", tenure });
     }
   }
-  return unansweredRequests(client, from)
+  return unansweredRequests(client.readLog(from))
     .flatMap((logged) => wanted.match(logged.subject).map((found) => ({ ...found, logged })))
     .filter(isLost);
 }
 
 /** With `isStatus`, only a status counts as a response, as for a batch. */
 export function unansweredRequests(
-  client: InternalClient,
-  from: number,
+  all: readonly LoggedMessage[],
   endedBy: "isResponse" | "isStatus" = "isResponse",
 ): readonly LoggedMessage[] {
-  const all = client.readLog(from);
   const answeredAt = new Map(
     all.flatMap((logged) => (logged[endedBy] ? [[logged.subject, logged.position]] : [])),
   );
