@@ -81,12 +81,19 @@ export class ArenaSnapshot implements ByteSnapshot {
   }
 
   *parts(): Iterable<Uint8Array> {
+    for (const content of this.contents()) {
+      yield numberBytes(content.length);
+      yield content;
+    }
+  }
+
+  /** Like `parts`, without the lengths. */
+  *contents(): Iterable<Uint8Array> {
     const words = new Uint32Array(this.#pageWords);
     for (const [index, page] of this.#pages.entries()) {
       if (page !== null) {
         page.restore(words);
         this.#pages[index] = null;
-        yield numberBytes(page.usedWords * 4);
         yield new Uint8Array(words.buffer, 0, page.usedWords * 4);
       }
     }

@@ -1,14 +1,23 @@
 // Implements a min-heap of numeric IDs ordered by deadline, with lazy deletion. Entries cannot be removed by ID: a callback
 // reports which are still live, and dead entries are skipped and eventually swept. The caller supplies the time.
 
-import type { ByteSource } from "./byte-snapshot.ts";
+import { ArenaSnapshot } from "./arena-snapshot.ts";
+import { type ByteSnapshot, type ByteSource, joinedSnapshot } from "./byte-snapshot.ts";
 import type { Gradual } from "./gradual.ts";
 
 const entryNumbers = 2;
 const fewest = 16;
 /** A queue of up to this many entries is never swept for dead entries. */
 const smallQueue = 1024;
+/** A sweep checks this many entries whenever one dies. */
+const sweptPerDeath = 4;
+/** The most dead entries that one call of `trim` or `due` drops. */
+const maxDroppedAtOnce = 2048;
+const entryWords = 4;
+/** A snapshot is read in pages of this many entries. */
+const pageEntries = 4096;
 const loadStepBytes = 1 << 20;
+const noSnapshots: readonly ArenaSnapshot[] = [];
 
 export class DeadlineQueue {
   readonly #counts: (id: number, deadline: number) => boolean;
@@ -16,6 +25,10 @@ export class DeadlineQueue {
   #heap: Float64Array = new Float64Array(fewest * entryNumbers);
   #size = 0;
   #dead = 0;
+  /** The current sweep has yet to check the entries below this index. */
+  #unswept = 0;
+  /** The open snapshots that share the memory of `#heap`. */
+  #frozen: readonly ArenaSnapshot[] = noSnapshots;
 
   /** `counts` returns whether an entry is still live. It may be called many times for the same entry. */
   constructor(counts: (id: number, deadline: number) => boolean) {
@@ -42,37 +55,53 @@ export class DeadlineQueue {
   /** Records that an entry has died. Calling this is optional, but it triggers the sweeps that bound memory use. */
   noteDead(): void {
     this.#dead++;
-    if (this.#size > smallQueue && this.#dead * 2 > this.#size) {
-      this.#sweep();
+    if (this.#unswept === 0 && this.#size > smallQueue && this.#dead * 2 > this.#size) {
+      this.#unswept = this.#size;
+      this.#dead = 0;
     }
+    for (let left = sweptPerDeath; left > 0 && this.#unswept > 0; left--) {
+      if (this.#isLive(this.#unswept - 1)) {
+        this.#unswept--;
+      } else {
+        this.#drop(this.#unswept - 1);
+      }
+    }
+  }
+
+  /** Drops up to `max` dead entries from the front. Returns true if none is left there, so that `next` takes constant time. */
+  trim(max: number = maxDroppedAtOnce): boolean {
+    for (let left = max; this.#size > 0 && !this.#isLive(0); left--) {
+      if (left === 0) {
+        return false;
+      }
+      this.#drop(0);
+      this.#dead = Math.max(0, this.#dead - 1);
+    }
+    return true;
   }
 
   /** Returns the earliest deadline of a live entry, or 0 if there is none. */
   next(): number {
-    while (this.#size > 0) {
-      const deadline = this.#heap[0] ?? 0;
-      if (this.#counts(this.#heap[1] ?? 0, deadline)) {
-        return deadline;
-      }
-      this.#dropFirst();
-      this.#dead = Math.max(0, this.#dead - 1);
-    }
-    this.#dead = 0;
-    return 0;
+    this.trim(this.#size);
+    return this.#size > 0 ? (this.#heap[0] ?? 0) : 0;
   }
 
-  /** Returns up to `max` IDs that are due at `now`, earliest first. They stay in the queue for as long as they are live. */
+  /**
+   * Returns up to `max` IDs that are due at `now`, earliest first. They stay in the queue for as long as they are live. The list ends
+   * early after many dead entries.
+   */
   due(now: number, max: number): readonly number[] {
     const ids: number[] = [];
     const deadlines: number[] = [];
-    while (ids.length < max) {
-      const deadline = this.next();
+    const minSize = this.#size - maxDroppedAtOnce;
+    while (ids.length < max && this.trim(this.#size + ids.length - minSize)) {
+      const deadline = this.#heap[0] ?? 0;
       if (this.#size === 0 || deadline > now) {
         break;
       }
       ids.push(this.#heap[1] ?? 0);
       deadlines.push(deadline);
-      this.#dropFirst();
+      this.#drop(0);
     }
     for (const [index, id] of ids.entries()) {
       this.add(id, deadlines[index] ?? 0);
@@ -83,7 +112,7 @@ export class DeadlineQueue {
   /** Removes the entry whose deadline `next` has just returned, and returns its ID. */
   takeNext(): number {
     const id = this.#heap[1] ?? 0;
-    this.#dropFirst();
+    this.#drop(0);
     return id;
   }
 
@@ -91,15 +120,34 @@ export class DeadlineQueue {
     this.#heap = new Float64Array(fewest * entryNumbers);
     this.#size = 0;
     this.#dead = 0;
+    this.#unswept = 0;
+    this.#frozen = noSnapshots;
   }
 
-  /** Serializes the queue for `load`. */
-  dump(): Uint8Array {
-    const numbers = this.#heap.slice(0, this.#size * entryNumbers);
-    return new Uint8Array(numbers.buffer);
+  /** Serializes the queue for `load`. Only a small one is copied. */
+  snapshot(): ByteSnapshot {
+    const { buffer } = this.#heap;
+    const byteLength = this.#size * entryWords * 4;
+    if (this.#size <= pageEntries) {
+      return joinedSnapshot([new Uint8Array(buffer.slice(0, byteLength))]);
+    }
+    const pageWords = pageEntries * entryWords;
+    const pages = Array.from(
+      { length: Math.ceil(this.#size / pageEntries) },
+      (_, page) => new Uint32Array(buffer, page * pageWords * 4, pageWords),
+    );
+    const frozen = new ArenaSnapshot(pages, byteLength / 4 - (pages.length - 1) * pageWords);
+    this.#frozen = [...this.#frozen, frozen];
+    return {
+      byteLength,
+      parts: () => frozen.contents(),
+      [Symbol.dispose]: (): void => {
+        this.#frozen = this.#frozen.filter((other) => other !== frozen);
+      },
+    };
   }
 
-  /** Replaces the entries with the `length` bytes of a `dump`. Returns false, and leaves the queue empty, if they are incomplete. */
+  /** Replaces the entries with the `length` bytes of a `snapshot`. Returns false, and leaves the queue empty, if they are incomplete. */
   *load(source: ByteSource, length: number): Gradual<boolean> {
     this.clear();
     if (length % (8 * entryNumbers) !== 0) {
@@ -121,16 +169,32 @@ export class DeadlineQueue {
     return true;
   }
 
-  #dropFirst(): void {
+  #isLive(index: number): boolean {
+    return this.#counts(this.#heap[index * 2 + 1] ?? 0, this.#heap[index * 2] ?? 0);
+  }
+
+  #drop(index: number): void {
     const heap = this.#heap;
     this.#size--;
+    this.#unswept = Math.min(this.#unswept, this.#size);
     const last = this.#size * entryNumbers;
-    if (this.#size > 0) {
-      this.#sink(0, heap[last] ?? 0, heap[last + 1] ?? 0);
+    if (index < this.#size) {
+      // The last entry fills the gap, and may belong above or below it.
+      this.#rise(index, heap[last] ?? 0, heap[last + 1] ?? 0);
+      this.#sink(index, heap[index * 2] ?? 0, heap[index * 2 + 1] ?? 0);
     }
     if (heap.length > fewest * entryNumbers && last * 4 < heap.length) {
       this.#resize(heap.length / 2);
     }
+  }
+
+  #put(index: number, deadline: number, id: number): void {
+    for (let at = this.#frozen.length - 1; at >= 0; at--) {
+      const offset = (index % pageEntries) * entryWords;
+      this.#frozen[at]?.preserve(Math.floor(index / pageEntries), offset, entryWords);
+    }
+    this.#heap[index * 2] = deadline;
+    this.#heap[index * 2 + 1] = id;
   }
 
   #rise(index: number, deadline: number, id: number): void {
@@ -142,12 +206,10 @@ export class DeadlineQueue {
       if (above < deadline || (above === deadline && (heap[parent * 2 + 1] ?? 0) < id)) {
         break;
       }
-      heap[at * 2] = above;
-      heap[at * 2 + 1] = heap[parent * 2 + 1] ?? 0;
+      this.#put(at, above, heap[parent * 2 + 1] ?? 0);
       at = parent;
     }
-    heap[at * 2] = deadline;
-    heap[at * 2 + 1] = id;
+    this.#put(at, deadline, id);
   }
 
   #sink(index: number, deadline: number, id: number): void {
@@ -163,12 +225,10 @@ export class DeadlineQueue {
       ) {
         break;
       }
-      heap[at * 2] = below;
-      heap[at * 2 + 1] = heap[child * 2 + 1] ?? 0;
+      this.#put(at, below, heap[child * 2 + 1] ?? 0);
       at = child;
     }
-    heap[at * 2] = deadline;
-    heap[at * 2 + 1] = id;
+    this.#put(at, deadline, id);
   }
 
   #earlierChild(at: number): number {
@@ -185,29 +245,10 @@ export class DeadlineQueue {
     return isLeft ? left : right;
   }
 
-  #sweep(): void {
-    const heap = this.#heap;
-    const entries = this.#size;
-    this.#size = 0;
-    this.#dead = 0;
-    for (let at = 0; at < entries; at++) {
-      const deadline = heap[at * 2] ?? 0;
-      const id = heap[at * 2 + 1] ?? 0;
-      if (this.#counts(id, deadline)) {
-        this.#size++;
-        this.#rise(this.#size - 1, deadline, id);
-      }
-    }
-    let length = heap.length;
-    while (length > fewest * entryNumbers && this.#size * entryNumbers * 4 < length) {
-      length /= 2;
-    }
-    this.#resize(length);
-  }
-
   #resize(length: number): void {
     const moved = new Float64Array(length);
     moved.set(this.#heap.subarray(0, this.#size * entryNumbers));
     this.#heap = moved;
+    this.#frozen = noSnapshots;
   }
 }

@@ -97,10 +97,13 @@ export class IndexState implements StoreState {
 
 export function snapshotIndex(parts: IndexParts): ByteSnapshot {
   const { state, deletes, expiry, tagged, times, shifts, ranges, subjects } = parts;
-  const pieces: Uint8Array[] = [numberBytes(ranges.isEmpty ? magic : rangesMagic), state.dump()];
+  const pieces: (ByteSnapshot | Uint8Array)[] = [
+    numberBytes(ranges.isEmpty ? magic : rangesMagic),
+    state.dump(),
+  ];
   for (const part of [deletes, expiry, ...tagged, times, shifts]) {
-    const bytes = part.dump();
-    pieces.push(numberBytes(bytes.length), bytes);
+    const bytes = "dump" in part ? part.dump() : part.snapshot();
+    pieces.push(numberBytes(bytes.byteLength), bytes);
   }
   if (!ranges.isEmpty) {
     const bytes = ranges.dump((subject) => subject !== "" && subjects.find(subject) !== 0);

@@ -440,6 +440,10 @@ export class MessageIndex implements StoreIndex {
     return this.#expiry.next();
   }
 
+  trimExpiries(): boolean {
+    return this.#expiry.trim();
+  }
+
   expired(nowMicros: number, max: number): readonly number[] {
     return this.#expiry.due(nowMicros, max);
   }

@@ -137,6 +137,8 @@ export interface StoreIndex {
   eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void;
   /** The earliest expiry time from a per-message TTL; 0 if there is none. */
   readonly nextExpiryMicros: number;
+  /** Drops some expiry times of removed messages. Until this returns true, reading `nextExpiryMicros` can take long. */
+  trimExpiries(): boolean;
   /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
   expired(nowMicros: number, max: number): readonly number[];
 }

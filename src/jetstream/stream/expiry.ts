@@ -211,6 +211,11 @@ export class Expiry {
       this.#caughtUp();
       return;
     }
+    if (view.config.allowMessageTtl && !this.#ttls.trim()) {
+      this.#dueMicros = 0;
+      this.#timer = this.#continueSoon();
+      return;
+    }
     const { proposed } = committer;
     this.#isUnreadable = false;
     const result = attemptRead(() => this.#expireDue(this.#now()));
@@ -323,7 +328,7 @@ export class Expiry {
   #nextExpiry(): number {
     const { held } = this.#deps;
     const now = this.#now();
-    if (this.#ttls.isBehind) {
+    if (this.#ttls.isBehind || !this.#ttls.trim()) {
       return now;
     }
     const next = this.#ttls.nextMicros;

@@ -34,6 +34,11 @@ export class TtlDeadlines {
     return next === 0 ? Number.POSITIVE_INFINITY : next + stepped;
   }
 
+  /** Drops some deadlines of removed messages. Until this returns true, `nextMicros` and `update` can take long. */
+  trim(): boolean {
+    return this.#store.index.trimExpiries() && (this.#corrected?.trim() ?? true);
+  }
+
   /** Returns at most `max` sequences, earliest first. They are listed until they are removed. */
   expired(nowMicros: number, max: number): readonly number[] {
     return (

@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
+import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
 import { keepNothing, tierOptions } from "../tier/tier-world.ts";
 import { LargeStream, routeRequests, streamRequests } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -254,6 +255,27 @@ test.each([1, 3])(
   },
   300_000,
 );
+
+test("the TTLs of removed messages are dropped in steps, and later ones still expire", async () => {
+  const count = 24_000;
+  const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3, allow_msg_ttl: true });
+  const { cluster } = stream;
+  using meter = new VisitMeter(cluster.simulation.time, [[MessageIndex.prototype, ["isPresent"]]]);
+  await cluster.play(async () => {
+    await stream.fill();
+    for (let first = 0; first < count; first += 500) {
+      const publish = (): Promise<unknown> =>
+        cluster.client(0).request("s.a", "x", "NATS/1.0\r\nNats-TTL: 60s\r\n\r\n");
+      await Promise.all(Array.from({ length: 500 }, publish));
+    }
+    meter.reset();
+    expect(await stream.api("STREAM.PURGE.S", { keep: 1 })).toMatchObject({ purged: count - 1 });
+    await stream.api("STREAM.LEADER.STEPDOWN.S");
+    await cluster.pause(61_000);
+    expect((await stream.api("STREAM.INFO.S"))["state"]).toMatchObject({ messages: 0 });
+    expect(meter.longest, meter.where).toBeLessThan(maxVisits);
+  });
+}, 300_000);
 
 test("many pending messages are saved, sent in a snapshot, recovered and taken over in steps", async () => {
   const [count, batch] = [30_000, 1000];

@@ -39,8 +39,8 @@ export class VisitMeter implements Disposable {
   #current = 0;
   readonly #patches: DisposableStack = new DisposableStack();
 
-  constructor(time: SimulatedTime) {
-    for (const [owner, names, weight = 1] of visits) {
+  constructor(time: SimulatedTime, methods: typeof visits = visits) {
+    for (const [owner, names, weight = 1] of methods) {
       for (const name of names) {
         this.#patch(owner, name, (parameters) => {
           for (let left = weight; left > 0; left--) {

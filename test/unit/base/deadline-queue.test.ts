@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { DeadlineQueue } from "../../../src/base/deadline-queue.ts";
 import { atOnce } from "../../../src/base/gradual.ts";
-import { BytesSource } from "../../support/byte-snapshots.ts";
+import { BytesSource, bytesOf } from "../../support/byte-snapshots.ts";
 
 function filled(entries: readonly (readonly [number, number])[]): {
   queue: DeadlineQueue;
@@ -58,7 +58,7 @@ describe("a queue of deadlines", () => {
             .map(([id]) => id);
           expect(queue.due(now, 1000)).toEqual(expected);
           const again = new DeadlineQueue((id) => alive.has(id));
-          const dump = queue.dump();
+          const dump = bytesOf(queue.snapshot());
           expect(atOnce(again.load(new BytesSource(dump), dump.length))).toBe(true);
           expect(again.due(now, 1000)).toEqual(expected);
         },
@@ -87,6 +87,69 @@ describe("a queue of deadlines", () => {
     expect(queue.next()).toBe(500);
     expect(queue.due(500, 5)).toEqual([499]);
     expect(queue.size).toBe(1);
+  });
+
+  test("keeps its order through sweeps, and checks few entries for each death", () => {
+    fc.assert(
+      fc.property(fc.infiniteStream(fc.noBias(fc.integer({ min: 1, max: 3000 }))), (numbers) => {
+        const alive = new Map<number, number>();
+        let [checks, maxChecks] = [0, 0];
+        const queue = new DeadlineQueue((id) => ++checks > 0 && alive.has(id));
+        for (let id = 0; id < 20_000; id++) {
+          const deadline = numbers.next().value;
+          alive.set(id, deadline);
+          queue.add(id, deadline);
+          for (const dying of [id - numbers.next().value, id - 3000]) {
+            checks = 0;
+            if (alive.delete(dying)) {
+              queue.noteDead();
+            }
+            maxChecks = Math.max(maxChecks, checks);
+          }
+        }
+        expect(maxChecks).toBeLessThan(50);
+        expect(queue.size).toBeLessThan(3 * alive.size);
+        const taken: [number, number][] = [];
+        for (let deadline = queue.next(); deadline > 0; deadline = queue.next()) {
+          taken.push([queue.takeNext(), deadline]);
+        }
+        expect(taken).toEqual([...alive].sort(([, first], [, second]) => first - second));
+      }),
+      { numRuns: 5 },
+    );
+  });
+
+  test("drops a long run of dead entries in steps", () => {
+    const { queue, alive } = filled(Array.from({ length: 50_000 }, (_, id) => [id, id + 1]));
+    alive.clear();
+    alive.add(0).add(49_999);
+    expect(queue.due(50_000, 5)).toEqual([0]);
+    alive.delete(0);
+    expect(queue.trim()).toBe(false);
+    expect(queue.size).toBeGreaterThan(45_000);
+    expect(Array.from({ length: 25 }, () => queue.trim())).toContain(true);
+    expect(queue.due(50_000, 5)).toEqual([49_999]);
+  });
+
+  test.each([4097, 16_384, 30_000])("a snapshot of %d entries ignores later changes", (count) => {
+    const entries = Array.from(
+      { length: count },
+      (_, at) => [at, 1 + ((at * 7919) % 5003)] as const,
+    );
+    const { queue, alive } = filled(entries);
+    const expected = queue.due(6000, count);
+    let id = count;
+    using snapshot = queue.snapshot();
+    const dump = bytesOf(snapshot, () => {
+      for (let left = 500; left > 0; left--, id++) {
+        alive.delete(queue.takeNext());
+        queue.add(id, id % 6000);
+        queue.add(-id, 1);
+      }
+    });
+    const again = new DeadlineQueue(() => true);
+    expect(atOnce(again.load(new BytesSource(dump), dump.length))).toBe(true);
+    expect(again.due(6000, count)).toEqual(expected);
   });
 
   test("rejects bytes that are not a valid dump", () => {
