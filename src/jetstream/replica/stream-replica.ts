@@ -16,7 +16,7 @@ import { originEntries } from "./entry-writer.ts";
 
 /** The entries that one step of `take` applies. */
 const takeBatchSize = 32;
-/** A larger consumer state takes steps of its own. */
+/** A larger consumer state is decoded in several steps. */
 const maxBatchedBytes = 4096;
 
 export class StreamReplica {

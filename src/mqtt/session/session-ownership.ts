@@ -29,7 +29,7 @@ const maxLoginSubjects = 64;
 const digestLength = 12;
 
 /**
- * An auth callout can give several users one name. They are told apart by digests of the user name that the client sent and of the
+ * An auth callout can give several users one name. The server distinguishes them by digests of the user name that the client sent and of the
  * subjects to which it may publish. Returns undefined for other users.
  */
 export function loginOf(
