@@ -1,7 +1,6 @@
 // Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
 // sync and one frame per peer. Idle groups cost nothing.
 
-import { required } from "../base/assert.ts";
 import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
@@ -26,6 +25,7 @@ import {
   recycleItem,
 } from "./frame.ts";
 import { GroupDemand } from "./group-demand.ts";
+import { GroupTurns } from "./group-turns.ts";
 import { Journal } from "./journal/journal.ts";
 import { lingerMillis } from "./linger.ts";
 import { LogMemory } from "./log-memory.ts";
@@ -47,8 +47,6 @@ const purgeTicks = 20;
 const rareTicks = 600;
 /** How often the journal is reopened after a disk failure. */
 const reopenTicks = 50;
-/** Work for one group can cause more work. At most this many rounds run in one turn, and the rest in the next. */
-const maxRounds = 8;
 /** Limits the log bytes that one batch copies out of old segments. */
 const maxRewriteBytes = 4 * 1024 * 1024;
 /** The cache of the members' peer IDs is emptied at this size. */
@@ -79,10 +77,7 @@ export class Replicator {
   readonly #peerIds: Map<MemberId, PeerId> = new Map();
   /** Each group's peers as of the last call to `#updateTracking`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
-  /** Groups with work to do at the end of the turn. */
-  readonly #touched: ReplicaGroup[] = [];
-  /** Followers that apply committed entries while the disk syncs their new ones, for which the leader is waiting. */
-  readonly #unapplied: ReplicaGroup[] = [];
+  readonly #turns: GroupTurns<ReplicaGroup>;
   #isFlushDue = false;
   /** The items of the frame that is being delivered. */
   readonly #items: FrameItem[] = [];
@@ -102,6 +97,7 @@ export class Replicator {
   constructor(options: ReplicatorOptions) {
     const { storage, transport } = options;
     this.#options = options;
+    this.#turns = new GroupTurns(storage.clock, this.#work.bind(this));
     this.#memory = new LogMemory(storage.budget);
     this.#journal = this.#open();
     this.peer = this.#journal.owner as PeerId;
@@ -346,8 +342,7 @@ export class Replicator {
 
   touch(group: ReplicaGroup): void {
     if (!group.isTouched && this.#has(group)) {
-      group.isTouched = true;
-      this.#touched.push(group);
+      this.#turns.add(group);
       this.#flushLater();
     }
   }
@@ -609,20 +604,23 @@ export class Replicator {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
     work();
-    if (isDue || this.#touched.length > 0) {
+    if (isDue || !this.#turns.isEmpty) {
       this.#flush();
     }
     this.#isFlushDue = false;
-    if (this.#touched.length > 0 || this.#peers.hasPosts) {
+    if (!this.#turns.isEmpty || this.#peers.hasPosts) {
       this.#flushLater();
     }
   }
 
   /** Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait for the disk. */
   writeJournal(): void {
-    this.#journal.flush();
-    for (let group = this.#unapplied.pop(); group !== undefined; group = this.#unapplied.pop()) {
-      this.#work(group, false);
+    if (!this.#turns.holdsJournal) {
+      this.#journal.flush();
+    }
+    this.#turns.afterWrite();
+    if (!this.#turns.isEmpty) {
+      this.#flushLater();
     }
   }
 
@@ -651,20 +649,8 @@ export class Replicator {
   };
 
   #flush(): void {
-    const { isWriting } = this.#journal;
-    for (let round = 0; this.#touched.length > 0 && round < maxRounds; round++) {
-      for (let left = this.#touched.length; left > 0; left--) {
-        const group = required(this.#touched.shift(), "the list of touched groups has shrunk");
-        group.isTouched = false;
-        this.#work(group, !isWriting);
-        if (group.hasUnapplied) {
-          this.#unapplied.push(group);
-        }
-      }
-    }
-    if (this.#touched.length === 0) {
-      this.#rewriteStragglers();
-    }
+    this.#turns.beforeWrite(!this.#journal.isWriting);
+    this.#rewriteStragglers();
     this.#peers.flush();
     this.#ticker.wake();
     this.#watchLingering();
@@ -692,7 +678,8 @@ export class Replicator {
     let bytes = 0;
     for (const name of this.#journal.stragglers()) {
       const log = this.#logOf(name);
-      if (log !== undefined && bytes < maxRewriteBytes) {
+      // A group with pending work may have changes that the journal has not seen.
+      if (log !== undefined && bytes < maxRewriteBytes && !this.#groups.get(name)?.isTouched) {
         this.#journal.complete(name, log);
         bytes += log.grossBytes;
       }

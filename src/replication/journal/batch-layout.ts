@@ -11,6 +11,7 @@
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { clearList } from "../../base/lists.ts";
 import { ServerError } from "../../base/server-error.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
@@ -36,6 +37,8 @@ const fillerByte = 0xa5;
 const trialUnit = 2 ** 24;
 /** The bytes of an entry of this size are written from the log itself, and not copied into the batch. */
 const minBorrowedBytes = 16 * 1024;
+/** More than an entry's record needs beside its payload, even if it is encrypted. */
+const entryOverhead = 256;
 
 /**
  * A group's Raft state except the entries. It is stored twice per batch, so that one bad sector cannot lose a vote, a snapshot
@@ -93,6 +96,7 @@ export class BatchWriter {
   #bytes: Uint8Array;
   #view: DataView;
   #length = 0;
+  #headEnd = 0;
   /** The payloads that the buffer omits, each with the offset at which it belongs. */
   readonly #borrowed: { readonly at: number; readonly bytes: Uint8Array }[] = [];
   #borrowedBytes = 0;
@@ -122,40 +126,58 @@ export class BatchWriter {
     offset: number,
     salt: bigint,
   ): readonly Uint8Array[] {
-    this.#length = 0;
-    this.#borrowedBytes = 0;
-    this.#sealed = 0;
-    this.#salt = salt;
-    const writer = this.#writer;
-    writer.clear();
-    writer.repeat(0, 0, fixedBytes);
-    writer.number(number);
-    writer.number(parts.length);
-    for (const { summary } of parts) {
-      writeSummary(writer, summary);
-    }
-    this.#record(batchKind.head, noBytes);
-    const headEnd = this.#length;
+    this.#head(number, parts, salt);
     let summary = 0;
     for (const { runs } of parts) {
-      for (const run of runs) {
-        this.#run(summary, run);
+      for (const { entries, previousTerm } of runs) {
+        let before = previousTerm;
+        for (const entry of entries) {
+          this.#entry(summary, entry, before);
+          before = entry.term;
+        }
       }
       summary++;
     }
-    this.#fill(offset, headEnd);
-    const tailAt = this.#begin(batchKind.tail, headEnd - recordOverhead) - contentAt;
-    this.#bytes.copyWithin(tailAt + contentAt, contentAt, headEnd);
-    this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, salt);
-    const batch = this.#takeParts();
-    const empty = countEmptySectors(batch, offset);
-    let trial = 0;
-    do {
-      this.#completeHead(0, headEnd, empty + trial * trialUnit);
-      this.#completeHead(tailAt, this.#length, empty + trial * trialUnit);
-      trial++;
-    } while (this.#bytes[this.#length - 1] === 0);
+    const batch = this.#tail(offset);
+    this.#complete(countEmptySectors(batch, offset));
     return batch;
+  }
+
+  /**
+   * Like `write`, but returns the batch in slices of about `stepBytes`. `parts` may change after the first step. The writer and its
+   * buffer must serve nothing else meanwhile.
+   */
+  *writeInSteps(
+    number: number,
+    parts: readonly GroupPart[],
+    offset: number,
+    salt: bigint,
+    stepBytes: number,
+  ): Gradual<readonly (readonly Uint8Array[])[]> {
+    this.#head(number, parts, salt);
+    const all = parts.flatMap(({ runs }, summary) => runs.map((run) => ({ ...run, summary })));
+    // Growing the buffer later would copy all of it in one step.
+    this.#grow(2 * (this.#length + sectorBytes) + entryBytesOf(parts, minBorrowedBytes));
+    let bytes = 0;
+    for (const { summary, entries, previousTerm } of all) {
+      for (const [at, entry] of entries.entries()) {
+        this.#entry(summary, entry, entries[at - 1]?.term ?? previousTerm);
+        bytes += entry.bytes.length + entryOverhead;
+        if (bytes >= stepBytes) {
+          bytes = 0;
+          this.#seal();
+          yield;
+        }
+      }
+    }
+    const slices = slicesOf(this.#tail(offset), offset, stepBytes);
+    let empty = 0;
+    for (const [at, slice] of slices.entries()) {
+      yield;
+      empty += countEmptySectors(slice, at === 0 ? offset : 0);
+    }
+    this.#complete(empty);
+    return slices;
   }
 
   /** Releases a buffer that has grown beyond `max` bytes. */
@@ -169,36 +191,72 @@ export class BatchWriter {
     }
   }
 
+  #head(number: number, parts: readonly GroupPart[], salt: bigint): void {
+    this.#length = 0;
+    this.#borrowedBytes = 0;
+    this.#sealed = 0;
+    this.#salt = salt;
+    const writer = this.#writer;
+    writer.clear();
+    writer.repeat(0, 0, fixedBytes);
+    writer.number(number);
+    writer.number(parts.length);
+    for (const { summary } of parts) {
+      writeSummary(writer, summary);
+    }
+    this.#record(batchKind.head, noBytes);
+    this.#headEnd = this.#length;
+  }
+
+  #tail(offset: number): readonly Uint8Array[] {
+    const headEnd = this.#headEnd;
+    this.#fill(offset, headEnd);
+    const at = this.#begin(batchKind.tail, headEnd - recordOverhead);
+    this.#bytes.copyWithin(at, contentAt, headEnd);
+    this.#seal();
+    return this.#takeParts();
+  }
+
+  #seal(): void {
+    this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, this.#salt);
+    this.#sealed = this.#length;
+  }
+
+  #complete(empty: number): void {
+    let trial = 0;
+    do {
+      this.#completeHead(0, this.#headEnd, empty + trial * trialUnit);
+      this.#completeHead(this.#length - this.#headEnd, this.#length, empty + trial * trialUnit);
+      trial++;
+    } while (this.#bytes[this.#length - 1] === 0);
+  }
+
   #completeHead(at: number, end: number, emptyAndTrial: number): void {
     this.#view.setUint32(at + contentAt, this.#length + this.#borrowedBytes, true);
     this.#view.setUint32(at + contentAt + 4, emptyAndTrial, true);
     this.#checksum.seal(this.#bytes, this.#view, at, end, this.#salt);
   }
 
-  #run(summary: number, { entries, previousTerm }: EntryRun): void {
+  #entry(summary: number, entry: Entry, previousTerm: number): void {
     const writer = this.#writer;
-    let before = previousTerm;
-    for (const entry of entries) {
-      writer.clear();
-      writer.number(summary);
-      writer.number(entry.index);
-      writer.number(entry.term);
-      writer.number(before);
-      writer.byte(entry.kind);
-      const bytes = this.#sealer === null ? entry.bytes : this.#sealer.seal(entry.bytes);
-      if (bytes.length < minBorrowedBytes) {
-        this.#record(batchKind.entry, bytes);
-      } else {
-        this.#borrow(bytes);
-      }
-      before = entry.term;
+    writer.clear();
+    writer.number(summary);
+    writer.number(entry.index);
+    writer.number(entry.term);
+    writer.number(previousTerm);
+    writer.byte(entry.kind);
+    const bytes = this.#sealer === null ? entry.bytes : this.#sealer.seal(entry.bytes);
+    if (bytes.length < minBorrowedBytes) {
+      this.#record(batchKind.entry, bytes);
+    } else {
+      this.#borrow(bytes);
     }
   }
 
   /** Adds an entry record whose payload stays where it is. */
   #borrow(bytes: Uint8Array): void {
     const start = this.#length;
-    this.#checksum.seal(this.#bytes, this.#view, this.#sealed, start, this.#salt);
+    this.#seal();
     this.#record(batchKind.entry, noBytes);
     this.#view.setUint32(start, this.#length - start + bytes.length, true);
     const at = this.#length - checksumBytes;
@@ -252,21 +310,59 @@ export class BatchWriter {
   /** Adds a record and returns the offset of its content, which the caller writes. */
   #begin(kind: number, contentBytes: number): number {
     const at = this.#length;
-    this.#reserve(recordOverhead + contentBytes);
+    this.#length += recordOverhead + contentBytes;
+    this.#grow(this.#length);
     this.#view.setUint32(at, recordOverhead + contentBytes, true);
     this.#bytes[at + 4] = kind;
     return at + contentAt;
   }
 
-  #reserve(length: number): void {
-    this.#length += length;
-    if (this.#length > this.#bytes.length) {
-      const grown = new Uint8Array(Math.max(this.#length, this.#bytes.length * 2));
+  #grow(length: number): void {
+    if (length > this.#bytes.length) {
+      const grown = new Uint8Array(Math.max(length, this.#bytes.length * 2));
       grown.set(this.#bytes);
       this.#bytes = grown;
       this.#view = new DataView(grown.buffer);
     }
   }
+}
+
+/** An upper bound on the size of the entry records, without the payloads of `omittedBytes` or more. */
+export function entryBytesOf(
+  parts: readonly GroupPart[],
+  omittedBytes: number = Number.POSITIVE_INFINITY,
+): number {
+  let total = 0;
+  for (const { runs } of parts) {
+    for (const { entries } of runs) {
+      for (const { bytes } of entries) {
+        total += entryOverhead + (bytes.length < omittedBytes ? bytes.length : 0);
+      }
+    }
+  }
+  return total;
+}
+
+/** Divides consecutive parts at sector boundaries, without copying. `origin` is the file offset of the first part. */
+function slicesOf(parts: readonly Uint8Array[], origin: number, bytes: number): Uint8Array[][] {
+  const sliceBytes = Math.ceil(bytes / sectorBytes) * sectorBytes;
+  let slice: Uint8Array[] = [];
+  const slices = [slice];
+  let left = sliceBytes - (origin % sectorBytes);
+  for (const part of parts) {
+    for (let at = 0; at < part.length; ) {
+      if (left === 0) {
+        slice = [];
+        slices.push(slice);
+        left = sliceBytes;
+      }
+      const length = Math.min(left, part.length - at);
+      slice.push(part.subarray(at, at + length));
+      at += length;
+      left -= length;
+    }
+  }
+  return slices;
 }
 
 function viewOf(bytes: Uint8Array): DataView {

@@ -2,6 +2,7 @@
 // changed. A batch is written only after the previous one is durable, so only the last batch can be torn.
 
 import { assert, required } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { newToken } from "../../base/ids.ts";
 import { traceUnlessFatal } from "../../base/input-guard.ts";
 import { clearList, lengthOfAll, pushAll } from "../../base/lists.ts";
@@ -14,7 +15,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { LogSync } from "../../storage/log/log-sync.ts";
 import { newSalt } from "../../storage/log/record-checksum.ts";
 import { WriteAhead } from "../../storage/log/write-ahead.ts";
-import { BatchWriter } from "./batch-layout.ts";
+import { BatchWriter, entryBytesOf } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentHeadBytes, segmentName } from "./journal-segment.ts";
@@ -22,6 +23,8 @@ import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
 const maxSegmentBytes = 16 * 1024 * 1024;
+/** One turn encodes or writes at most this share of a segment. A larger batch takes several turns. */
+const stepShare = 1 / 4;
 /** Beyond this many segments, the live entries of the oldest are rewritten so that it can be deleted. */
 const maxSegments = 8;
 /** Fewer bytes of obsolete entries than this are not worth a rewrite or a new segment. */
@@ -47,7 +50,7 @@ export interface JournalOptions {
   readonly directory: string;
   /** Encrypts log entries. Group names and membership summaries stay in plaintext. */
   readonly sealer: Sealer | null;
-  /** Overrides the segment size, so that tests reach a rollover with little data. */
+  /** Overrides the segment size, so that tests reach rollovers and large batches with little data. */
   readonly segmentBytes?: number;
 }
 
@@ -107,6 +110,8 @@ export class Journal {
   #plannedAt = -1;
   #batchesSinceRest = 0;
   #failure: string | null = null;
+  /** The remaining steps of a large batch, before its sync. */
+  #steps: Gradual<void> | null = null;
   readonly #writeBatch = (): void => this.#write();
   readonly #advanceWatermark = (): void => this.#writeWatermark();
 
@@ -159,9 +164,9 @@ export class Journal {
     return this.#failure;
   }
 
-  /** True while a sync is running. New changes are written after it completes. */
+  /** True while a batch is being written or synced. New changes are written after that. */
   get isWriting(): boolean {
-    return this.#sync.isRunning;
+    return this.#sync.isRunning || this.#steps !== null;
   }
 
   /** True if changes wait for `flush`, or logs for `complete`. */
@@ -177,7 +182,7 @@ export class Journal {
   /** Declares that every group assigned to this server has been found or begun again. */
   confirmGroups(): void {
     this.#confirmedAt = this.#written;
-    if (!this.#sync.isRunning && this.#touched.length === 0) {
+    if (!this.isWriting && this.#touched.length === 0) {
       this.#recordDurable();
     }
   }
@@ -264,7 +269,7 @@ export class Journal {
 
   /** Writes the pending changes, unless the previous batch is still being synced. */
   flush(): void {
-    if (!this.#sync.isRunning && this.#touched.length > 0) {
+    if (!this.isWriting && this.#touched.length > 0) {
       this.#attempt(this.#writeBatch);
     }
   }
@@ -284,8 +289,9 @@ export class Journal {
   /** Resolves when all changes are durable or the journal has failed. */
   async close(): Promise<void> {
     await Promise.resolve();
-    while (this.#failure === null && (this.#sync.isRunning || this.#touched.length > 0)) {
+    while (this.#failure === null && (this.isWriting || this.#touched.length > 0)) {
       this.flush();
+      this.#step();
       await this.#sync.ended();
     }
     await this.#watermark.synced();
@@ -313,7 +319,7 @@ export class Journal {
     const { value } = this.#watermark;
     this.#isEnded ||= last === current;
     value.rewriteBelow = Math.max(value.rewriteBelow, last + 1);
-    if (!this.#sync.isRunning && this.#touched.length === 0) {
+    if (!this.isWriting && this.#touched.length === 0) {
       // No batch may follow, and everything that the groups have compacted is durable.
       this.#drop();
       this.#recordDurable();
@@ -432,55 +438,95 @@ export class Journal {
       isNew || this.#flushed === 0 || this.#sync.endsAt(number, start),
       "a batch does not follow the previous one",
     );
-    const batch = this.#encode(number, start);
+    const groups = this.#touched;
+    this.#raiseTermCeiling();
     const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
     this.#lastPath = path;
     if (head !== null) {
-      this.#ahead = WriteAhead.withLargeSteps();
-      this.#reservedBytes = 0;
-      this.#sync.makeDirectory();
-      deps.files.file(path, "create").writeAll([head, ...batch], 0);
-      this.#sync.madeFile();
-      this.#endedBytes.set(this.#lastSegment, this.#end);
-      this.#segments.push(number);
-      this.#nextSegment++;
-      this.#isEnded = false;
+      this.#beginSegment(path, head);
+    }
+    this.#flushed = this.#written;
+    if (entryBytesOf(groups) > segmentBytes * stepShare) {
+      this.#steps = this.#writeInSteps(path, segmentBytes * stepShare);
+      // The first step takes what it needs from the groups.
+      this.#steps.next();
+      deps.timers.endOfTurn(this.#step);
     } else {
+      const batch = this.#writer.write(this.#nextBatch, groups, start, this.#salt);
       this.#ahead.write(deps.files.file(path), batch, start, deps.clock.monotonicMillis());
+      this.#end += lengthOfAll(batch);
+      this.#writer.trim(maxBusyBytes);
     }
-    this.#end = start + lengthOfAll(batch);
-    this.#sync.wrote(path, number, this.#end, false);
-    if (this.#end + this.#reserveBytes / 4 > this.#reservedBytes) {
-      this.#reserve(path, segmentBytes);
+    for (const group of groups) {
+      group.encoded(number);
     }
+    clearList(groups);
     this.#nextBatch++;
     this.#batchesSinceRest++;
-    this.#writer.trim(maxBusyBytes);
     if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
       this.#drop();
     }
-    this.#flushed = this.#written;
+    if (this.#steps === null) {
+      this.#startSync(path);
+    }
+  }
+
+  /** Throws DiskError. */
+  #beginSegment(path: string, head: Uint8Array): void {
+    this.#ahead = WriteAhead.withLargeSteps();
+    this.#reservedBytes = 0;
+    this.#sync.makeDirectory();
+    this.#options.deps.files.file(path, "create").write(head, 0, head.length, 0);
+    this.#sync.madeFile();
+    this.#endedBytes.set(this.#lastSegment, this.#end);
+    this.#segments.push(this.#nextSegment++);
+    this.#isEnded = false;
+    this.#end = head.length;
+  }
+
+  /** A crash between two steps leaves a torn batch, like a power failure during one write. Throws DiskError. */
+  *#writeInSteps(path: string, stepBytes: number): Gradual<void> {
+    const { deps, sealer } = this.#options;
+    // The usual writer's buffer is valid only within a turn.
+    const writer = new BatchWriter(deps.checksum, sealer);
+    const steps = writer.writeInSteps(
+      this.#nextBatch,
+      this.#touched,
+      this.#end,
+      this.#salt,
+      stepBytes,
+    );
+    for (const slice of yield* steps) {
+      yield;
+      deps.files.file(path).writeAll(slice, this.#end);
+      this.#end += lengthOfAll(slice);
+    }
+    this.#steps = null;
+    this.#startSync(path);
+  }
+
+  readonly #step = (): void => {
+    this.#attempt(() => this.#steps?.next());
+    if (this.#steps !== null) {
+      this.#options.deps.timers.endOfTurn(this.#step);
+    }
+  };
+
+  /** Throws DiskError. */
+  #startSync(path: string): void {
+    this.#sync.wrote(path, this.#lastSegment, this.#end, false);
+    if (this.#end + this.#reserveBytes / 4 > this.#reservedBytes) {
+      this.#reserve(path, this.#options.segmentBytes ?? maxSegmentBytes);
+    }
     this.#sync.start(this.#flushed);
   }
 
   /** Throws DiskError. */
-  #encode(segment: number, offset: number): readonly Uint8Array[] {
-    const groups = this.#touched;
+  #raiseTermCeiling(): void {
     let term = 0;
-    for (const group of groups) {
+    for (const group of this.#touched) {
       term = Math.max(term, group.summary.state.term);
     }
-    this.#raiseTermCeiling(term);
-    const batch = this.#writer.write(this.#nextBatch, groups, offset, this.#salt);
-    for (const group of groups) {
-      group.encoded(segment);
-    }
-    clearList(groups);
-    return batch;
-  }
-
-  /** Throws DiskError. */
-  #raiseTermCeiling(term: number): void {
     if (term > this.#watermark.value.termCeiling) {
       this.#watermark.value.termCeiling = term + termHeadroom;
       this.#watermark.writeAndSync();
@@ -590,6 +636,7 @@ export class Journal {
   #fail(reason: string): void {
     if (this.#failure === null) {
       this.#failure = reason;
+      this.#steps = null;
       this.#owner.onFailed(reason);
     }
   }

@@ -121,11 +121,16 @@ export class SimulatedTime implements Clock, Timers {
       if (round > 1000) {
         throw new Error("the turn does not end");
       }
-      const ends = this.#turnEnds;
-      this.#turnEnds = [];
-      for (const end of ends) {
-        end();
-      }
+      this.singleTurn();
+    }
+  }
+
+  /** Runs only the end-of-turn callbacks that are already scheduled. */
+  singleTurn(): void {
+    const ends = this.#turnEnds;
+    this.#turnEnds = [];
+    for (const end of ends) {
+      end();
     }
   }
 

@@ -80,6 +80,28 @@ test("durable entries survive every power failure", () => {
   });
 }, 600_000);
 
+test("a crash between the steps of a large batch loses nothing durable, and counts as no damage", () => {
+  runAll((stage) => {
+    for (let life = 0; life < 4; life++) {
+      live(stage);
+      stage.time.advance(1000);
+      stage.appendTiny("group 1", 30);
+      for (let changes = 0; changes < 30; changes++) {
+        stage.change();
+      }
+      for (let turns = stage.random.below(40); turns >= 0; turns--) {
+        stage.endTurn();
+        stage.time.singleTurn();
+        stage.change();
+      }
+      expect(stage.journal.isWriting).toBe(true);
+      stage.restart(stage.random.isOne(2));
+      checkWhole(stage);
+      stage.resumeFromRecovered();
+    }
+  });
+}, 600_000);
+
 test("the journal shrinks when the logs are compacted, although nothing more is appended", () => {
   runAll((stage) => {
     live(stage);

@@ -1,0 +1,36 @@
+// Tests that busy Raft groups share the time of a turn, and that all of them get into each journal batch.
+
+import { expect, test } from "bun:test";
+import { GroupTurns, maxGroupsMillis } from "../../../src/replication/group-turns.ts";
+
+test("groups that always have work take turns, and the journal waits for each of them once", () => {
+  let now = 0;
+  const groups = Array.from({ length: 40 }, () => ({ isTouched: false, hasUnapplied: true }));
+  const stored: Set<object> = new Set();
+  const turns: GroupTurns<(typeof groups)[number]> = new GroupTurns(
+    { monotonicMillis: () => now },
+    (group, storesFirst) => {
+      now += 1;
+      turns.add(group);
+      if (storesFirst) {
+        stored.add(group);
+      }
+    },
+  );
+  for (const group of groups) {
+    turns.add(group);
+  }
+  const batches: number[] = [];
+  for (let syncedAt = 0; now < 1000; ) {
+    const began = now;
+    turns.beforeWrite(began >= syncedAt);
+    if (began >= syncedAt && !turns.holdsJournal) {
+      batches.push(stored.size);
+      stored.clear();
+      syncedAt = now + 100;
+    }
+    turns.afterWrite();
+    expect(now - began).toBeWithin(1, 2 * (maxGroupsMillis + 1));
+  }
+  expect(batches).toEqual([40, 40, 40, 40, 40, 40]);
+});
