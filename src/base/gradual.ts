@@ -60,11 +60,11 @@ export function* forEachInBatches<Item>(
   }
 }
 
-/** Runs the work for as long as each turn's time budget allows, starting in the current turn. */
-export function inTurns(work: Gradual<void>, turns: TurnWork): void {
+/** Runs the work for as long as each turn's time budget allows, starting in the current turn. It is dropped when it is no longer wanted. */
+export function inTurns(work: Gradual<void>, turns: TurnWork, isWanted?: () => boolean): void {
   turns.begin(() => {
     do {
-      if (work.next().done === true) {
+      if (isWanted?.() === false || work.next().done === true) {
         return false;
       }
     } while (!turns.isSpent);
@@ -72,10 +72,14 @@ export function inTurns(work: Gradual<void>, turns: TurnWork): void {
   });
 }
 
-/** Like `inTurns`, but returns a promise that settles with the work's result or exception. */
-export function overTurns<T>(work: Gradual<T>, turns: TurnWork): Promise<T> {
+/** Like `inTurns`, but returns a promise that settles with the work's result or exception. That of dropped work never settles. */
+export function overTurns<T>(
+  work: Gradual<T>,
+  turns: TurnWork,
+  isWanted?: () => boolean,
+): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  inTurns(settling(work, resolve, reject), turns);
+  inTurns(settling(work, resolve, reject), turns, isWanted);
   return promise;
 }
 

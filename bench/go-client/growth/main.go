@@ -24,6 +24,7 @@ var shapes = map[string]func(size int){
 	"watchers":   watchers,
 	"lagging":    lagging,
 	"pending":    pending,
+	"scaling":    scaling,
 	"schedules":  schedules,
 	"ttl":        ttl,
 	"ids":        ids,

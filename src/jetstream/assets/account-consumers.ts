@@ -1,7 +1,7 @@
 // Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
 // request gets its reply. Message delivery is implemented by Consumer.
 
-import { forEachInBatches, type Gradual, inTurns } from "../../base/gradual.ts";
+import { atOnce, forEachInBatches, type Gradual, inTurns } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type {
@@ -176,17 +176,24 @@ export class AccountConsumers implements ConsumerChanges {
   // --- lifecycle
 
   /**
-   * Starts an existing consumer without validating it again: one found on disk, or one taken over from another leader with the
+   * Starts a consumer of another leader, without validating it again, from the
    * state in `snapshot`. If `pending` is given, it replaces the pending messages of the snapshot.
    */
   adopt(
     { name, config, createdNanos }: ConsumerDescription,
-    snapshot: Uint8Array | null = null,
+    snapshot: Uint8Array | null,
     pending?: CopiedPending,
   ): Consumer {
-    const isMisplaced = config.memoryStorage && this.#deps.log === undefined;
-    const state = isMisplaced ? this.#takeFromDisk({ name, config, createdNanos }) : snapshot;
-    return this.#start(name, withLifetime(config), createdNanos, state, true, pending);
+    return this.#start(name, withLifetime(config), createdNanos, snapshot, true, pending);
+  }
+
+  /** Like `adopt`, for a consumer found on disk. Its state is read in steps. */
+  *recover(description: ConsumerDescription): Gradual<void> {
+    const { name, config, createdNanos } = description;
+    const state = config.memoryStorage ? this.#takeFromDisk(description) : null;
+    const consumer = this.#open(name, withLifetime(config), createdNanos, state, true);
+    yield* consumer.recover();
+    this.#run(consumer);
   }
 
   /**
@@ -266,6 +273,19 @@ export class AccountConsumers implements ConsumerChanges {
     // The stream still exists, so the error must be one that clients retry.
     this.closedError = apiErrors.clusterNotAvail;
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
+  }
+
+  /** Like `stop`, but in steps, unless a consumer that still runs could remove a message that a stopped one needs. */
+  async stopForScaling(): Promise<void> {
+    if (this.#deps.stream.config.retention !== "limits") {
+      return this.stop("leadership");
+    }
+    this.closedError = apiErrors.clusterNotAvail;
+    const ends: Promise<void>[] = [];
+    await new Promise<void>((resolve) =>
+      this.#eachInSteps((consumer) => ends.push(consumer.stop("leadership")), resolve),
+    );
+    await Promise.all(ends);
   }
 
   /** After a lost leadership. All consumers fall silent at once, and are then stopped in steps. */
@@ -449,8 +469,21 @@ export class AccountConsumers implements ConsumerChanges {
     isAdopted = false,
     pending?: CopiedPending,
   ): Consumer {
+    const consumer = this.#open(name, config, createdNanos, snapshot, isAdopted);
+    atOnce(consumer.recover());
+    this.#run(consumer, pending);
+    return consumer;
+  }
+
+  #open(
+    name: string,
+    config: ConsumerConfig,
+    createdNanos: bigint,
+    snapshot: Uint8Array | null,
+    isAdopted: boolean,
+  ): Consumer {
     const { accountDeps, location, stream } = this.#deps;
-    const consumer = new Consumer({
+    return new Consumer({
       ...accountDeps,
       timers: stream.timers ?? accountDeps.timers,
       stream,
@@ -469,11 +502,14 @@ export class AccountConsumers implements ConsumerChanges {
           this.#deps.rejections.note(cause, `${this.#deps.stream.name} ${name}`),
       },
     });
+  }
+
+  #run(consumer: Consumer, pending?: CopiedPending): void {
+    const { name, config } = consumer;
     this.#byName.set(name, consumer);
     this.#running.set(name, consumer);
     this.#directCount += config.direct ? 1 : 0;
     consumer.start(pending);
-    return consumer;
   }
 
   /** All consumers share one settings object until the server's settings change. */

@@ -2,7 +2,7 @@
 // kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
 import { utf8Text } from "../../base/bytes.ts";
-import type { Gradual } from "../../base/gradual.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -76,11 +76,14 @@ export function* recoverStream(
   if (found.consumers.length > 0) {
     log.notice(`  Recovering ${found.consumers.length} consumers for stream - ${where}`);
   }
-  for (const consumer of found.consumers) {
-    recoverConsumer(local, consumer, where, log);
-    // Under another policy, an acknowledgement could remove a message that one of the remaining consumers needs.
-    if (description.config.retention === "limits") {
+  for (const [at, consumer] of found.consumers.entries()) {
+    const recovering = recoverConsumer(local, consumer, where, log);
+    // Under another policy, an acknowledgement for a started consumer could remove a message that one of the remaining ones needs.
+    if (description.config.retention === "limits" || at === 0) {
       yield;
+      yield* recovering;
+    } else {
+      atOnce(recovering);
     }
   }
   // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
@@ -90,12 +93,12 @@ export function* recoverStream(
   return local;
 }
 
-function recoverConsumer(
+function* recoverConsumer(
   local: AccountStream,
   found: FoundConsumer,
   stream: string,
   log: Log,
-): void {
+): Gradual<void> {
   const { description, offlineReason } = readConsumer(found);
   const where = `${stream.slice(0, -1)} > ${description.name}'`;
   const quoted = JSON.stringify(description.name);
@@ -111,7 +114,7 @@ function recoverConsumer(
     return;
   }
   try {
-    local.consumerSet.adopt(description);
+    yield* local.consumerSet.recover(description);
   } catch (failure) {
     if (holdsMessages) {
       local.takeOffline(`stopped - consumer ${quoted} could not be recovered`);

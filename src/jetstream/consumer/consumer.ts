@@ -1,5 +1,6 @@
 // Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
@@ -69,11 +70,11 @@ export class Consumer implements StreamListener, CoreOwner {
   #beginTimer: OneShotTimer | null = null;
   #inactivityTimer: OneShotTimer | null = null;
   #pauseTimer: OneShotTimer | null = null;
-  readonly #order: KeyOrder | null;
+  #order: KeyOrder | null = null;
   readonly #turn: () => void;
   #filter: SubjectFilter;
   /** The `resume` sequence from the stored state, or null if no state was recovered. */
-  readonly #recovered: number | null;
+  #recovered: number | null = null;
   readonly #owned: Disposable[] = [];
   #listening: Disposable | null = null;
   #isRunning = false;
@@ -81,7 +82,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #isTouched = false;
   #wantsPump = false;
 
-  /** Recovers the stored state. The consumer receives and sends nothing until `start` is called. */
+  /** The consumer receives and sends nothing until `recover` has ended and `start` is called. */
   constructor(deps: ConsumerDeps) {
     this.name = deps.name;
     this.createdNanos = deps.createdNanos;
@@ -98,9 +99,15 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#receiver = receiver;
     this.#delivery = new Delivery(core, receiver);
     this.#redeliveryTimer = new RedeliveryTimer(core);
-    this.#recovered = core.stateStore.recover((problem) =>
-      deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
-    );
+  }
+
+  *recover(): Gradual<void> {
+    const [core, deps] = [this.#core, this.#deps];
+    if (core.stateStore.recover !== undefined) {
+      this.#recovered = yield* core.stateStore.recover((problem) =>
+        deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
+      );
+    }
     const keyOrder = keyOrderOf(deps.config);
     this.#order = keyOrder && new KeyOrder(core, keyOrder.source);
     core.order = this.#order;

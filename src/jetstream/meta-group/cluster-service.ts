@@ -5,7 +5,7 @@ import type { PeerTransport } from "../../replication/peer-transport.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
 import { MetaGroup, type MetaGroupDeps } from "./meta-group.ts";
-import { PlacedReplicas, type ReplicaHost } from "./placed-replicas.ts";
+import { PlacedReplicas, type ReconcileScope, type ReplicaHost } from "./placed-replicas.ts";
 
 const tickMillis = 200;
 /** The tick interval is multiplied by this, to one second, while the meta group has a leader and this server is current. */
@@ -38,7 +38,7 @@ export class ClusterService {
   readonly #ticker: Ticker;
   #ticks = 0;
   #isReconcileDue = false;
-  #isAllDue = true;
+  #dueScope: ReconcileScope = "all";
   #wasCurrent = false;
 
   /** Throws ServerError if the server's stored Raft state cannot be read. Unreadable state is never treated as empty. */
@@ -104,8 +104,7 @@ export class ClusterService {
     this.meta.tick();
     this.#noticeCurrent();
     if (this.#ticks % reconcileTicks === 0) {
-      this.#isAllDue ||= this.#ticks % allTicks === 0;
-      this.scheduleReconcile();
+      this.#schedule(this.#ticks % allTicks === 0 ? "all" : "changed");
     }
   }
 
@@ -114,14 +113,20 @@ export class ClusterService {
     const wasCurrent = this.#wasCurrent;
     this.#wasCurrent = this.meta.isCurrent;
     if (this.#wasCurrent && !wasCurrent) {
-      this.#isAllDue = true;
-      this.scheduleReconcile();
+      this.#schedule("all");
       this.#deps.onChanged();
     }
   }
 
   /** Schedules a check of the assignments for the end of the turn, so that it never runs inside a Raft group's callback. */
   scheduleReconcile(): void {
+    this.#schedule("changed");
+  }
+
+  #schedule(scope: ReconcileScope): void {
+    if (scope === "all" || this.#dueScope === "rest") {
+      this.#dueScope = scope;
+    }
     if (!this.#isReconcileDue) {
       this.#isReconcileDue = true;
       this.#deps.storage.timers.endOfTurn(() => {
@@ -129,8 +134,11 @@ export class ClusterService {
         if (this.#ticker.isRunning) {
           this.meta.advance();
           this.#noticeCurrent();
-          this.#replicas.reconcile(this.#isAllDue);
-          this.#isAllDue = false;
+          const due = this.#dueScope;
+          this.#dueScope = "rest";
+          if (!this.#replicas.reconcile(due)) {
+            this.#schedule("rest");
+          }
         }
       });
     }

@@ -2,6 +2,7 @@
 // changes the membership of the groups that this server leads, one step at a time.
 
 import { assert } from "../../base/assert.ts";
+import { TurnBudget } from "../../base/turn-budget.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../replication/replicated-state.ts";
@@ -19,6 +20,8 @@ import { quorumOfRest } from "./rescue.ts";
 
 /** A new member counts as caught up once it is fewer than this many entries behind. */
 const maxLagEntries = 50;
+/** Limits the time that one turn spends on assignments, such as opening all replicas after a start. */
+const maxReconcileMillis = 10;
 
 /** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
@@ -60,6 +63,8 @@ export interface PlacedReplicasDeps {
   readonly scheduleReconcile: () => void;
 }
 
+export type ReconcileScope = "all" | "changed" | "rest";
+
 type Members = ReplicaGroup["members"];
 
 type MembershipStep =
@@ -79,6 +84,8 @@ export class PlacedReplicas {
   #state: MetaState | null = null;
   /** The groups whose assignments are not fully carried out yet. */
   readonly #open: Set<string> = new Set();
+  /** Those of them that the current pass has yet to visit. */
+  readonly #due: Set<string> = new Set();
   /** The replacement for each replica that may have lost its votes. */
   readonly #successors: Map<ReplicaId, ReplicaId> = new Map();
   /** Former identities of servers, as of the last call of `reconcile`. */
@@ -88,23 +95,46 @@ export class PlacedReplicas {
     this.#deps = deps;
   }
 
-  /** Carries out the changed assignments, or all of them if `isAll`. Later calls continue unfinished work. */
-  reconcile(isAll: boolean): void {
+  /**
+   * Carries out all assignments, the changed and unfinished ones, or the rest of the current pass. Returns false if the turn's time is up
+   * before the pass has ended.
+   */
+  reconcile(scope: ReconcileScope): boolean {
     const { replicator, meta } = this.#deps;
     const { state } = meta;
     if (state === null) {
-      return;
+      return true;
     }
     this.#erase(state);
     const hasLost = meta.isCurrent && state.left.size > 0;
-    const isEach = isAll || hasLost || state !== this.#state;
+    const isEach = scope === "all" || (hasLost && scope !== "rest") || state !== this.#state;
     this.#state = state;
     this.#former = formerIdentities(state, replicator);
     for (const group of isEach ? state.streams.keys() : state.changed) {
       this.#open.add(group);
     }
+    for (const name of scope === "rest" && !isEach ? state.changed : this.#open) {
+      this.#due.add(name);
+    }
     state.changed.clear();
-    for (const name of [...this.#open]) {
+    if (!this.#visitDue(state, hasLost)) {
+      return false;
+    }
+    if (!replicator.isComplete && meta.group?.hasCaughtUp && this.#hasAllReplicas(state)) {
+      replicator.confirmGroups();
+    }
+    return true;
+  }
+
+  #visitDue(state: MetaState, hasLost: boolean): boolean {
+    const { replicator } = this.#deps;
+    const clock = { monotonicMillis: () => replicator.monotonicMillis };
+    const budget = new TurnBudget(clock, maxReconcileMillis);
+    for (const name of this.#due) {
+      if (budget.isSpent) {
+        return false;
+      }
+      this.#due.delete(name);
       const placed = state.streams.get(name);
       const assignments = placed === undefined ? [] : assignmentsIn(placed, replicator.peer);
       const done = assignments.map(
@@ -114,9 +144,7 @@ export class PlacedReplicas {
         this.#open.delete(name);
       }
     }
-    if (!replicator.isComplete && meta.group?.hasCaughtUp && this.#hasAllReplicas(state)) {
-      replicator.confirmGroups();
-    }
+    return true;
   }
 
   #hasAllReplicas(state: MetaState): boolean {

@@ -1,10 +1,15 @@
 // Encodes the changes of a stream's consumers as log entries. Each consumer's changes are buffered, and flushed before any entry
 // that removes messages, so that the log keeps them in the order in which they happened.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
-import { ChangeWriter, snapshotOf } from "../consumer/state/consumer-state.ts";
+import {
+  ChangeWriter,
+  snapshotOf,
+  writeSnapshotInSteps,
+} from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
 import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
@@ -175,16 +180,19 @@ export function beginConsumerEntry(writer: VarintWriter, name: string, change: n
   writer.byte(change);
 }
 
-/** Returns the log entries that recreate these consumers, with their current state, on another server. */
-export function entriesOf(consumers: Iterable<LoggedConsumer>): readonly Uint8Array[] {
+/** Returns the log entries that recreate these stopped consumers on another server. */
+export function* entriesOf(consumers: Iterable<LoggedConsumer>): Gradual<readonly Uint8Array[]> {
   const entries: Uint8Array[] = [];
-  // No ledger is connected to this recorder, so there are no ledger changes.
-  const recorder = new ConsumerRecorder(
-    (entry) => entries.push(entry),
-    () => undefined,
-  );
-  for (const consumer of consumers) {
-    recorder.began(consumer);
+  const writer = new VarintWriter();
+  for (const { name, config, createdNanos, ledger, clock, resume } of consumers) {
+    const description = encodeConsumerDescription({ name, config, createdNanos });
+    const state = new VarintWriter();
+    yield* writeSnapshotInSteps(state, ledger, clock, resume);
+    entries.push(
+      consumerEntry(writer, name, consumerChange.configured, description),
+      consumerEntry(writer, name, consumerChange.moved, state.bytes),
+    );
+    yield;
   }
   return entries;
 }

@@ -24,13 +24,16 @@ export interface ConsumerEntry {
   readonly bytes: Uint8Array;
 }
 
-/** Returns null for a malformed entry or one of a later version. Decoded messages point into `bytes`; they are not copied. */
-export function readEntry(bytes: Uint8Array): StreamEntry | ConsumerEntry | null {
+/** Returns null for a malformed entry or one of a later version. Decoded messages point into `bytes`; they are not copied. A single message is decoded into `spare`, if given. */
+export function readEntry(
+  bytes: Uint8Array,
+  spare?: MessageDraft,
+): StreamEntry | ConsumerEntry | null {
   const reader = new VarintReader(bytes);
   if (reader.byte() !== entryVersion) {
     return null;
   }
-  const entry = readKind(reader.byte(), reader, bytes);
+  const entry = readKind(reader.byte(), reader, bytes, spare);
   return reader.isBroken || !reader.isAtEnd ? null : entry;
 }
 
@@ -38,12 +41,13 @@ function readKind(
   kind: number,
   reader: VarintReader,
   bytes: Uint8Array,
+  spare?: MessageDraft,
 ): StreamEntry | ConsumerEntry | null {
   switch (kind) {
     case entryKind.run:
       return readRun(reader, bytes);
     case entryKind.messages:
-      return readMessages(reader, bytes);
+      return readMessages(reader, bytes, spare);
     case entryKind.skip:
       return { kind: "skip", next: reader.number() };
     case entryKind.remove: {
@@ -128,21 +132,29 @@ export function readGroup(reader: VarintReader, run: MessageDraft, flags: number
   }
 }
 
-function readMessages(reader: VarintReader, bytes: Uint8Array): StreamEntry | null {
-  const drafts: MessageDraft[] = [];
-  for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
-    drafts.push(readMessage(reader, bytes, drafts.at(-1)));
+function readMessages(
+  reader: VarintReader,
+  bytes: Uint8Array,
+  spare?: MessageDraft,
+): StreamEntry | null {
+  const count = reader.number();
+  if (count === 1) {
+    spare?.clear();
+    return readMessage(reader, bytes, spare ?? new MessageDraft());
   }
-  const [first] = drafts;
-  return first !== undefined && drafts.length === 1 ? first : { kind: "batch", drafts };
+  const drafts: MessageDraft[] = [];
+  while (drafts.length < count && !reader.isBroken) {
+    drafts.push(readMessage(reader, bytes, new MessageDraft(), drafts.at(-1)));
+  }
+  return { kind: "batch", drafts };
 }
 
 function readMessage(
   reader: VarintReader,
   bytes: Uint8Array,
-  before: MessageDraft | undefined,
+  draft: MessageDraft,
+  before?: MessageDraft,
 ): MessageDraft {
-  const draft = new MessageDraft();
   const flags = reader.byte();
   const has = (flag: number): boolean => (flags & flag) !== 0;
   if (has(messageFlag.follows) && before !== undefined) {

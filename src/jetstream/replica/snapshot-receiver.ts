@@ -5,6 +5,7 @@
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { IdList } from "../stream/publish/id-list.ts";
+import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { idBytesOf } from "../stream/publish/removed-ids.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { AdoptEntry, PurgeEntry } from "../stream/stream-entry.ts";
@@ -21,6 +22,7 @@ const maxUnconfirmed = 65_536;
 export class SnapshotReceiver {
   readonly #stream: Stream;
   readonly #confirmRemoval: (first: number, last: number) => void;
+  readonly #draft: MessageDraft = new MessageDraft();
   /** The first sequence that the snapshot has not described yet. */
   #next = 0;
   #listsLost = false;
@@ -35,7 +37,7 @@ export class SnapshotReceiver {
     if (bytes[0] === snapshotTag) {
       return this.#takeRecord(bytes[1], bytes.subarray(2));
     }
-    const entry = readEntry(bytes);
+    const entry = readEntry(bytes, this.#draft);
     if (entry === null || entry.kind === "consumer") {
       return false;
     }

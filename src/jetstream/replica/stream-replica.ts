@@ -5,6 +5,7 @@ import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { clearList } from "../../base/lists.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
+import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
 import { ConsumerCapture } from "./consumer-capture.ts";
@@ -18,6 +19,8 @@ import { originEntries } from "./entry-writer.ts";
 const takeBatchSize = 32;
 /** A larger consumer state is decoded in several steps. */
 const maxBatchedBytes = 4096;
+/** Applying a message keeps nothing of its draft, so all replicas share one. */
+const spareDraft: MessageDraft = new MessageDraft();
 
 export class StreamReplica {
   readonly stream: Stream;
@@ -46,7 +49,7 @@ export class StreamReplica {
     if (isChanges(bytes)) {
       return this.#applyChanges(index, bytes, true);
     }
-    const entry = readEntry(bytes);
+    const entry = readEntry(bytes, spareDraft);
     if (entry === null) {
       return false;
     }

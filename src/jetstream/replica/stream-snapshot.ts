@@ -270,11 +270,11 @@ export function draftedFrom(view: MessageView, draft: MessageDraft): MessageDraf
   draft.sequence = view.sequence;
   draft.timeMicros = view.timeMicros;
   draft.restNanos = view.restNanos;
-  draft.subject = view.subject;
+  draft.subjectBytes.point(view.bytes, view.subjectStart, view.subjectLength);
   if (view.headerLength > 0) {
-    draft.setHeaders(view.bytes.subarray(view.headerStart, view.headerStart + view.headerLength));
+    draft.setHeaders(view.bytes, view.headerStart, view.headerLength);
   }
-  draft.setBody(view.bytes.subarray(view.bodyStart, view.bodyStart + view.bodyLength));
+  draft.setBody(view.bytes, view.bodyStart, view.bodyLength);
   draft.expiresMicros = view.expiresMicros;
   draft.tags = tagsOf(draft.headers);
   return draft;

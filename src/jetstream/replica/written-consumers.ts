@@ -1,41 +1,61 @@
 // Writes a replica's consumers to disk in the unreplicated format, in which each consumer is recovered from its own files.
 
 import { utf8Bytes } from "../../base/bytes.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
 import { consumerChange } from "./entry-layout.ts";
-import { readEntry } from "./entry-reader.ts";
+import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
 
+type OverTurns = (work: Gradual<void>) => Promise<void>;
 type Decoded = ReturnType<typeof readEntry>;
+/** Resolves to the failure, or to null. */
+type Outcome = Promise<string | null>;
 
 /** Replaces the stream's stored consumers with those in `entries`. Returns null once all are durable, otherwise the failure. */
 export async function writeConsumers(
   stores: Stores,
   location: StreamLocation,
   entries: readonly Uint8Array[],
+  overTurns: OverTurns,
 ): Promise<string | null> {
   const found = stores
     .find(location.account)
     .find((one) => one.location.stream === location.stream);
-  const work = (found?.consumers ?? []).map(
-    ({ name }) =>
-      new Promise<string | null>((resolve) => stores.removeConsumer(location, name, resolve)),
+  const failure = await runAll(
+    found?.consumers ?? [],
+    overTurns,
+    ({ name }) => new Promise((resolve) => stores.removeConsumer(location, name, resolve)),
   );
-  const failure = firstOf(await Promise.all(work));
-  // Direct consumers feed mirrors and sources, which recreate them.
-  const decoded = entries.map(readEntry);
-  const direct = new Set(decoded.flatMap(directName));
-  const kept = decoded.filter((entry) => entry?.kind !== "consumer" || !direct.has(entry.name));
-  return failure ?? firstOf(await Promise.all(kept.map((entry) => write(stores, location, entry))));
+  // Direct consumers feed mirrors and sources, which recreate them. A configuration precedes its consumer's state.
+  const direct: Set<string> = new Set();
+  const writeUnlessDirect = (bytes: Uint8Array): Outcome => {
+    const entry = readEntry(bytes);
+    if (entry?.kind === "consumer" && (direct.has(entry.name) || isDirect(entry))) {
+      direct.add(entry.name);
+      return Promise.resolve(null);
+    }
+    return write(stores, location, entry);
+  };
+  return failure ?? runAll(entries, overTurns, writeUnlessDirect);
 }
 
-function directName(entry: Decoded): readonly string[] {
-  if (entry?.kind !== "consumer" || entry.change !== consumerChange.configured) {
-    return [];
-  }
-  const description = decodeConsumerDescription(entry.bytes);
-  return description.ok && description.value.config.direct ? [entry.name] : [];
+/** Starts the operations over several turns, and returns the first failure when all have ended. */
+async function runAll<Item>(
+  items: readonly Item[],
+  overTurns: OverTurns,
+  start: (item: Item) => Outcome,
+): Outcome {
+  const outcomes: Outcome[] = [];
+  await overTurns(forEachInBatches(items, 1, (item) => outcomes.push(start(item))));
+  return (await Promise.all(outcomes)).find((failure) => failure !== null) ?? null;
+}
+
+function isDirect({ change, bytes }: ConsumerEntry): boolean {
+  const description =
+    change === consumerChange.configured ? decodeConsumerDescription(bytes) : null;
+  return description?.ok === true && description.value.config.direct;
 }
 
 /** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
@@ -70,8 +90,4 @@ export async function replaceJournal(
   journal.wantDurable();
   await journal.close();
   return journal.failure;
-}
-
-function firstOf(failures: readonly (string | null)[]): string | null {
-  return failures.find((failure) => failure !== null) ?? null;
 }

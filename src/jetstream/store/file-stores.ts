@@ -493,9 +493,16 @@ class FileStores implements Stores {
     this.#sweep(directory);
     return this.#finishedIn(directory).map((name) => {
       const own = this.#consumerDirectory(location, name);
+      const read = (): Uint8Array | null =>
+        this.#contentIn(own, descriptionName, contextOf(location, name));
+      // Recovery reads the files one at a time, over several turns.
+      let found: [Uint8Array | null] | null = null;
       return {
         name,
-        description: this.#contentIn(own, descriptionName, contextOf(location, name)),
+        get description() {
+          found ??= [read()];
+          return found[0];
+        },
       };
     });
   }

@@ -17,6 +17,7 @@ import {
 import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
 import { Server } from "../../../src/server/server.ts";
 import { seeds } from "../../support/seeds.ts";
+import { shortTurns } from "../host/short-turns.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { Application } from "./application.ts";
 import { PlannedRun, plannedEvents } from "./planned-run.ts";
@@ -190,6 +191,7 @@ test("no client of the other servers notices that the leader's server is restart
 test.each(["file", "memory"])(
   "no client notices that a %s stream is scaled down and up",
   async (storage) => {
+    using _turns = shortTurns();
     const cluster = new StreamCluster(573);
     await cluster.play(async () => {
       await prepare(cluster, { storage });

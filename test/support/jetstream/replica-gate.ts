@@ -275,6 +275,7 @@ export function followedConsumer({
           follower.consumerLog !== follower.log.consumers,
         );
   const consumer = new Consumer({ ...deps, openStore });
+  atOnce(consumer.recover());
   follower?.consumers.set(deps.name, consumer);
   return consumer;
 }

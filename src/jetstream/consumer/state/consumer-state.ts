@@ -311,8 +311,19 @@ export function writeSnapshot(
   resume: number,
   pending: Pending = ledger.pending,
 ): void {
+  atOnce(writeSnapshotInSteps(writer, ledger, clock, resume, pending));
+}
+
+/** The ledger must not change between the steps. */
+export function* writeSnapshotInSteps(
+  writer: VarintWriter,
+  ledger: ConsumerLedger,
+  clock: StateClock,
+  resume: number,
+  pending: Pending = ledger.pending,
+): Gradual<void> {
   writeHead(writer, ledger, clock, resume);
-  atOnce(writePending(writer, pending, clock.now));
+  yield* writePending(writer, pending, clock.now);
   writeTail(writer, ledger);
 }
 

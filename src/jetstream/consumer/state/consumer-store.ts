@@ -1,13 +1,14 @@
 // Defines the store in which a consumer persists its delivery state: its own journal (journal-consumer-store.ts), the Raft log of
 // its stream, or none.
 
+import type { Gradual } from "../../../base/gradual.ts";
 import type { Lease } from "../../../replication/lease.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerDescription } from "../config/consumer-config-json.ts";
 import { deadLetterSubjectOf } from "../config/dead-letter-config.ts";
 import { keyOrderOf } from "../config/key-order-config.ts";
 import type { ConsumerLedger, LedgerRecorder } from "./consumer-ledger.ts";
-import { readSnapshot, type SnapshotDeps, type StateClock } from "./consumer-state.ts";
+import { readSnapshotInSteps, type SnapshotDeps, type StateClock } from "./consumer-state.ts";
 
 /** The parts of a consumer that its store uses. */
 export interface StoredConsumer extends SnapshotDeps {
@@ -30,7 +31,7 @@ export interface ConsumerStore {
   /** The lease of the stream leader, if the state is replicated. */
   readonly lease?: Lease | undefined;
   /** Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer or, after `report`, for unreadable state. */
-  recover(report: (problem: string) => void): number | null;
+  recover?(report: (problem: string) => void): Gradual<number | null>;
   /** Called when the consumer starts running. Every change to its ledger is recorded from now on. */
   started(): void;
   /** The ledger was replaced as a whole. */
@@ -56,7 +57,6 @@ const maxLazyPending = 10_000;
 /** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
-  recover: () => null,
   started: ignore,
   moved: ignore,
   configured: ignore,
@@ -107,12 +107,12 @@ export interface ConsumerLog {
 }
 
 /** Loads a snapshot into the ledger, as `ConsumerStore.recover` does. */
-export function recoverSnapshot(
+export function* recoverSnapshot(
   consumer: Omit<StoredConsumer, "logged">,
   snapshot: Uint8Array,
   report: (problem: string) => void,
-): number | null {
-  const resume = readSnapshot(consumer.ledger, snapshot, consumer);
+): Gradual<number | null> {
+  const resume = yield* readSnapshotInSteps(consumer.ledger, snapshot, consumer);
   if (resume === null) {
     report("its stored state cannot be read");
     consumer.ledger.startAt(1);
@@ -136,10 +136,10 @@ export class LogConsumerStore implements ConsumerStore {
     this.consumer = consumer;
   }
 
-  recover(report: (problem: string) => void): number | null {
+  *recover(report: (problem: string) => void): Gradual<number | null> {
     const snapshot = this.#snapshot;
     this.#snapshot = null;
-    return snapshot === null ? null : recoverSnapshot(this.consumer, snapshot, report);
+    return snapshot === null ? null : yield* recoverSnapshot(this.consumer, snapshot, report);
   }
 
   started(): void {

@@ -1,6 +1,7 @@
 // Persists a consumer's ledger in a dedicated journal. It collects the changes of a turn, appends them at its end, and replaces
 // them with a snapshot when they have grown long.
 
+import type { Gradual } from "../../../base/gradual.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { stepPending } from "../ack/pending.ts";
@@ -54,18 +55,19 @@ export class JournalConsumerStore implements ConsumerStore {
     return this.#failure;
   }
 
-  recover(report: (problem: string) => void): number | null {
+  *recover(report: (problem: string) => void): Gradual<number | null> {
     const stored = this.#journal.takeRecovered();
     const recovered = this.#initial === null ? stored : { snapshot: this.#initial, changes: [] };
     this.#initial = null;
     const resume =
-      recovered === null ? null : recoverSnapshot(this.#deps, recovered.snapshot, report);
+      recovered === null ? null : yield* recoverSnapshot(this.#deps, recovered.snapshot, report);
     if (recovered !== null && resume !== null) {
       for (const changes of recovered.changes) {
         if (!replay(this.#deps.ledger, changes, this.#deps)) {
           report("its state journal contains an invalid change; all later changes are ignored");
           break;
         }
+        yield;
       }
     }
     this.#deps.ledger.recorder = this.#changes;

@@ -364,8 +364,7 @@ export class LocalReplicas implements ReplicaHost {
 
   /** JetStream has stopped, so no stream that was being reopened will take its messages. */
   stopped(): void {
-    this.#registry.finishOpenings();
-    this.#registry.endHolds();
+    this.#registry.stop();
   }
 
   #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {

@@ -1,13 +1,14 @@
 // Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { atOnce, type Gradual, runFor } from "../../../base/gradual.ts";
+import { type Gradual, runFor } from "../../../base/gradual.ts";
 import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { ServerError } from "../../../base/server-error.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { recoverStream } from "../../assets/account-recovery.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
 import { hostReplica, prepareReplica } from "../../assets/local-replica.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { readEntry } from "../../replica/entry-reader.ts";
@@ -83,11 +84,16 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   const found = accountDeps.stores
     .find(account.name)
     .find((one) => one.location.stream === location.stream);
-  const local =
-    found && account.isEnabled ? atOnce(recoverStream(account, found, accountDeps)) : null;
-  local?.start();
-  registry.settle(replica, local && { kind: "standalone", local, description: null });
-  registry.endHold(replica.id);
+  const serve = (local: AccountStream | null): void => {
+    local?.start();
+    registry.settle(replica, local && { kind: "standalone", local, description: null });
+    registry.endHold(replica.id);
+  };
+  if (found === undefined || !account.isEnabled) {
+    serve(null);
+  } else {
+    openInSlices(registry, replica, recoverStream(account, found, accountDeps), serve);
+  }
 }
 
 /** Returns null if the replica cannot be opened yet. A large one is then listed as `opening`, and recovered over several turns. */
@@ -96,14 +102,27 @@ export function openReplicated(
   id: ReplicaId,
   account: AccountAssets,
   stream: MetaStream,
+  firstMillis: number = firstSliceMillis,
 ): Replicated | null {
-  const { clock, timers } = registry.deps.accountDeps;
+  const { clock } = registry.deps.accountDeps;
   const opening = recoverReplicated(registry, id, account, stream);
-  const first = runFor(opening, clock, firstSliceMillis);
+  const first = runFor(opening, clock, firstMillis);
   if (first.done === true) {
     return first.value;
   }
   const replica = registry.add(id, account, stream.name, { kind: "opening" });
+  openInSlices(registry, replica, opening, (opened) => registry.settle(replica, opened));
+  return null;
+}
+
+function openInSlices<Opened>(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  opening: Gradual<Opened>,
+  onOpened: (opened: Opened) => void,
+): void {
+  const { clock, timers } = registry.deps.accountDeps;
+  const { id } = replica;
   const advance = (millis: number): void => {
     if (registry.openings.get(id) !== advance) {
       return;
@@ -115,7 +134,7 @@ export function openReplicated(
     }
     registry.openings.delete(id);
     if (registry.all.get(id) === replica) {
-      registry.settle(replica, part.value);
+      onOpened(part.value);
     } else {
       // It has halted, and an erasure may be waiting.
       replica.onSettled?.();
@@ -123,7 +142,6 @@ export function openReplicated(
   };
   registry.openings.set(id, advance);
   timers.endOfTurn(() => advance(openingSliceMillis));
-  return null;
 }
 
 /** The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart. */

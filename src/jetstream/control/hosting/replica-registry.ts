@@ -11,6 +11,7 @@
 //
 // Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
 
+import { type Gradual, overTurns } from "../../../base/gradual.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
@@ -87,6 +88,7 @@ export class ReplicaRegistry {
   readonly #byName: Map<string, Replica> = new Map();
   /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
   readonly #held: Map<ReplicaId, Disposable> = new Map();
+  #isStopped = false;
 
   constructor(deps: LocalReplicasDeps) {
     this.deps = deps;
@@ -208,7 +210,13 @@ export class ReplicaRegistry {
     this.#held.delete(id);
   }
 
-  endHolds(): void {
+  /** Runs a long part of a transition. If JetStream stops meanwhile, the transition ends there, and the next start repeats it. */
+  readonly overTurns = <T>(work: Gradual<T>): Promise<T> =>
+    overTurns(work, this.deps.accountDeps.longWork, () => !this.#isStopped);
+
+  stop(): void {
+    this.#isStopped = true;
+    this.finishOpenings();
     for (const id of this.#held.keys()) {
       this.endHold(id);
     }

@@ -31,11 +31,13 @@ export async function promote(
   const { id, account, location } = replica;
   replica.state = { kind: "promoting" };
   registry.stopAndHold(id, local);
-  await local.consumerSet.stop("leadership");
+  await local.consumerSet.stopForScaling();
+  const consumers = await registry.overTurns(entriesOf(local.consumerSet.logged));
   if (stream.isInMemory) {
     account.host.unlist(local);
-    const opened = openReplicated(registry, id, account, stream);
-    const isCopied = opened !== null && (await copy(registry, local, opened));
+    // The new replica is empty. It must be open now however slow the host is, or the messages would be lost.
+    const opened = openReplicated(registry, id, account, stream, Number.POSITIVE_INFINITY);
+    const isCopied = opened !== null && (await copy(registry, local, consumers, opened));
     await account.host.close(local, "leadership");
     if (opened !== null && !isCopied) {
       await account.host.close(opened.local, "leadership");
@@ -46,7 +48,7 @@ export async function promote(
     return;
   }
   const origins = local.stream === null ? [] : originEntries(local.stream);
-  const entries = [...origins, ...entriesOf(local.consumerSet.logged)];
+  const entries = [...origins, ...consumers];
   const { lastSequence } = local.access.store.state;
   const { config, createdNanos } = descriptionOf(stream) ?? local.access;
   const configuration = new EntryWriter(createdNanos).write({ kind: "configure", config });
@@ -71,11 +73,12 @@ export async function promote(
 /** Replicas of memory streams are kept in files. */
 function copy(
   registry: ReplicaRegistry,
-  { stream, consumerSet }: AccountStream,
+  { stream }: AccountStream,
+  consumers: readonly Uint8Array[],
   { replicated }: Replicated,
 ): Promise<boolean> {
   const target = replicated.receiveSnapshot(firstIndex);
-  const snapshot = stream && new StreamSnapshot(stream, entriesOf(consumerSet.logged));
+  const snapshot = stream && new StreamSnapshot(stream, consumers);
   return new Promise((resolve) => {
     registry.deps.accountDeps.longWork.add(() => {
       const piece = snapshot?.next() ?? null;
@@ -94,7 +97,7 @@ export async function demote(
   const state = { kind: "demoting", local, replicated } as const;
   replica.state = state;
   registry.stopAndHold(replica.id, local);
-  await local.consumerSet.stop("leadership");
+  await local.consumerSet.stopForScaling();
   await replicated.settle();
   if (replica.state === state) {
     replica.state = { kind: "opening" };
@@ -117,7 +120,7 @@ export async function openDemoted(
   const failure =
     progress === null
       ? "the state of its consumers cannot be read"
-      : ((await writeConsumers(stores, location, progress.entries)) ??
+      : ((await writeConsumers(stores, location, progress.entries, registry.overTurns)) ??
         // The directory may lack the last update, and older limits would remove messages.
         (await completion((done) => stores.describeStream(location, description, done))) ??
         (await completion((done) => markers.write(location, { id, isShared: false }, done))));

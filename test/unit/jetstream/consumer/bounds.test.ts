@@ -1,6 +1,7 @@
 // Tests consumers with large numbers of waiting requests, full receivers and idle consumers.
 
 import { expect, test } from "bun:test";
+import { atOnce } from "../../../../src/base/gradual.ts";
 import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
@@ -51,6 +52,7 @@ class Small {
       },
       events: { advise: () => undefined, onInactive: () => undefined, onFailed: () => undefined },
     });
+    atOnce(this.consumer.recover());
     this.consumer.start();
     this.consumer.whenDurable(() => undefined);
     time.turn();

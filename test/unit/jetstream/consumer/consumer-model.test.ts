@@ -2,6 +2,7 @@
 // timeouts, removals and restarts. A failure reports its seed.
 
 import { expect, test } from "bun:test";
+import { atOnce } from "../../../../src/base/gradual.ts";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { withConsumerDefaults } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
@@ -290,6 +291,7 @@ class Life {
       },
       events: { advise: () => undefined, onInactive: () => undefined, onFailed: () => undefined },
     });
+    atOnce(consumer.recover());
     consumer.start();
     consumer.whenDurable(() => undefined);
     time.turn();

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { atOnce } from "../../../../src/base/gradual.ts";
 import { entriesOf } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
@@ -9,7 +10,7 @@ test("a capture has the consumers as they were at its start", () => {
   const replica = new StreamReplica(rig.stream, clock);
   let index = 0;
   const log = (): boolean =>
-    entriesOf([consumer.logged]).every((entry) => replica.apply(++index, entry));
+    atOnce(entriesOf([consumer.logged])).every((entry) => replica.apply(++index, entry));
   expect(log()).toBe(true);
   const before = [...replica.captureConsumers()];
   const capture = replica.captureConsumers();

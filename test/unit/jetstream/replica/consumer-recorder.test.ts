@@ -33,6 +33,8 @@ test("a flush visits only the consumers that have changed", () => {
     recorder.flush();
     recorder.flush();
     expect(visits).toHaveBeenCalledTimes(1);
-    expect(entries.map(readEntry)).toMatchObject([{ kind: "consumer", name: "c7" }]);
+    expect(entries.map((entry) => readEntry(entry))).toMatchObject([
+      { kind: "consumer", name: "c7" },
+    ]);
   }
 });

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { atOnce } from "../../../../../src/base/gradual.ts";
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {
   readSnapshot,
@@ -24,7 +25,7 @@ class Stage {
   readonly store: JournalConsumerStore = new JournalConsumerStore(this.journal, this);
 
   constructor() {
-    this.store.recover(() => undefined);
+    atOnce(this.store.recover(() => undefined));
     this.store.moved();
   }
 
