@@ -123,7 +123,7 @@ class TieredBench {
   constructor(endpoint: string) {
     const config = join(directory, "server.conf");
     const login = "access_key_id: bench, secret_access_key: bench";
-    const tier = `url: "s3://bucket/bench", endpoint: "${endpoint}", max_upload_delay: "2s", ${login}`;
+    const tier = `url: "s3://bucket/bench", endpoint: "${endpoint}", max_upload_delay: "2s", deletion_delay: "0s", ${login}`;
     writeFileSync(config, `jetstream { max_file_store: 1TB, tiered_storage { ${tier} } }\n`);
     this.#command = [
       ...(values.server === undefined ? defaultMidge() : [values.server]),
