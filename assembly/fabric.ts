@@ -344,12 +344,17 @@ function silence(slot: Slot): void {
   slot.permissions = null;
 }
 
-/** Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called again. */
-export function closeSlot(index: u32): bool {
+export function silenceSlot(index: u32): void {
   const slot = slotAt(index);
   if (slot.flags & FLAG_OPEN) {
     silence(slot);
   }
+}
+
+/** Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called again. */
+export function closeSlot(index: u32): bool {
+  const slot = slotAt(index);
+  silenceSlot(index);
   for (let removed: u32 = 0; slot.firstSubscription != 0; removed++) {
     if (removed >= CLOSE_BATCH_SIZE) {
       return false;

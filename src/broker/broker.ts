@@ -17,7 +17,6 @@ import { type ClosedReason, causeOfClose, closedReason } from "../protocol/close
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { AccountIndex, Fabric, SlotIndex } from "../wasm/fabric.ts";
 import { Admissions } from "./admission/admissions.ts";
-import { ClientPauses } from "./connection/client-pauses.ts";
 import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection, ConnectionDeps } from "./connection/connection.ts";
 import { logClosing } from "./connection/connection-label.ts";
@@ -27,6 +26,7 @@ import { closedRecordOf, wallNanos } from "./connection/connection-record.ts";
 import { type ConnectionListener, ConnectionRegistry } from "./connection/connection-registry.ts";
 import { DeadlineWheel } from "./connection/deadline-wheel.ts";
 import { FlushList } from "./connection/flush-list.ts";
+import { InputPauses } from "./connection/input-pauses.ts";
 import { Keepalive } from "./connection/keepalive.ts";
 import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
@@ -100,7 +100,8 @@ export class Broker {
   readonly keepalive: Keepalive;
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
-  readonly clientPauses: ClientPauses;
+  readonly closingSlots: ClosingSlots;
+  readonly inputPauses: InputPauses;
   readonly silentPeers: SilentPeers;
   readonly requesters: SlotRequesters;
   readonly interests: InterestFeed;
@@ -115,7 +116,6 @@ export class Broker {
   readonly #names: { readonly server: string; cluster: string; alternates: readonly string[] };
   readonly #publishing: TurnWork;
   readonly #lingering: Lingering;
-  readonly #closingSlots: ClosingSlots;
   readonly #wheel: DeadlineWheel<Connection>;
   readonly #opener: ConnectionOpener;
   readonly #accountByIndex: Map<AccountIndex, Account> = new Map();
@@ -137,15 +137,15 @@ export class Broker {
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
     this.#publishing = new TurnWork(clock, (run) => timers.endOfTurn(run), publishingBudgetMillis);
-    this.clientPauses = new ClientPauses(
-      (slot) => this.connections.accountOfClientAt(slot),
+    this.inputPauses = new InputPauses(
+      (slot) => this.connections.at(slot)?.session,
       this.#publishing,
     );
     this.rates = this.#openRateLimiter();
     this.admissions = this.#openAdmissions();
     this.#lingering = new Lingering(clock, timers);
     const longWork = new TurnWork(clock, (run) => timers.endOfTurn(run));
-    this.#closingSlots = new ClosingSlots(fabric, longWork);
+    this.closingSlots = new ClosingSlots(fabric, longWork);
     this.#wheel = new DeadlineWheel(clock, timers, wheelTickMillis, longWork, (connection, now) =>
       connection.onDue(now),
     );
@@ -297,7 +297,7 @@ export class Broker {
     }
     this.internals.close(index);
     this.#accountByIndex.delete(index);
-    this.#closingSlots.finish();
+    this.closingSlots.finish();
     this.fabric.closeAccount(index);
     account.close();
   }
@@ -456,8 +456,8 @@ export class Broker {
       flushList: this.flushList,
       slowConsumers: this.slowConsumers,
       lingering: this.#lingering,
-      clientPauses: this.clientPauses,
-      closingSlots: this.#closingSlots,
+      inputPauses: this.inputPauses,
+      closingSlots: this.closingSlots,
       wheel: this.#wheel,
       rejections: this.rejections,
       publishing: this.#publishing,

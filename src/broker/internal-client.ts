@@ -253,7 +253,7 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.fabric.holds.logPosition;
   }
 
-  readLog(from: number): readonly LoggedMessage[] {
+  readLog(from: number): Iterable<LoggedMessage> {
     return this.#delivery.fabric.holds.readLog(this.account, from);
   }
 

@@ -63,7 +63,7 @@ export class Gateways implements GatewayGossip, Disposable {
       dials: {
         ...host,
         options: () => server.options,
-        clientPauses: server.broker.clientPauses,
+        moves: server.broker,
         silentPeers: server.broker.silentPeers,
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {

@@ -1,22 +1,26 @@
-// Hides the planned stop of the server at the other end of an outbound gateway or a link to a hub. This server's clients are paused
-// from that server's MOVE until the next link has exchanged its subscription interest.
+// Hides the planned stop of the server at the other end of an outbound gateway or a link to a hub. From that server's MOVE until
+// the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
+// interest. Servers further away thus see only a delay, and need not know about the move.
 
-import type { ClientPauses } from "../broker/connection/client-pauses.ts";
+import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { LinkSession } from "./link-session.ts";
 
 /** Clients are paused for at most this long while a link moves to another server. Their requests time out after five seconds. */
 const maxMoveMillis = 3000;
 
+export type MoveDeps = Pick<Broker, "inputPauses" | "closingSlots">;
+
 export class LinkMove implements Disposable {
-  readonly #pauses: ClientPauses;
+  readonly #deps: MoveDeps;
   readonly #timers: Timers;
   #pause: Disposable | null = null;
   #timer: Disposable | null = null;
+  readonly #keptInterest: Disposable[] = [];
   #failedDials = 0;
 
-  constructor(pauses: ClientPauses, timers: Timers) {
-    this.#pauses = pauses;
+  constructor(deps: MoveDeps, timers: Timers) {
+    this.#deps = deps;
     this.#timers = timers;
   }
 
@@ -32,7 +36,10 @@ export class LinkMove implements Disposable {
       if (!isLeaving) {
         isLeaving = true;
         this.#failedDials = 0;
-        this.#pause ??= this.#pauses.begin(link.account);
+        this.#pause ??= this.#deps.inputPauses.begin(link.account);
+        if (link.keepsInterestInMove) {
+          this.#keptInterest.push(this.#deps.closingSlots.keepInterest(link.connection.slot));
+        }
         this.#timer ??= this.#timers.after(maxMoveMillis, () => this[Symbol.dispose]());
       }
     };
@@ -51,6 +58,9 @@ export class LinkMove implements Disposable {
 
   /** Resumes the clients. */
   [Symbol.dispose](): void {
+    for (const kept of this.#keptInterest.splice(0)) {
+      kept[Symbol.dispose]();
+    }
     this.#timer?.[Symbol.dispose]();
     this.#pause?.[Symbol.dispose]();
     this.#timer = null;

@@ -351,6 +351,15 @@ export abstract class LinkSession implements Link {
     return false;
   }
 
+  get waitsForMoves(): boolean {
+    return false;
+  }
+
+  /** Whether a move can be hidden from the servers that learn this link's subscription interest. Routes are never paused. */
+  get keepsInterestInMove(): boolean {
+    return true;
+  }
+
   /** Asks the dialling side to pause its clients until it has a link to another server. */
   announceMove(): void {
     this.isMoving = true;
@@ -360,10 +369,18 @@ export abstract class LinkSession implements Link {
   /** Calls back when both ends have the other's initial interest. If the peer does not support SYNC, it waits for a PONG instead. */
   exchangeInterest(onExchanged: () => void): void {
     const { connection, deps } = this;
-    this.#onSynced = onExchanged;
+    const onSynced = (): void => {
+      this.#onSynced = null;
+      onExchanged();
+    };
+    this.#onSynced = onSynced;
     deps.broker.interests.whenAdvertised(connection.slot, () =>
-      this.isMovable ? connection.write(syncLine) : this.flush(onExchanged),
+      this.isMovable ? connection.write(syncLine) : this.flush(onSynced),
     );
+  }
+
+  protected get isExchangingInterest(): boolean {
+    return this.#onSynced !== null;
   }
 
   #takeMoveLine(verb: string): boolean {

@@ -535,6 +535,8 @@ export interface Fabric {
    * slot for nothing else, until it returns true.
    */
   closeSlot(slot: SlotIndex): boolean;
+  /** Stops all delivery to the slot, but its subscriptions stay advertised. Only `closeSlot` may follow. */
+  silenceSlot(slot: SlotIndex): void;
   slotCounters(slot: SlotIndex): SlotCounters;
   totals(): AccountCounters;
   /** The queue members of an avoided slot get a message only if no other member takes it. Plain subscriptions are not affected. */
@@ -730,8 +732,8 @@ export interface Holds {
   setLogsTraffic(account: AccountIndex, isOn: boolean): void;
   /** The position of the next logged message. */
   readonly logPosition: number;
-  /** The account's messages at or after a position that the log still has, oldest first. */
-  readLog(account: AccountIndex, from: number): readonly LoggedMessage[];
+  /** The account's messages at or after a position that the log has at this call, oldest first. They are decoded as they are read. */
+  readLog(account: AccountIndex, from: number): Iterable<LoggedMessage>;
   /** The position of the first logged direct get that was sent on a leaf node link since this time. */
   firstGetOn(link: SlotIndex, sinceMillis: number): number | null;
 }

@@ -48,6 +48,7 @@ export interface FabricExports {
     maxSubscriptions: number,
     maxControlLine: number,
   ): void;
+  silenceSlot(slot: number): void;
   closeSlot(slot: number): number;
   slotCounter(slot: number, which: number): number;
   accountCounter(account: number, which: number): number;

@@ -239,6 +239,11 @@ export class WasmFabric implements Fabric {
     );
   }
 
+  silenceSlot(slot: SlotIndex): void {
+    this.#ingress.forget(slot);
+    this.#exports.silenceSlot(slot);
+  }
+
   closeSlot(slot: SlotIndex): boolean {
     this.#ingress.forget(slot);
     return this.#exports.closeSlot(slot) !== 0;

@@ -1,7 +1,9 @@
 // Implements the Holds interface over the WASM module, and reads the traffic log that assembly/delivery/traffic-log.ts writes.
 
 import { byteTextAt } from "../base/byte-text.ts";
+import { concatBytes } from "../base/bytes.ts";
 import type { HoldRole, LoggedMessage } from "../base/holds.ts";
+import { lengthOfAll } from "../base/lists.ts";
 import type { AccountIndex, Holds, PublishOptions, SlotIndex, SubscriptionRef } from "./fabric.ts";
 import type { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, unsigned } from "./module.ts";
@@ -20,6 +22,8 @@ export interface WasmHoldsDeps {
 
 export class WasmHolds implements Holds {
   readonly #deps: WasmHoldsDeps;
+  #copy: WeakRef<Uint8Array> | null = null;
+  #copiedEnd = 0;
 
   constructor(deps: WasmHoldsDeps) {
     this.#deps = deps;
@@ -49,57 +53,72 @@ export class WasmHolds implements Holds {
     return this.#deps.exports.trafficLogPosition();
   }
 
-  readLog(account: AccountIndex, from: number): readonly LoggedMessage[] {
-    const { bytes } = this.#deps;
-    const found: LoggedMessage[] = [];
-    this.#walk((view, at, position) => {
-      if (position >= from && view.getUint32(at + 8, true) === account) {
-        const subject = at + entryHeadBytes;
-        const reply = subject + view.getUint16(at + 12, true);
-        const body = reply + view.getUint16(at + 14, true);
-        const kind = view.getUint32(at + 20, true);
-        found.push({
-          position,
-          millis: view.getFloat64(at, true),
-          isResponse: kind === responseKind || kind === statusKind,
-          isStatus: kind === statusKind,
-          link: kind >>> kindBits,
-          subject: byteTextAt(bytes, subject, reply - subject),
-          reply: byteTextAt(bytes, reply, body - reply),
-          body: byteTextAt(bytes, body, view.getUint32(at + 16, true)),
-        });
-      }
-    });
-    return found;
+  readLog(account: AccountIndex, from: number): Iterable<LoggedMessage> {
+    const end = this.logPosition;
+    // After a failure the log is read once for each account, and they share one copy.
+    const bytes = (this.#copiedEnd === end && this.#copy?.deref()) || concatBytes(this.#halves());
+    this.#copy = new WeakRef(bytes);
+    this.#copiedEnd = end;
+    return entriesOf(bytes, end - bytes.length, account, from);
   }
 
   firstGetOn(link: SlotIndex, sinceMillis: number): number | null {
-    let first: number | null = null;
-    this.#walk((view, at, position) => {
-      if (
-        view.getUint32(at + 20, true) >>> kindBits === link &&
-        view.getFloat64(at, true) >= sinceMillis
-      ) {
-        first ??= position;
+    const halves = this.#halves();
+    let position = this.logPosition - lengthOfAll(halves);
+    for (const { buffer, byteOffset, length } of halves) {
+      const view = new DataView(buffer, byteOffset, length);
+      for (let at = 0; at < length; at += entryBytesAt(view, at)) {
+        if (
+          view.getUint32(at + 20, true) >>> kindBits === link &&
+          view.getFloat64(at, true) >= sinceMillis
+        ) {
+          return position + at;
+        }
       }
-    });
-    return first;
+      position += length;
+    }
+    return null;
   }
 
-  /** Visits the address of each entry, oldest first. */
-  #walk(visit: (view: DataView, at: number, position: number) => void): void {
+  /** The older one comes first. */
+  #halves(): readonly Uint8Array[] {
     const { exports, bytes } = this.#deps;
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    let position = this.logPosition - exports.trafficLogBytes(0) - exports.trafficLogBytes(1);
-    for (const isOlder of [1, 0]) {
-      let at = unsigned(exports.trafficLogStart(isOlder));
-      for (const end = at + exports.trafficLogBytes(isOlder); at < end; ) {
-        visit(view, at, position);
-        const subjectBytes = view.getUint16(at + 12, true) + view.getUint16(at + 14, true);
-        const size = (entryHeadBytes + subjectBytes + view.getUint32(at + 16, true) + 7) & ~7;
-        at += size;
-        position += size;
-      }
+    return [1, 0].map((isOlder) => {
+      const start = unsigned(exports.trafficLogStart(isOlder));
+      return bytes.subarray(start, start + exports.trafficLogBytes(isOlder));
+    });
+  }
+}
+
+function entryBytesAt(view: DataView, at: number): number {
+  const subjectBytes = view.getUint16(at + 12, true) + view.getUint16(at + 14, true);
+  return (entryHeadBytes + subjectBytes + view.getUint32(at + 16, true) + 7) & ~7;
+}
+
+/** `origin` is the position of the first byte. */
+function* entriesOf(
+  bytes: Uint8Array,
+  origin: number,
+  account: AccountIndex,
+  from: number,
+): Iterable<LoggedMessage> {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  for (let at = 0; at < bytes.length; at += entryBytesAt(view, at)) {
+    if (origin + at >= from && view.getUint32(at + 8, true) === account) {
+      const subject = at + entryHeadBytes;
+      const reply = subject + view.getUint16(at + 12, true);
+      const body = reply + view.getUint16(at + 14, true);
+      const kind = view.getUint32(at + 20, true);
+      yield {
+        position: origin + at,
+        millis: view.getFloat64(at, true),
+        isResponse: kind === responseKind || kind === statusKind,
+        isStatus: kind === statusKind,
+        link: kind >>> kindBits,
+        subject: byteTextAt(bytes, subject, reply - subject),
+        reply: byteTextAt(bytes, reply, body - reply),
+        body: byteTextAt(bytes, body, view.getUint32(at + 16, true)),
+      };
     }
   }
 }

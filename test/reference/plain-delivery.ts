@@ -35,7 +35,9 @@ export function deliver(state: PlainState, given: Message, source: Source = from
     message = message.isWrapped === true ? message : { ...message, wrap };
   }
   state.servedSlots.clear();
-  const matched = state.interest.match(message.account, message.subject);
+  const matched = state.interest
+    .match(message.account, message.subject)
+    .filter(({ slot }) => !state.slots.get(slot)?.isSilenced);
   const isAcross =
     from.kind !== 0 ||
     from.heldKeys !== undefined ||

@@ -169,12 +169,18 @@ export class PlainFabric implements Fabric {
   }
 
   closeSlot(slot: SlotIndex): boolean {
-    this.links.advertising.end(slot);
+    this.silenceSlot(slot);
     const own = this.#state.interest.ofSlot(slot).filter(({ primary }) => primary === null);
     for (const subscription of own) {
       this.#state.removeSubscription(subscription);
     }
     this.#state.slots.delete(slot);
+    return true;
+  }
+
+  silenceSlot(slot: SlotIndex): void {
+    this.links.advertising.end(slot);
+    this.#state.slot(slot).isSilenced = true;
     this.#state.touched.delete(slot);
     this.#state.overflowed.delete(slot);
     this.#held.delete(slot);
@@ -189,7 +195,6 @@ export class PlainFabric implements Fabric {
         other.stalledBy = null;
       }
     }
-    return true;
   }
 
   slotCounters(slot: SlotIndex): SlotCounters {

@@ -105,6 +105,7 @@ export class PlainSlot {
   consumerDeliveries = 0;
   isStuck = false;
   isAvoided = false;
+  isSilenced = false;
   mqttVersion: 0 | 4 | 5 = 0;
   /** Null for a client. */
   link: LinkOptions | null = null;

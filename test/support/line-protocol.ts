@@ -16,6 +16,7 @@ const decoder = new TextDecoder();
 const newLine = 0x0a;
 
 class LineSession implements Link, Decoder, Subscriber {
+  readonly waitsForMoves = false;
   readonly backlogMillis = 0;
   readonly remoteName = "";
   readonly kind = "leafnode";

@@ -5,18 +5,40 @@ import type { TurnWork } from "../../base/turn-work.ts";
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 
 export class ClosingSlots {
-  readonly #fabric: Pick<Fabric, "closeSlot">;
+  readonly #fabric: Pick<Fabric, "closeSlot" | "silenceSlot">;
   readonly #work: TurnWork;
   /** The slots that still have subscriptions. */
   readonly #slots: Set<SlotIndex> = new Set();
+  /** The slots whose subscriptions must outlast their connection. */
+  readonly #kept: Map<SlotIndex, Disposable> = new Map();
 
-  constructor(fabric: Pick<Fabric, "closeSlot">, work: TurnWork) {
+  constructor(fabric: Pick<Fabric, "closeSlot" | "silenceSlot">, work: TurnWork) {
     this.#fabric = fabric;
     this.#work = work;
   }
 
+  /** If the slot's connection closes, its subscriptions stay advertised until the result is disposed of. */
+  keepInterest(slot: SlotIndex): Disposable {
+    const kept: Disposable = {
+      [Symbol.dispose]: (): void => {
+        // After `finish`, the slot may belong to another connection.
+        if (this.#kept.get(slot) === kept) {
+          this.#kept.delete(slot);
+          if (this.#slots.delete(slot)) {
+            this.close(slot);
+          }
+        }
+      },
+    };
+    this.#kept.set(slot, kept);
+    return kept;
+  }
+
   close(slot: SlotIndex): void {
-    if (!this.#fabric.closeSlot(slot)) {
+    if (this.#kept.has(slot)) {
+      this.#fabric.silenceSlot(slot);
+      this.#slots.add(slot);
+    } else if (!this.#fabric.closeSlot(slot)) {
       this.#slots.add(slot);
       this.#work.add(() => this.#releaseMore(slot));
     }
@@ -26,6 +48,7 @@ export class ClosingSlots {
   finish(): void {
     for (const slot of this.#slots) {
       while (!this.#fabric.closeSlot(slot)) {}
+      this.#kept.delete(slot);
     }
     this.#slots.clear();
   }

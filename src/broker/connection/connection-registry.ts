@@ -123,12 +123,6 @@ export class ConnectionRegistry {
     return this.#clients.get(cid);
   }
 
-  /** Null for a link, and before the login. */
-  accountOfClientAt(slot: SlotIndex): Client["account"] | null {
-    const session = this.clientAt(slot)?.session;
-    return session?.identity ? session.account : null;
-  }
-
   clientAt(slot: SlotIndex): OpenClient | undefined {
     const opened = this.#bySlot[slot];
     return opened !== undefined && isClient(opened) ? opened : undefined;

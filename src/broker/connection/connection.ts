@@ -20,7 +20,6 @@ import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
-import type { ClientPauses } from "./client-pauses.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
@@ -34,6 +33,7 @@ import {
 import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
 import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushList, FlushTarget } from "./flush-list.ts";
+import type { InputPauses } from "./input-pauses.ts";
 import type { Lingering } from "./lingering.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
@@ -66,7 +66,7 @@ export interface ConnectionDeps {
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
   readonly lingering: Lingering;
-  readonly clientPauses: ClientPauses;
+  readonly inputPauses: InputPauses;
   readonly closingSlots: ClosingSlots;
   readonly wheel: DeadlineWheel<Connection>;
   /** Shares the time of a turn among publishers whose messages cause much work. */
@@ -323,7 +323,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const mustWait =
       limited?.hasBacklog ||
       (this.#isHeld &&
-        (this.#reasonAfterInput !== null || this.#deps.clientPauses.isWaiting(this))) ||
+        (this.#reasonAfterInput !== null || this.#deps.inputPauses.isWaiting(this))) ||
       (this.#isHeld && (limited !== null || this.#halfClosedReason !== null));
     if (mustWait) {
       this.#reasonAfterInput ??= reason;
@@ -349,7 +349,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Call this only between two parts of the input, when the decoder has nothing to set aside. */
   #waitsForLink(): boolean {
-    if (!this.#deps.clientPauses.mustWait(this)) {
+    if (!this.#deps.inputPauses.mustWait(this)) {
       return false;
     }
     this.#isHeld = true;

@@ -20,6 +20,8 @@ export interface Link extends ConnectionSession {
   readonly requester: Requester | null;
   /** While input keeps arriving, for how long the peer's output has been queued after that input. 0 if the link is silent. */
   readonly backlogMillis: number;
+  /** Whether the peer's messages may be forwarded to a hub or to an outbound gateway, and can wait while that link moves. */
+  readonly waitsForMoves: boolean;
   /** Must be called while the slot is open. */
   record(): ConnectionRecord;
   /** Whether the peer may publish to this subject only in response to a request. */

@@ -2,8 +2,10 @@
 // stored. Recent acknowledgements are repeated, and waiting pull requests end so that their clients pull again.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
+import { AccountWork, stepEntries } from "./account-work.ts";
 import type { ForwardedPulls } from "./forwarded-pulls.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { type LostTenure, lostRequests } from "./lost-requests.ts";
@@ -21,12 +23,14 @@ export interface Failover extends LostTenure {
 
 export class Failovers implements Disposable {
   readonly #deps: HoldingDeps;
+  readonly #work: AccountWork;
   /** Oldest first. */
   #waiting: Failover[] = [];
   #timer: Disposable | null = null;
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
+    this.#work = new AccountWork(deps);
   }
 
   add(failover: Failover): void {
@@ -38,30 +42,33 @@ export class Failovers implements Disposable {
 
   /** Handles those that have had at least half of their grace period, so that the streams of one server share a pass over the log. */
   #run(): void {
-    const { clock, timers, clientOf } = this.#deps;
+    const { clock, timers } = this.#deps;
     const now = clock.monotonicMillis();
     const isDue = ({ noticedMillis }: Failover): boolean => now - noticedMillis >= graceMillis / 2;
     const due = this.#waiting.filter((one) => isDue(one) && !one.isSettled());
     this.#waiting = this.#waiting.filter((one) => !isDue(one));
     this.#timer = this.#waiting.length === 0 ? null : timers.after(graceMillis, () => this.#run());
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
-      const client = clientOf(account);
-      if (client !== null) {
-        makeUp(failovers, client, this.#deps);
-      }
+      this.#work.run(account, (client) => makeUp(failovers, client, this.#deps));
     }
   }
 
   [Symbol.dispose](): void {
+    this.#work[Symbol.dispose]();
     this.#timer?.[Symbol.dispose]();
     this.#waiting = [];
   }
 }
 
 /** The acknowledgements come first, so that the new pull requests do not get their messages again. */
-function makeUp(failovers: readonly Failover[], client: InternalClient, deps: HoldingDeps): void {
+function* makeUp(
+  failovers: readonly Failover[],
+  client: InternalClient,
+  deps: HoldingDeps,
+): Gradual<void> {
   const unanswered: Map<string, string> = new Map();
-  for (const { kind, tenure, logged } of lostRequests(client, failovers)) {
+  const lost = yield* lostRequests(client, failovers);
+  yield* forEachInBatches(lost, stepEntries, ({ kind, tenure, logged }) => {
     const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
       refusePublish(client, tenure.stream, reply);
@@ -70,7 +77,7 @@ function makeUp(failovers: readonly Failover[], client: InternalClient, deps: Ho
     } else {
       tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
     }
-  }
+  });
   for (const { pulls, noticedMillis, stream } of failovers) {
     pulls?.expire(noticedMillis, deps, stream.account, unanswered);
   }

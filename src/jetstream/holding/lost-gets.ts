@@ -2,9 +2,11 @@
 // repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
+import { AccountWork, stepEntries } from "./account-work.ts";
 import { graceMillis } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { maxRepeatedMillis, unansweredRequests } from "./lost-requests.ts";
@@ -21,6 +23,7 @@ type Losses = Map<number, { readonly from: number; readonly until: number }>;
 
 export class LostGets implements Disposable {
   readonly #deps: HoldingDeps;
+  readonly #work: AccountWork;
   /** The position in the traffic log at the latest failure of a server. */
   #serverLostAt = 0;
   /** By account. */
@@ -30,6 +33,7 @@ export class LostGets implements Disposable {
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
+    this.#work = new AccountWork(deps);
   }
 
   /** `accounts` are those whose traffic is logged. */
@@ -53,17 +57,13 @@ export class LostGets implements Disposable {
       this.#losses = new Map();
       this.#timer = null;
       for (const [name, ofAccount] of all) {
-        this.#makeUp(name, ofAccount);
+        this.#work.run(name, (client) => this.#makeUp(name, client, ofAccount));
       }
     });
   }
 
-  #makeUp(account: string, losses: Losses): void {
-    const { clientOf, clock } = this.#deps;
-    const client = clientOf(account);
-    if (client === null) {
-      return;
-    }
+  *#makeUp(account: string, client: InternalClient, losses: Losses): Gradual<void> {
+    const { clock } = this.#deps;
     const from = losses
       .values()
       .reduce((min, loss) => Math.min(min, loss.from), client.logPosition);
@@ -74,19 +74,21 @@ export class LostGets implements Disposable {
         loss !== undefined && position >= loss.from && position < loss.until && isDirectGet(subject)
       );
     };
-    const logged = client.readLog(from);
-    if (!logged.some(isLost)) {
-      return;
-    }
-    for (const get of unansweredRequests(logged).filter(isLost)) {
+    const logged: LoggedMessage[] = [];
+    yield* forEachInBatches(client.readLog(from), stepEntries, (entry) => {
+      if (entry.isResponse ? logged.length > 0 : isLost(entry)) {
+        logged.push(entry);
+      }
+    });
+    yield* forEachInBatches(yield* unansweredRequests(logged), stepEntries, (get) => {
       const { subject, reply, body, millis } = get;
       const isRepeated = millis >= sinceMillis && this.#kindOf(get) === "single";
       if (isRepeated && client.publish(subject, byteTextBytes(body), { reply }) === 0) {
         sendNoResponders(client, reply);
       }
-    }
-    const batches = unansweredRequests(logged, "isStatus").filter(
-      (get) => isLost(get) && this.#kindOf(get) === "batch",
+    });
+    const batches = (yield* unansweredRequests(logged, "isStatus")).filter(
+      (get) => this.#kindOf(get) === "batch",
     );
     this.#watch(account, new Set(batches.map(({ reply }) => reply)));
   }
@@ -118,6 +120,7 @@ export class LostGets implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#work[Symbol.dispose]();
     this.#timer?.[Symbol.dispose]();
     for (const timer of this.#watches) {
       timer[Symbol.dispose]();
@@ -135,7 +138,7 @@ function endStalled(
   replies: ReadonlySet<string>,
   from: number,
 ): ReadonlySet<string> {
-  const responses = client.readLog(from).filter(({ subject }) => replies.has(subject));
+  const responses = [...client.readLog(from)].filter(({ subject }) => replies.has(subject));
   const active = new Set(responses.map(({ subject }) => subject));
   for (const reply of replies.difference(active)) {
     sendNoResponders(client, reply);

@@ -1,9 +1,11 @@
 // Finds, in the fabric's traffic log, what this server had sent to stream leaders that failed: publishes and pull requests without a
 // response, and acknowledgements that may not have been replicated.
 
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LoggedMessage } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
+import { stepEntries } from "./account-work.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 
 /** Acknowledgements and direct gets are repeated from this long before the failure was noticed, which takes up to three seconds. */
@@ -26,10 +28,10 @@ export interface LostRequest<Tenure> {
 }
 
 /** Reads the log of one account once, for any number of its streams. The result is in the order of sending. */
-export function lostRequests<Tenure extends LostTenure>(
+export function* lostRequests<Tenure extends LostTenure>(
   client: InternalClient,
   tenures: readonly Tenure[],
-): readonly LostRequest<Tenure>[] {
+): Gradual<readonly LostRequest<Tenure>[]> {
   const wanted: PatternTrie<Omit<LostRequest<Tenure>, "logged">> = new PatternTrie();
   let from = Number.POSITIVE_INFINITY;
   for (const tenure of tenures) {
@@ -42,22 +44,33 @@ export function lostRequests<Tenure extends LostTenure>(
       wanted.add(pattern, { kind: "ack", tenure });
     }
   }
-  return unansweredRequests(client.readLog(from))
-    .flatMap((logged) => wanted.match(logged.subject).map((found) => ({ ...found, logged })))
-    .filter(isLost);
+  const lost: LostRequest<Tenure>[] = [];
+  yield* forEachInBatches(
+    yield* unansweredRequests(client.readLog(from)),
+    stepEntries,
+    (logged) => {
+      const found = wanted.match(logged.subject);
+      lost.push(...found.map(({ kind, tenure }) => ({ kind, tenure, logged })).filter(isLost));
+    },
+  );
+  return lost;
 }
 
 /** With `isStatus`, only a status counts as a response, as for a batch. */
-export function unansweredRequests(
-  all: readonly LoggedMessage[],
+export function* unansweredRequests(
+  all: Iterable<LoggedMessage>,
   endedBy: "isResponse" | "isStatus" = "isResponse",
-): readonly LoggedMessage[] {
-  const answeredAt = new Map(
-    all.flatMap((logged) => (logged[endedBy] ? [[logged.subject, logged.position]] : [])),
-  );
-  return all.filter(
-    ({ isResponse, reply, position }) => !isResponse && (answeredAt.get(reply) ?? -1) < position,
-  );
+): Gradual<readonly LoggedMessage[]> {
+  const answeredAt: Map<string, number> = new Map();
+  const requests: LoggedMessage[] = [];
+  yield* forEachInBatches(all, stepEntries, (logged) => {
+    if (logged[endedBy]) {
+      answeredAt.set(logged.subject, logged.position);
+    } else if (!logged.isResponse) {
+      requests.push(logged);
+    }
+  });
+  return requests.filter(({ reply, position }) => (answeredAt.get(reply) ?? -1) < position);
 }
 
 function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {

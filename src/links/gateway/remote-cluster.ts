@@ -1,7 +1,6 @@
 // Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
 // is redialled whenever it closes.
 
-import type { ClientPauses } from "../../broker/connection/client-pauses.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
@@ -19,7 +18,7 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
-import { LinkMove } from "../link-move.ts";
+import { LinkMove, type MoveDeps } from "../link-move.ts";
 import { SilentFailover } from "../silent-failover.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
@@ -31,7 +30,7 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
-  readonly clientPauses: ClientPauses;
+  readonly moves: MoveDeps;
   readonly silentPeers: SilentPeers;
   readonly options: () => Options;
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
@@ -91,7 +90,7 @@ export class RemoteCluster implements Disposable {
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
-    this.#move = new LinkMove(deps.clientPauses, deps.timers);
+    this.#move = new LinkMove(deps.moves, deps.timers);
     this.#failover = new SilentFailover({
       ...deps,
       network,

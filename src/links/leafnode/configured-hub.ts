@@ -123,7 +123,7 @@ export class ConfiguredHub implements Disposable {
         failed: (to, error, tries) => this.#reportFailure(to, error, tries),
       },
     );
-    this.#move = new LinkMove(deps.sessions.broker.clientPauses, deps.timers);
+    this.#move = new LinkMove(deps.sessions.broker, deps.timers);
     this.#failover = new SilentFailover({
       timers: deps.timers,
       network,

@@ -163,6 +163,14 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.takesHolds && this.extension === "extended";
   }
 
+  override get waitsForMoves(): boolean {
+    return this.isRegistered && !(this.isSpoke || this.isMoving || this.isExchangingInterest);
+  }
+
+  override get keepsInterestInMove(): boolean {
+    return this.isSpoke || !this.own.isClustered;
+  }
+
   isBelowConnectionLimit(account: Account): boolean {
     const count = this.own.leafnodes.countOf(account) + account.remoteLeafnodes;
     return !isLimitReached(account.limits.maxLeafnodes, count);

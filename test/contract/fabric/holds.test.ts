@@ -217,7 +217,7 @@ describeFabrics("holds", ({ create }) => {
     }
     other.send("HMSG A _r 12 13\r\nNATS/1.0\r\n\r\nx\r\n");
     other.send("HMSG A _r 16 16\r\nNATS/1.0 204\r\n\r\n\r\n");
-    expect(holds.readLog(here.account, 0)).toMatchObject([
+    expect([...holds.readLog(here.account, 0)]).toMatchObject([
       { body: "{}" },
       { body: "x".repeat(256) },
       { isResponse: true, isStatus: false },
@@ -236,7 +236,7 @@ describeFabrics("holds", ({ create }) => {
       for (const subject of ["x", "r"]) {
         other.send(`HMSG ${subject} 16 16\r\nNATS/1.0 204\r\n\r\n\r\n`);
       }
-      expect(holds.readLog(here.account, 0)).toMatchObject([
+      expect([...holds.readLog(here.account, 0)]).toMatchObject([
         { isResponse: false, link: other.slot, body: "{}" },
         { isStatus: true, link: 0, subject: "r" },
       ]);
@@ -250,7 +250,7 @@ describeFabrics("holds", ({ create }) => {
     here.client().send("SUB * 1\r\n");
     const frames = ["_a", "_a", "c", "_b", "_a"].map((to) => `RMSG A ${to} $JS.ACK.x 1\r\nx\r\n`);
     link(route).send(frames.join(""));
-    expect(holds.readLog(here.account, 0).map(({ subject }) => subject)).toEqual([
+    expect([...holds.readLog(here.account, 0)].map(({ subject }) => subject)).toEqual([
       "_a",
       "_b",
       "_a",
@@ -276,7 +276,7 @@ describeFabrics("holds", ({ create }) => {
     client.send("PUB s 1\r\nx\r\nPUB s _r 1\r\nx\r\nPUB $JS.ACK.a 4\r\n+ACK\r\n");
     const position = holds.logPosition;
     other.send('RMSG A _r 2\r\nhi\r\nRMSG A _r 9\r\n{"stream"\r\n');
-    const logged = holds.readLog(here.account, 0);
+    const logged = [...holds.readLog(here.account, 0)];
     expect(
       logged.map(({ isResponse, subject, reply, body }) => [isResponse, subject, reply, body]),
     ).toEqual([
@@ -284,7 +284,7 @@ describeFabrics("holds", ({ create }) => {
       [false, "$JS.ACK.a", "", "+ACK"],
       [true, "_r", "", ""],
     ]);
-    expect(holds.readLog(here.account, position)).toEqual(logged.slice(2));
+    expect([...holds.readLog(here.account, position)]).toEqual(logged.slice(2));
   });
 
   test("a full log drops its older half", () => {
@@ -296,7 +296,7 @@ describeFabrics("holds", ({ create }) => {
       client.send(`PUB s ${`${count}`.padStart(999, "0")} 0\r\n\r\n`);
       other.discard();
     }
-    const numbers = holds.readLog(here.account, 0).map(({ reply }) => Number(reply));
+    const numbers = [...holds.readLog(here.account, 0)].map(({ reply }) => Number(reply));
     expect(numbers).toEqual(Array.from({ length: entries + 1 }, (_, at) => entries + at));
   });
 });

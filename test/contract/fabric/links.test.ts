@@ -272,6 +272,24 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("");
   });
 
+  test("a silenced link receives nothing, and its interest stays advertised until it is closed", () => {
+    const [old, below] = [link(hub), link(leaf)];
+    const advertised = (): string => {
+      here.fabric.takeInterestChange();
+      return below.received();
+    };
+    here.fabric.links.startAdvertising(below.slot);
+    want(old, "a");
+    want(old, "b");
+    expect(advertised()).toBe("LS+ a\r\nLS+ b\r\n");
+    here.fabric.silenceSlot(old.slot);
+    expect(advertised()).toBe("");
+    expect(arrive(below, "a", "x")).toBe(0);
+    want(link(hub), "a");
+    old.close();
+    expect(advertised()).toBe("LS- b\r\n");
+  });
+
   test("queue members behind an avoided link come after all others, and its plain interest is served", () => {
     const [silent, far] = [link(route), link(gateway)];
     want(silent, "a", "q", 100);

@@ -3,47 +3,60 @@
 import { describe, expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
-const far = 3;
+const near = 3;
 const accounts = `
   no_auth_user: a
+  system_account: SYS
   accounts {
+    SYS {}
     A { jetstream: enabled, users: [{ user: a, password: a }], exports: [{ service: jobs }] }
     B { users: [{ user: b, password: b }], imports: [{ service: { account: A, subject: jobs } }] }
   }`;
 const member = `${accounts}
   jetstream { store_dir: "/data", domain: d }
   cluster { name: c, port: 6222, routes: [nats://${ip(1)}:6222] }`;
+const listener = "leafnodes { port: 7422 }";
+const leafOf = (hub: number, more = ""): string =>
+  `leafnodes { ${more} remotes: [{ account: A, url: "nats://a:a@${ip(hub)}:7422" }] }`;
+const gateway = `gateway { name: g, port: 7222, gateways: [{ name: c, url: "nats://${ip(0)}:7222" }] }`;
+const gatewayListener = "gateway { name: c, port: 7222 }";
+/** The hub, the server whose link moves, and the servers behind that. The clients connect to the last one. */
 const configs = {
-  "leaf node": [
-    "leafnodes { port: 7422 }",
-    `leafnodes { remotes: [{ account: A, url: "nats://a:a@${ip(0)}:7422" }] }`,
+  "leaf node": [listener, leafOf(0)],
+  gateway: [gatewayListener, gateway],
+  "chain of three leaf nodes": [
+    listener,
+    leafOf(0, "port: 7422,"),
+    leafOf(3, "port: 7422,"),
+    leafOf(4),
   ],
-  gateway: [
-    "gateway { name: c, port: 7222 }",
-    `gateway { name: g, port: 7222, gateways: [{ name: c, url: "nats://${ip(0)}:7222" }] }`,
-  ],
+  "gateway and a leaf node": [gatewayListener, `${gateway}\n${listener}`, leafOf(3)],
 } as const;
 
-describe.each(["leaf node", "gateway"] as const)("behind a %s", (kind) => {
+describe.each(Object.entries(configs))("behind a %s", (_kind, [ofHub, ...chain]) => {
+  const far = near + chain.length - 1;
+
   /** The first server of the hub carries the link. */
   async function linked(hub: readonly number[], delayMillis = 1): Promise<ConfiguredServers> {
     const servers = new ConfiguredServers(delayMillis);
-    servers.delay(4, delayMillis, 3);
+    servers.delay(far + 1, delayMillis, 3);
     servers.delay(3, 1, 3);
     for (const index of hub) {
-      servers.start(index, `${member}\n${configs[kind][0]}`);
+      servers.start(index, `${member}\n${ofHub}`);
     }
-    servers.start(far, `${accounts}\n${configs[kind][1]}`);
+    for (const [at, config] of chain.entries()) {
+      servers.start(near + at, `${accounts}\n${config}`);
+    }
     await servers.run(3000);
     return servers;
   }
 
   /** The longest time that a message between two local clients takes in the next four seconds. */
   async function longestPause(servers: ConfiguredServers): Promise<number> {
-    const client = servers.client(far);
+    const client = servers.client(near);
     const delays: number[] = [];
     let now = 0;
-    servers.client(far).subscribe("local", ({ body }) => delays.push(now - Number(body)));
+    servers.client(near).subscribe("local", ({ body }) => delays.push(now - Number(body)));
     await servers.run(50);
     void servers.at(0).stop();
     for (; now < 4000; now += 10) {
@@ -110,8 +123,8 @@ describe.each(["leaf node", "gateway"] as const)("behind a %s", (kind) => {
 
   test("the pause ends if no other server can be reached", async () => {
     const servers = await linked([0, 1, 2]);
-    servers.simulation.network.cut(ip(far), ip(1));
-    servers.simulation.network.cut(ip(far), ip(2));
+    servers.simulation.network.cut(ip(near), ip(1));
+    servers.simulation.network.cut(ip(near), ip(2));
     expect(await longestPause(servers)).toBeWithin(1000, 2500);
   });
 
@@ -121,7 +134,7 @@ describe.each(["leaf node", "gateway"] as const)("behind a %s", (kind) => {
     servers.client(2).subscribe("last", ({ body }) => received.push(body));
     const client = servers.client(far);
     await servers.run(200);
-    const { leafnodes, gateways } = servers.at(far);
+    const { leafnodes, gateways } = servers.at(near);
     const [link] = [...leafnodes.leafnodes.dialled, ...gateways.mesh.outbound];
     void servers.at(0).stop();
     await servers.millisUntil(() => link?.connection.isClosed === true);

@@ -13,7 +13,11 @@ function closing(parts: readonly number[]): { loop: Loop; left: number[]; slots:
     left[slot] = (left[slot] ?? 0) - 1;
     return left[slot] === 0;
   };
-  return { loop, left, slots: new ClosingSlots({ closeSlot }, loop.work) };
+  return {
+    loop,
+    left,
+    slots: new ClosingSlots({ closeSlot, silenceSlot: () => undefined }, loop.work),
+  };
 }
 
 describe("slots of closed connections", () => {
@@ -26,6 +30,20 @@ describe("slots of closed connections", () => {
     loop.finish();
     expect(left).toEqual([0, 0, 0]);
     expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 1);
+  });
+
+  test("are freed once when their interest is no longer kept", () => {
+    const { left, slots } = closing([1, 1, 1]);
+    {
+      using _ofClosedAccount = slots.keepInterest(0 as SlotIndex);
+      using _closed = slots.keepInterest(1 as SlotIndex);
+      using _open = slots.keepInterest(2 as SlotIndex);
+      slots.close(0 as SlotIndex);
+      slots.finish();
+      slots.close(1 as SlotIndex);
+      expect(left).toEqual([0, 1, 1]);
+    }
+    expect(left).toEqual([0, 0, 1]);
   });
 
   test("are freed immediately when their account is closed", () => {

@@ -110,7 +110,7 @@ describe.each(fabrics)("keepalive of a paused client over %s", (_name, makeFabri
       const client = connected(rig);
       rig.time.advance(2500);
       expect(client.hear()).toBe("PING\r\n");
-      const pause = rig.broker.clientPauses.begin(null);
+      const pause = rig.broker.inputPauses.begin(null);
       client.say("PUB a 1\r\nx\r\n");
       rig.time.advance(60_000 + offsetMillis);
       pause[Symbol.dispose]();

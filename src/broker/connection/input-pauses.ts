@@ -1,5 +1,5 @@
-// Postpones the input of clients while a link that their messages may need moves to another server. A client stops being read
-// when it first sends something, so idle clients cost nothing.
+// Postpones the input of clients and of leaf nodes while a link that their messages may need moves to another server. A connection
+// stops being read when it first sends something, so idle ones cost nothing.
 
 import type { Account } from "../../accounts/account.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
@@ -10,21 +10,25 @@ interface Pausable {
   resumeInput(): void;
 }
 
-/** Returns null unless the slot belongs to a client that has logged in. */
-type AccountOfClient = (slot: SlotIndex) => Account | null;
+type Sender = { readonly account: Account | null } & (
+  | { readonly identity: object | null }
+  | { readonly waitsForMoves: boolean }
+);
 
-export class ClientPauses {
-  readonly #accountOf: AccountOfClient;
+type SenderAt = (slot: SlotIndex) => Sender | undefined;
+
+export class InputPauses {
+  readonly #senderAt: SenderAt;
   readonly #work: TurnWork;
   readonly #pauses: Set<{ readonly linked: Account | null }> = new Set();
   readonly #waiting: Set<Pausable> = new Set();
 
-  constructor(accountOf: AccountOfClient, work: TurnWork) {
-    this.#accountOf = accountOf;
+  constructor(senderAt: SenderAt, work: TurnWork) {
+    this.#senderAt = senderAt;
     this.#work = work;
   }
 
-  /** Pauses the clients that can reach the account, or all clients with null, until the result is disposed of. */
+  /** Pauses the senders that can reach the account, or those of all accounts with null, until the result is disposed of. */
   begin(linked: Account | null): Disposable {
     const pause = { linked };
     this.#pauses.add(pause);
@@ -52,9 +56,14 @@ export class ClientPauses {
   }
 
   #isAffected({ slot }: Pausable): boolean {
-    const account = this.#accountOf(slot);
+    const sender = this.#senderAt(slot);
+    if (!sender?.account) {
+      return false;
+    }
+    const { account } = sender;
     return (
-      account !== null && this.#pauses.values().some(({ linked }) => mayReach(account, linked))
+      ("waitsForMoves" in sender ? sender.waitsForMoves : sender.identity !== null) &&
+      this.#pauses.values().some(({ linked }) => mayReach(account, linked))
     );
   }
 }
