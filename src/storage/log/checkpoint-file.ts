@@ -1,8 +1,9 @@
 // Reads and writes a log's checkpoint, which speeds up recovery. It holds the state of the log and of its owner up to a position.
 // The file is disposable: without it, recovery scans the whole log.
 
-import { type ByteSnapshot, joinedSnapshot } from "../../base/byte-snapshot.ts";
+import type { ByteSnapshot } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { lengthOfAll } from "../../base/lists.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -18,6 +19,9 @@ const summaryNumbers = 8;
 const pairNumbers = 2;
 /** A higher row count is treated as corruption, because that many rows would be read. */
 const maxCount = 1 << 26;
+/** The runs of removed sequences that one step encodes or decodes. */
+const stepRuns = 16_384;
+const runBytes: number = pairNumbers * 8;
 
 /**
  * The file is synced after this many bytes, so that syncs of the log never wait for much more. Writing pauses meanwhile, because ext4
@@ -33,7 +37,8 @@ export class CheckpointWriter {
   isWritten = false;
   readonly #deps: LogDeps;
   readonly #content: ByteSnapshot;
-  readonly #parts: Iterator<Uint8Array>;
+  /** An undefined part ends the step. */
+  readonly #parts: Iterator<Uint8Array | undefined>;
   #file: DiskFile | null = null;
   #chunks: ChunkedWriter | null = null;
   /** The unwritten rest of the current part. */
@@ -53,12 +58,23 @@ export class CheckpointWriter {
     sealer: Sealer | null,
   ) {
     this.#deps = deps;
-    this.#content = joinedSnapshot([encode(checkpoint), owned]);
-    this.#parts = this.#content.parts()[Symbol.iterator]();
+    this.#content = owned;
+    this.#parts = this.#partsOf(encodeHead(checkpoint), checkpoint.removed.copy(), sealer);
     this.#attempt(() => {
       this.#file = deps.disk.openFile(path, "create");
-      this.#chunks = new ChunkedWriter(this.#file, deps.checksum, this.#content.byteLength, sealer);
     });
+  }
+
+  *#partsOf(
+    head: Uint8Array,
+    removed: SequenceSet,
+    sealer: Sealer | null,
+  ): Iterator<Uint8Array | undefined> {
+    const own = [head, ...(yield* encodeRuns(removed))];
+    const length = lengthOfAll(own) + this.#content.byteLength;
+    this.#chunks = this.#file && new ChunkedWriter(this.#file, this.#deps.checksum, length, sealer);
+    yield* own;
+    yield* this.#content.parts();
   }
 
   /** Writes up to `maxBytes`. If more is left, returns true and calls `onReady` in a later turn. */
@@ -115,8 +131,8 @@ export class CheckpointWriter {
 
   #writeSome(maxBytes: number): void {
     for (let left = maxBytes; left > 0 && !this.isWritten; ) {
-      if (this.#part.length === 0) {
-        this.#nextPart();
+      if (this.#part.length === 0 && !this.#nextPart()) {
+        return;
       }
       const count = Math.min(left, this.#part.length);
       this.#chunks?.write(this.#part.subarray(0, count));
@@ -126,14 +142,15 @@ export class CheckpointWriter {
     }
   }
 
-  #nextPart(): void {
+  /** Returns false if this step must end. */
+  #nextPart(): boolean {
     const next = this.#parts.next();
     if (next.done === true) {
       this.#chunks?.end();
       this.#endWriting();
-    } else {
-      this.#part = next.value;
     }
+    this.#part = next.value ?? this.#part;
+    return next.value !== undefined;
   }
 
   #endWriting(): void {
@@ -194,12 +211,14 @@ export function* readCheckpoint<T>(
   }
   using file = disk.openFile(path, "read");
   const reader = new ChunkedReader(file, checksum, sealer);
-  const checkpoint = decode(reader);
+  const checkpoint = yield* decode(reader);
   return checkpoint === null ? null : yield* use(checkpoint, reader);
 }
 
-function encode(checkpoint: LogCheckpoint): Uint8Array {
+function encodeHead(checkpoint: LogCheckpoint): Uint8Array {
   const numbers: number[] = [
+    // The salt.
+    0,
     version,
     checkpoint.segment,
     checkpoint.offset,
@@ -212,31 +231,55 @@ function encode(checkpoint: LogCheckpoint): Uint8Array {
     numbers.push(summary.firstSequence, summary.lastSequence, summary.end);
     numbers.push(summary.live, summary.liveBytes);
   }
-  const { table, removed } = checkpoint;
+  const { table } = checkpoint;
   numbers.push(table.count);
   for (let entry = 0; entry < table.count; entry++) {
     numbers.push(table.firstOf(entry), table.offsetOf(entry));
   }
-  const runs: number[] = [];
-  removed.eachRun((first, last) => {
-    runs.push(first, last);
-    return true;
-  });
-  numbers.push(runs.length / pairNumbers);
-  const bytes = new Uint8Array(8 + (numbers.length + runs.length) * 8);
-  const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, checkpoint.salt, true);
-  let at = 8;
-  for (const list of [numbers, runs]) {
-    for (const value of list) {
-      writeUint64(view, at, value);
-      at += 8;
-    }
-  }
+  const bytes = bytesOf(numbers);
+  new DataView(bytes.buffer).setBigUint64(0, checkpoint.salt, true);
   return bytes;
 }
 
-function decode(reader: ChunkedReader): LogCheckpoint | null {
+/** Returns the number of runs, followed by the first and last sequence of each. */
+function* encodeRuns(removed: SequenceSet): Gradual<readonly Uint8Array[]> {
+  const pages: Uint8Array[] = [];
+  for (let from = 0; ; yield) {
+    const runs: number[] = [];
+    removed.eachRun((first, last) => runs.push(first, last) < stepRuns * pairNumbers, from);
+    pages.push(bytesOf(runs));
+    if (runs.length < stepRuns * pairNumbers) {
+      return [bytesOf([lengthOfAll(pages) / runBytes]), ...pages];
+    }
+    from = (runs.at(-1) ?? 0) + 1;
+  }
+}
+
+function bytesOf(numbers: readonly number[]): Uint8Array {
+  const view = new DataView(new ArrayBuffer(numbers.length * 8));
+  for (let at = 0; at < numbers.length; at++) {
+    writeUint64(view, at * 8, numbers[at] ?? 0);
+  }
+  return new Uint8Array(view.buffer);
+}
+
+function* decodeRuns(reader: ChunkedReader): Gradual<SequenceSet | null> {
+  const [count = Number.POSITIVE_INFINITY] = take(reader, 1) ?? [];
+  const removed = new SequenceSet();
+  for (let left = count; left > 0; left -= stepRuns) {
+    const runs = count > maxCount ? null : take(reader, Math.min(left, stepRuns) * pairNumbers);
+    if (runs === null) {
+      return null;
+    }
+    for (let at = 0; at < runs.length; at += pairNumbers) {
+      removed.addRange(runs[at] ?? 0, runs[at + 1] ?? 0);
+    }
+    yield;
+  }
+  return removed;
+}
+
+function* decode(reader: ChunkedReader): Gradual<LogCheckpoint | null> {
   const salt = reader.take(8);
   if (salt === null) {
     return null;
@@ -247,19 +290,26 @@ function decode(reader: ChunkedReader): LogCheckpoint | null {
   const summaries = takeMany(reader, count, summaryNumbers);
   const table = new SegmentTable();
   const entries = takeMany(reader, take(reader, 1)?.[0], pairNumbers);
-  const removed = new SequenceSet();
-  const runs = takeMany(reader, take(reader, 1)?.[0], pairNumbers);
-  if (found !== version || summaries === null || entries === null || runs === null) {
+  if (found !== version || summaries === null || entries === null) {
     return null;
   }
   for (const [first = 0, entryOffset = 0] of entries) {
     table.add(first, entryOffset);
   }
-  for (const [first = 0, last = 0] of runs) {
-    removed.addRange(first, last);
-  }
+  const removed = yield* decodeRuns(reader);
   const segments = summaries.map(summaryOf);
-  return { salt: saltValue, segment, offset, nextSequence, removedBelow, segments, table, removed };
+  return (
+    removed && {
+      salt: saltValue,
+      segment,
+      offset,
+      nextSequence,
+      removedBelow,
+      segments,
+      table,
+      removed,
+    }
+  );
 }
 
 function summaryOf(numbers: readonly number[]): SegmentSummary {
