@@ -18,7 +18,7 @@ import type { HeldMessages } from "./held-messages.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
 import type { StoredView } from "./stored-view.ts";
-import type { StreamEntry } from "./stream-entry.ts";
+import type { Removed, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 import { TtlDeadlines } from "./ttl-deadlines.ts";
 
@@ -41,7 +41,7 @@ export interface ExpiryDeps {
   readonly ages: MessageAges;
   readonly timers: Timers;
   readonly longWork: Pick<TurnWork, "add">;
-  readonly commit: (entry: StreamEntry, onCommitted: OnCommitted) => void;
+  readonly commit: (entry: StreamEntry, onCommitted?: OnCommitted) => Removed;
   readonly committer: Committer;
   /** Admits and stores a subject delete marker. */
   readonly storeMarker: (draft: MessageDraft) => void;
@@ -69,6 +69,8 @@ export class Expiry {
   #checkedMicros = 0;
   /** A removal of the current run could not read its message. */
   #isUnreadable = false;
+  /** Whether the current run has proposed the removal of a single message. */
+  #hasRemoved = false;
   readonly #onRemoved: OnCommitted = (removed) => {
     this.#isUnreadable ||= removed === "unavailable";
   };
@@ -218,6 +220,7 @@ export class Expiry {
     }
     const { proposed } = committer;
     this.#isUnreadable = false;
+    this.#hasRemoved = false;
     const result = attemptRead(() => this.#expireDue(this.#now()));
     view.forgetExpired();
     if (result === "unavailable") {
@@ -416,7 +419,12 @@ export class Expiry {
       storeMarker(this.#markerFor(this.#message.subject));
     }
     if (this.#proposedView.isPresent(sequence)) {
-      commit({ kind: "remove", sequence, erases: false, isAcknowledged: false }, this.#onRemoved);
+      // A removal with a callback needs its own Raft entry. One is enough, because a message that stays is the first of the next run.
+      const onRemoved = this.#hasRemoved ? undefined : this.#onRemoved;
+      this.#hasRemoved = true;
+      this.#onRemoved(
+        commit({ kind: "remove", sequence, erases: false, isAcknowledged: false }, onRemoved),
+      );
     }
   }
 
