@@ -8,7 +8,7 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** Parses any JSON text into plain values, with numbers as doubles. A refusal is the syntax error in the wording of Go. */
 export function parseJson(text: string): Result<unknown, string> {
-  if (text.length > 2 * maxJsonDepth && isNestedTooDeeply(text)) {
+  if (text.length > 2 * maxJsonDepth && hasManyBrackets(text) && isNestedTooDeeply(text)) {
     return refused("exceeded max depth");
   }
   try {
@@ -17,6 +17,17 @@ export function parseJson(text: string): Result<unknown, string> {
     const { error } = parseJsonText(text);
     return refused(error === null ? "invalid JSON" : syntaxErrorText(error));
   }
+}
+
+/** Much faster than `isNestedTooDeeply` for a long text with few objects, such as a list of subjects. */
+function hasManyBrackets(text: string): boolean {
+  let count = 0;
+  for (const bracket of "[{") {
+    for (let at = text.indexOf(bracket); at >= 0 && count <= maxJsonDepth; count++) {
+      at = text.indexOf(bracket, at + 1);
+    }
+  }
+  return count > maxJsonDepth;
 }
 
 function isNestedTooDeeply(text: string): boolean {
