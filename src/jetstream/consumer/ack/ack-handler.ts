@@ -36,7 +36,7 @@ const otherVerbs = [
 export class AckHandler {
   readonly #core: ConsumerCore;
   readonly #requests: NextHandler;
-  #onAcknowledged: ((sequence: number) => void) | undefined;
+  #onAcknowledged: ((sequence: number) => boolean) | undefined;
   #removalsLeft = 0;
   #samplePercent = 0;
   #restoresUntil = 0;
@@ -211,10 +211,11 @@ export class AckHandler {
     const { floorStream } = ledger;
     this.#removalsLeft = maxRemovedAtOnce;
     if (core.keepsUntilAcknowledged) {
-      this.#onAcknowledged ??= (other): void => {
+      this.#onAcknowledged ??= (other): boolean => {
         if (--this.#removalsLeft >= 0) {
           stream.acknowledged(core.owner, other);
         }
+        return this.#removalsLeft >= 0;
       };
     }
     const onAcknowledged = this.#onAcknowledged;

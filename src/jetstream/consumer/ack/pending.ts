@@ -216,6 +216,27 @@ export class Pending {
     this.remove(this.#head);
   }
 
+  /** Removes the entries up to this sequence. Returns how many of them were queued for redelivery. */
+  removeUpTo(sequence: number): number {
+    const end = this.#lowerBound(sequence + 1);
+    const [flags, deliveries, turns] = [this.#flags, this.#deliveries, this.#turns];
+    let queued = 0;
+    for (let index = this.#head; index < end; index++) {
+      if (((flags[index] ?? 0) & isRemoved) === 0) {
+        flags[index] = isRemoved;
+        this.#size--;
+        this.#redelivered -= (deliveries[index] ?? 0) > 1 ? 1 : 0;
+        queued += turns[index] === 0 ? 0 : 1;
+      }
+    }
+    if (this.#size === 0) {
+      this.clear();
+    } else {
+      this.#head = this.#liveFrom(end);
+    }
+    return queued;
+  }
+
   /** Returns the index of a sequence, or -1 if it is not pending. */
   find(sequence: number): number {
     const index = this.#lowerBound(sequence);

@@ -124,6 +124,11 @@ export class Redelivery {
     this.#queue.take(index);
   }
 
+  /** Removes the pending messages up to this sequence, many times faster than one by one. */
+  removeUpTo(sequence: number): void {
+    this.#queue.removeUpTo(sequence);
+  }
+
   clear(): void {
     this.#queue.clear();
     this.#heap = null;
@@ -276,6 +281,10 @@ class RedeliveryQueue {
     this.#pending.setTurn(index, this.#turn);
     this.#entries++;
     this.#size++;
+  }
+
+  removeUpTo(sequence: number): void {
+    this.#size -= this.#pending.removeUpTo(sequence);
   }
 
   take(index: number): void {

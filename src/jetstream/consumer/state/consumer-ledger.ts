@@ -173,11 +173,11 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself. */
+  /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself, until it returns false. */
   acknowledgeAll(
     sequence: number,
     consumerSequence: number,
-    removed?: (sequence: number) => void,
+    removed?: (sequence: number) => boolean,
   ): boolean {
     if (consumerSequence <= this.floorConsumer || sequence <= this.floorStream) {
       return false;
@@ -190,8 +190,8 @@ export class ConsumerLedger {
       }
       this.redelivery.forget(index);
       pending.remove(index);
-      if (lowest !== sequence) {
-        removed?.(lowest);
+      if (lowest !== sequence && removed?.(lowest) !== true) {
+        this.redelivery.removeUpTo(sequence);
       }
     }
     this.#dropExceeded(0, sequence);
