@@ -4,7 +4,9 @@
 // Under load, outbox memory is pre-faulted instead: a stalled subscriber soon accumulates max_pending bytes, and other
 // subscribers should not wait while the kernel allocates that many pages.
 
+import { type Gradual, inTurns } from "../base/gradual.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
+import { TurnWork } from "../base/turn-work.ts";
 import type { Host } from "../ports/host.ts";
 import type { OutboxMemory } from "../wasm/fabric.ts";
 
@@ -61,6 +63,8 @@ export class MemoryManager implements Disposable {
   /** The low points of resident memory since the last full collection, and since the last one of any kind. */
   #smallest: number;
   #smallestYoung: number;
+  /** Returning a gigabyte to the operating system takes hundreds of milliseconds. A new release replaces an unfinished one. */
+  #releasing: Gradual<void> | null = null;
   #readyBlocks = 0;
   #preparing: Disposable | null = null;
   readonly #startBytes: number;
@@ -82,8 +86,14 @@ export class MemoryManager implements Disposable {
     this.#smallestYoung = this.#smallest;
     this.#startBytes = this.#smallest;
     this.#collectedMillis = host.clock.monotonicMillis() - collectingMillis;
-    const releaseIdle = (): void =>
-      outboxMemory.releaseIdle((bytes, offset, length) => memory.release(bytes, offset, length));
+    const turns = new TurnWork(host.clock, (run) => timers.endOfTurn(run));
+    const releaseIdle = (): void => {
+      const steps = outboxMemory.releaseIdle((bytes, offset, length) =>
+        memory.release(bytes, offset, length),
+      );
+      this.#releasing = steps;
+      inTurns(steps, turns, () => this.#releasing === steps);
+    };
     this.#timers.use(timers.every(idleMillis, releaseIdle));
     budget.onTight.add(releaseIdle);
     this.#timers.defer(() => budget.onTight.delete(releaseIdle));
@@ -172,6 +182,7 @@ export class MemoryManager implements Disposable {
 
   [Symbol.dispose](): void {
     this.#rest();
+    this.#releasing = null;
     this.#timers.dispose();
   }
 }

@@ -2,8 +2,10 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
+import { TurnWork } from "../base/turn-work.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import type { NatsHashOf } from "../jetstream/backup/message-block.ts";
+import type { Pages } from "../jetstream/store/block-slabs.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
@@ -94,6 +96,15 @@ export function sealingOf(
   return { ciphers, random, key, previousKey, cipher };
 }
 
+/** A memory store never uses released pages again, so the gigabytes of a purge can be released over several turns. */
+function slabPages({ memory, clock, timers }: StoresDeps["host"]): Pages {
+  const turns = new TurnWork(clock, (run) => timers.endOfTurn(run));
+  return {
+    preferLargePages: (bytes) => memory.preferLargePages(bytes),
+    release: (bytes, offset, length) => turns.doInTime(() => memory.release(bytes, offset, length)),
+  };
+}
+
 /** Throws DiskError if the directory cannot be opened. */
 export function openStores(deps: StoresDeps): Stores {
   const {
@@ -104,7 +115,7 @@ export function openStores(deps: StoresDeps): Stores {
     tieredStorage = null,
     budget = new MemoryBudget(),
   } = deps;
-  const memory = new MemoryStores({ wake, copyBytes: host.memory.copy, pages: host.memory });
+  const memory = new MemoryStores({ wake, copyBytes: host.memory.copy, pages: slabPages(host) });
   if (options.isInMemory) {
     return memory;
   }

@@ -7,6 +7,7 @@
 import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
+import type { Gradual } from "../base/gradual.ts";
 import type { HoldRole, LoggedMessage } from "../base/holds.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { ServerError } from "../base/server-error.ts";
@@ -777,8 +778,9 @@ export interface OutboxMemory {
   /**
    * Passes to `release` each block that no outbox has used since the last call and that need not be kept ready, and each large
    * buffer that has been free for as long. Their pages may then be returned to the operating system, and their contents are lost.
+   * Outboxes may be used between the steps.
    */
-  releaseIdle(release: OnPages): void;
+  releaseIdle(release: OnPages): Gradual<void>;
 }
 
 /** The start of the INFO line that introduces an account to a gateway, up to the base64 account name. */

@@ -5,6 +5,7 @@ import type { Answers } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
+import type { Gradual } from "../base/gradual.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import {
@@ -688,11 +689,12 @@ class WasmOutboxMemory implements OutboxMemory {
     return missing <= max;
   }
 
-  releaseIdle(release: OnPages): void {
+  *releaseIdle(release: OnPages): Gradual<void> {
     for (let left = this.#exports.idleBlocks(); left > 0; left--) {
       const offset = unsigned(this.#exports.coolBlock());
       if (offset !== 0) {
         release(this.#bytes, offset, this.blockBytes);
+        yield;
       }
     }
     const exports = this.#exports;

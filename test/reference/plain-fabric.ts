@@ -583,7 +583,9 @@ export class PlainFabric implements Fabric {
     blockBytes: 0,
     takenBytes: () => 0,
     keepReady: () => true,
-    releaseIdle: () => undefined,
+    *releaseIdle() {
+      yield;
+    },
   };
 
   setAvoided(slot: SlotIndex, isAvoided: boolean): void {
