@@ -20,6 +20,7 @@ import {
   FLAG_OPEN,
   FLAG_STOPS,
   FLAG_STUCK,
+  FLAG_SUSPENDED,
   OPTION_FLAGS,
   releaseSlot,
   Slot,
@@ -335,9 +336,11 @@ function silence(slot: Slot): void {
   if (cursor.internalStall == slot.index) {
     cursor.internalStall = 0;
   }
-  slot.flags &= ~FLAG_OPEN;
+  if (slot.divertedTo == 0 || slot.divertedAccount != null) {
+    slot.flags &= ~FLAG_OPEN;
+    forgetPeer(slot);
+  }
   endAdvertising(slot);
-  forgetPeer(slot);
   dropReplies(slot);
   dropOutbox(slot);
   dropKept(slot);
@@ -354,6 +357,7 @@ export function silenceSlot(index: u32): void {
 /** Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called again. */
 export function closeSlot(index: u32): bool {
   const slot = slotAt(index);
+  slot.divertedTo = 0;
   silenceSlot(index);
   for (let removed: u32 = 0; slot.firstSubscription != 0; removed++) {
     if (removed >= CLOSE_BATCH_SIZE) {
@@ -494,6 +498,11 @@ export function pendingBytes(index: u32): u32 {
 export function setStuck(index: u32, isStuck: u32): void {
   const slot = slotAt(index);
   slot.flags = isStuck ? slot.flags | FLAG_STUCK : slot.flags & ~FLAG_STUCK;
+}
+
+export function setSuspended(index: u32, isSuspended: u32): void {
+  const slot = slotAt(index);
+  slot.flags = isSuspended ? slot.flags | FLAG_SUSPENDED : slot.flags & ~FLAG_SUSPENDED;
 }
 
 export function setAvoided(index: u32, isAvoided: u32): void {

@@ -34,6 +34,8 @@ export const FLAG_STOPS: u32 = 131072;
 export const FLAG_ALLOWED: u32 = 262144;
 /** The slot's queue members get a message only if no other member takes it. */
 export const FLAG_AVOIDED: u32 = 524288;
+/** The link gets no messages yet. */
+export const FLAG_SUSPENDED: u32 = 1048576;
 
 /** Protocol lines on this link name the account. Without this flag the link belongs to one account. */
 export const LINK_NAMES_ACCOUNT: u32 = 1;
@@ -125,7 +127,7 @@ export class Slot {
   handedRound: u64;
   /** The number of the last message that was written as a packet, outside queue groups. */
   lastPacket: u64;
-  /** If not 0, the link that carries this link's messages of `divertedAccount`. */
+  /** If not 0, the link that carries this link's messages of `divertedAccount`, or all if that is null. */
   divertedTo: u32;
   divertedAccount: Account | null;
   /** Whether `consumerDeliveries` is counted. */
@@ -147,7 +149,9 @@ export function slotAt(index: u32): Slot {
 
 /** Returns the link on which a message of this account is written, if it is meant for `link`. */
 export function carrierOf(link: Slot, account: Account): Slot {
-  return link.divertedTo != 0 && link.divertedAccount == account ? slotAt(link.divertedTo) : link;
+  return link.divertedTo != 0 && (link.divertedAccount == account || link.divertedAccount == null)
+    ? slotAt(link.divertedTo)
+    : link;
 }
 
 /** Returns a zeroed slot, or null if all slots are in use. */

@@ -6,6 +6,7 @@ import {
   carrierOf,
   FLAG_OPEN,
   FLAG_STUCK,
+  FLAG_SUSPENDED,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
   Slot,
@@ -51,6 +52,7 @@ import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
 import { displayPrefix, message } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
+import { isForStandby, isStandby } from "./standby";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 import { isForStreams, logSent } from "./traffic-log";
 
@@ -253,7 +255,11 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   if (held.isReleased != 0 && (held.isLocal != 0 || !getsKeys(slot))) {
     return false;
   }
-  if (!(slot.flags & FLAG_OPEN) || slot == message.origin || returnsToOrigin(subscription, slot)) {
+  if (
+    (slot.flags & (FLAG_OPEN | FLAG_SUSPENDED)) != FLAG_OPEN ||
+    slot == message.origin ||
+    returnsToOrigin(subscription, slot)
+  ) {
     return false;
   }
   const isShadow = (subscription.flags & SUB_SHADOW) != 0;
@@ -445,11 +451,14 @@ export function isNamed(items: usize, start: u32): bool {
   return name != null && name.namedBy == source.count;
 }
 
-function isForGroup(items: usize, start: u32, count: u32): bool {
+function isForGroup(match: Match, items: usize, start: u32, count: u32): bool {
   if (held.isReleased != 0 || isHoldGroup(memberAt(items, start).queue)) {
     return false;
   }
-  return source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
+  const isChosen =
+    source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
+  const member = memberAt(items, start);
+  return isStandby(member) ? isForStandby(match, member, source.kind, isChosen) : isChosen;
 }
 
 function deliverFar(items: usize, start: u32, count: u32): bool {
@@ -493,37 +502,6 @@ function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   for (let index = start; index < start + count; index++) {
     const member = memberAt(items, index);
     if (member.slot == null && offer(member)) {
-      return true;
-    }
-  }
-  return false;
-}
-
-/** `_midge_s` and `_standby`: the first and the last eight bytes of `_midge_standby`. */
-const STANDBY_START: u64 = 0x735f656764696d5f;
-const STANDBY_END: u64 = 0x7962646e6174735f;
-const STANDBY_LENGTH: u32 = 14;
-
-/**
- * Whether this is a standby group that must not get the message: see `standbyGroup` in src/broker/leaving/kept-inboxes.ts. For a routed message
- * only local subscriptions count, because its sender has chosen the group in spite of the others.
- */
-function isStandingBy(match: Match, member: Subscription): bool {
-  const name = member.queue;
-  if (
-    name == null ||
-    name.length < STANDBY_LENGTH ||
-    load<u64>(queueBytes(name)) != STANDBY_START ||
-    load<u64>(queueBytes(name), STANDBY_LENGTH - 8) != STANDBY_END
-  ) {
-    return false;
-  }
-  if (name.length > STANDBY_LENGTH && source.kind == KIND_LEAF) {
-    return true;
-  }
-  for (let index: u32 = 0; index < match.plain; index++) {
-    const other = memberAt(matchItems(match), index);
-    if (other.list == member.list && (source.kind != KIND_ROUTE || !(other.flags & SUB_LINK))) {
       return true;
     }
   }
@@ -703,11 +681,7 @@ function deliverToGroups(match: Match): u32 {
     const start = load<u32>(groupEntry);
     const count = load<u32>(groupEntry, 4);
     const before = source.chosenCount;
-    if (
-      isForGroup(items, start, count) &&
-      !isStandingBy(match, memberAt(items, start)) &&
-      deliverToGroup(items, start, count)
-    ) {
+    if (isForGroup(match, items, start, count) && deliverToGroup(items, start, count)) {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }

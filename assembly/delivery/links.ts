@@ -51,6 +51,7 @@ import { KIND_CLIENT, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { noteAsked } from "./link-answers";
 import { compose, message } from "./message";
 import { beginInternal, route } from "./publish";
+import { hasStandby } from "./standby";
 import { follow, unfollow } from "./traced-links";
 import { logArrived } from "./traffic-log";
 
@@ -108,8 +109,8 @@ export function setDistance(index: u32, microseconds: u32): void {
   slotAt(index).distance = microseconds;
 }
 
-/** Writes the link's messages of one account on the link `to` instead, or again on the link itself if `to` is 0. */
-export function divertAccount(index: u32, account: Account, to: u32): void {
+/** Writes the link's messages of one account, or of all, on the link `to` instead, or again on the link itself if `to` is 0. */
+export function divertAccount(index: u32, account: Account | null, to: u32): void {
   const slot = slotAt(index);
   slot.divertedAccount = account;
   slot.divertedTo = to;
@@ -333,6 +334,10 @@ function takeWrappedResponse(slot: Slot): u32 {
   unwrapReply();
   splitReply();
   rememberReply();
+  if (slot.kind == KIND_ROUTE && hasStandby()) {
+    // The requester may have reconnected to the server that has passed the response on.
+    message.origin = null;
+  }
   compose();
   const receivers = route();
   message.displayLength = 0;

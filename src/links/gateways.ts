@@ -63,7 +63,7 @@ export class Gateways implements GatewayGossip, Disposable {
       dials: {
         ...host,
         options: () => server.options,
-        moves: server.broker,
+        broker: server.broker,
         silentPeers: server.broker.silentPeers,
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {
@@ -188,7 +188,7 @@ export class Gateways implements GatewayGossip, Disposable {
   }
 
   #dialSystem(gateway: GatewaySession, { network }: RemoteCluster): SystemGateway | null {
-    const { host, broker, accounts } = this.#server;
+    const { host, accounts } = this.#server;
     if (accounts.system === null || gateway.dialTarget === null) {
       return null;
     }
@@ -198,7 +198,6 @@ export class Gateways implements GatewayGossip, Disposable {
       {
         ...host,
         network,
-        broker,
         account: accounts.system.index,
         url: target.url,
         open: (socket, onOpened) => this.#open(socket, null, target, onOpened),

@@ -9,17 +9,29 @@ import type { LinkSession } from "./link-session.ts";
 /** Clients are paused for at most this long while a link moves to another server. Their requests time out after five seconds. */
 const maxMoveMillis = 3000;
 
-export type MoveDeps = Pick<Broker, "inputPauses" | "closingSlots">;
+/** Keeps the messages that this server itself sends during a move. */
+export interface MoveBacklog<Link> {
+  onJoined(next: Link): void;
+  /** Sends the messages on the latest link, if that is open. */
+  end(): void;
+}
 
-export class LinkMove implements Disposable {
+type OpenBacklog<Link> = (leaving: Link, onFull: () => void) => MoveBacklog<Link>;
+
+type MoveDeps = Pick<Broker, "inputPauses" | "closingSlots">;
+
+export class LinkMove<Link extends LinkSession = LinkSession> implements Disposable {
   readonly #deps: MoveDeps;
   readonly #timers: Timers;
   #pause: Disposable | null = null;
   #timer: Disposable | null = null;
   readonly #keptInterest: Disposable[] = [];
+  readonly #openBacklog: OpenBacklog<Link> | undefined;
+  #backlog: MoveBacklog<Link> | undefined;
   #failedDials = 0;
 
-  constructor(deps: MoveDeps, timers: Timers) {
+  constructor(deps: MoveDeps, timers: Timers, openBacklog?: OpenBacklog<Link>) {
+    this.#openBacklog = openBacklog;
     this.#deps = deps;
     this.#timers = timers;
   }
@@ -30,7 +42,7 @@ export class LinkMove implements Disposable {
   }
 
   /** Call this for each link when it is registered. */
-  onJoined(link: LinkSession): void {
+  onJoined(link: Link): void {
     let isLeaving = false;
     link.onMove = (): void => {
       if (!isLeaving) {
@@ -41,9 +53,11 @@ export class LinkMove implements Disposable {
           this.#keptInterest.push(this.#deps.closingSlots.keepInterest(link.connection.slot));
         }
         this.#timer ??= this.#timers.after(maxMoveMillis, () => this[Symbol.dispose]());
+        this.#backlog ??= this.#openBacklog?.(link, () => this[Symbol.dispose]());
       }
     };
     if (this.isActive) {
+      this.#backlog?.onJoined(link);
       link.exchangeInterest(() => isLeaving || this[Symbol.dispose]());
     }
   }
@@ -61,6 +75,8 @@ export class LinkMove implements Disposable {
     for (const kept of this.#keptInterest.splice(0)) {
       kept[Symbol.dispose]();
     }
+    this.#backlog?.end();
+    this.#backlog = undefined;
     this.#timer?.[Symbol.dispose]();
     this.#pause?.[Symbol.dispose]();
     this.#timer = null;

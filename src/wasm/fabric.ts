@@ -402,8 +402,10 @@ export interface Links {
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void;
   /** Sets a gateway's round-trip time. If several clusters have members of a queue group, the nearest one gets the message. */
   setDistance(slot: SlotIndex, microseconds: number): void;
-  /** Writes a gateway's messages of one account on the link `to` instead. Undo it with `noSlot` when that link closes. */
-  divert(slot: SlotIndex, account: AccountIndex, to: SlotIndex): void;
+  /** Writes a gateway's messages of one account, or with null of all, on the link `to` instead. Undo it with `noSlot` when that link closes. */
+  divert(slot: SlotIndex, account: AccountIndex | null, to: SlotIndex): void;
+  /** A suspended link gets no messages. */
+  setSuspended(slot: SlotIndex, isSuspended: boolean): void;
   /** Sets the account's name in link protocol lines. */
   nameAccount(account: AccountIndex, name: string): void;
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
@@ -536,7 +538,7 @@ export interface Fabric {
    * slot for nothing else, until it returns true.
    */
   closeSlot(slot: SlotIndex): boolean;
-  /** Stops all delivery to the slot, but its subscriptions stay advertised. Only `closeSlot` may follow. */
+  /** Stops all delivery to the slot unless all of it is diverted. Its subscriptions stay advertised. Only `closeSlot` may follow. */
   silenceSlot(slot: SlotIndex): void;
   slotCounters(slot: SlotIndex): SlotCounters;
   totals(): AccountCounters;

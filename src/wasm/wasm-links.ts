@@ -80,8 +80,12 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
-  divert(slot: SlotIndex, account: AccountIndex, to: SlotIndex): void {
-    this.#exports.divertAccount(slot, this.#handleOf(account) | 0, to);
+  setSuspended(slot: SlotIndex, isSuspended: boolean): void {
+    this.#exports.setSuspended(slot, isSuspended ? 1 : 0);
+  }
+
+  divert(slot: SlotIndex, account: AccountIndex | null, to: SlotIndex): void {
+    this.#exports.divertAccount(slot, account === null ? 0 : this.#handleOf(account) | 0, to);
   }
 
   setDistance(slot: SlotIndex, microseconds: number): void {

@@ -180,7 +180,7 @@ export class PlainFabric implements Fabric {
 
   silenceSlot(slot: SlotIndex): void {
     this.links.advertising.end(slot);
-    this.#state.slot(slot).isSilenced = true;
+    this.#state.slot(slot).isSilenced = this.#state.slot(slot).diverted?.account !== null;
     this.#state.touched.delete(slot);
     this.#state.overflowed.delete(slot);
     this.#held.delete(slot);

@@ -31,6 +31,7 @@ import {
 } from "./plain-interest.ts";
 import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
+import { hasStandby, isForStandby, originOfResponse } from "./plain-standby.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 
 type Kind = 0 | LinkOptions["kind"];
@@ -88,9 +89,6 @@ const returnedResponse = "$TOP";
 function isOfMesh(link: LinkOptions | null): boolean {
   return link?.kind === route || link?.kind === gateway;
 }
-
-/** Members of this group, and of those with a longer name, are for subjects without a plain subscription. */
-const standbyGroup = "_midge_standby";
 
 type Offer = (subscription: PlainSubscription) => boolean;
 
@@ -192,25 +190,15 @@ export class LinkDelivery {
 
   /** A returned response is for the queue groups whose members are all behind hubs. Its sender has served the others. */
   #isWanted(name: string, members: readonly PlainSubscription[]): boolean {
-    if (name.startsWith(standbyGroup) && this.#isStandingBy(name, members[0]?.subject)) {
-      return false;
-    }
     if (this.#held.isReleased || isHoldName(name)) {
       return false;
     }
-    return this.#isReturned
+    const isChosen = this.#isReturned
       ? members.every(({ source, primary }) => source === hub && primary === null)
       : (this.#from.queues?.includes(name) ?? true);
-  }
-
-  #isStandingBy(name: string, subject: string | undefined): boolean {
-    const { kind } = this.#from;
-    return (
-      (name !== standbyGroup && kind === leaf) ||
-      this.#plain.some(
-        (one) => one.subject === subject && (kind !== route || one.link === undefined),
-      )
-    );
+    return hasStandby(members)
+      ? isForStandby(members, this.#plain, this.#from.kind, isChosen)
+      : isChosen;
   }
 
   get #isReturned(): boolean {
@@ -271,6 +259,7 @@ export class LinkDelivery {
     return (
       (!this.#held.isReleased ||
         (this.#held.namesFor(this.#link(one)).length > 0 && this.#from.isLocal !== true)) &&
+      !this.#state.slot(one.slot).isSuspended &&
       one.slot !== this.#message.origin &&
       !this.#returnsToOrigin(one) &&
       !isDenied &&
@@ -391,7 +380,9 @@ export class LinkDelivery {
 
   #carrierOf(link: PlainSlot): PlainSlot {
     const { diverted } = link;
-    return diverted?.account === this.#message.account ? this.#state.slot(diverted.to) : link;
+    return diverted && [null, this.#message.account].includes(diverted.account)
+      ? this.#state.slot(diverted.to)
+      : link;
   }
 
   #noteFullLink(slot: PlainSlot): void {
@@ -572,7 +563,11 @@ export class PlainLinks implements Links {
     this.advertising.introduction = accountIntroduction(cluster);
   }
 
-  divert(slot: SlotIndex, account: LinkMessage["account"], to: SlotIndex): void {
+  setSuspended(slot: SlotIndex, isSuspended: boolean): void {
+    this.#state.slot(slot).isSuspended = isSuspended;
+  }
+
+  divert(slot: SlotIndex, account: LinkMessage["account"] | null, to: SlotIndex): void {
     this.#state.slot(slot).diverted = to === 0 ? null : { account, to };
   }
 
@@ -749,7 +744,10 @@ export function arrived(
     if (isLogged) {
       state.trafficLog.arrived(message, state.now);
     }
-    return { message, from: fromHere };
+    return {
+      message: { ...message, origin: originOfResponse(state, slot, message) },
+      from: fromHere,
+    };
   }
   if (state.interest.match(account, subject).length > 0) {
     noteAsked(state, slot, message.reply);

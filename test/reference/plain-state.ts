@@ -105,13 +105,14 @@ export class PlainSlot {
   consumerDeliveries = 0;
   isStuck = false;
   isAvoided = false;
+  isSuspended = false;
   isSilenced = false;
   mqttVersion: 0 | 4 | 5 = 0;
   /** Null for a client. */
   link: LinkOptions | null = null;
   /** The round-trip time of a gateway, in microseconds. */
   distance = 0;
-  diverted: { readonly account: AccountIndex; readonly to: SlotIndex } | null = null;
+  diverted: { readonly account: AccountIndex | null; readonly to: SlotIndex } | null = null;
 
   constructor(index: SlotIndex, options: SlotOptions) {
     this.index = index;

@@ -44,8 +44,10 @@ interface Inbox {
   readonly owner: OpenConnection;
   /** Receives the messages. It is not advertised. */
   readonly catcher: Disposable;
-  /** Makes the other servers send them. Null once the inbox has appeared elsewhere. */
-  standby: Disposable | null;
+  /** Makes the other servers send them, until they know the new subscription. */
+  readonly standby: Disposable;
+  /** The inbox has appeared elsewhere. */
+  isReleased: boolean;
   /** When it was taken, and later when its connection was half-closed. */
   sinceMillis: number;
   /** For this long the inbox delays a shutdown even without messages. */
@@ -79,8 +81,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       .values()
       .some(
         (one) =>
-          one.standby !== null &&
-          (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
+          !one.isReleased && (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
       );
   }
 
@@ -141,6 +142,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       owner,
       catcher: client.subscribe(subject, catching, "", interestSource.unshared),
       standby: client.subscribe(subject, { deliver: () => undefined }, group),
+      isReleased: false,
       sinceMillis,
       awaitMillis,
       messages: [],
@@ -165,7 +167,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       return;
     }
     const copy = copyOf(message);
-    if (inbox.standby === null) {
+    if (inbox.isReleased) {
       this.#broker.internals.of(inbox.account).deliver(copy);
     } else if (this.#keptBytes + sizeOf(copy) <= maxKeptBytes) {
       this.#keptBytes += sizeOf(copy);
@@ -174,16 +176,17 @@ export class KeptInboxes implements AccountListener, Disposable {
   }
 
   /**
-   * Another server of the cluster sends a message here only if it knows no subscriber. Any other message has been delivered to the
+   * Another server of the cluster, or a Midge hub, sends a message here only if it knows no subscriber. Any other message has been delivered to the
    * subscribers that this server knows, or that are behind the link that it came from.
    */
-  #hasReachedOwner({ account, subject, owner, standby }: Inbox, origin: SlotIndex): boolean {
-    const kind = this.#broker.connections.at(origin)?.session.kind;
-    if (kind === "route") {
+  #hasReachedOwner({ account, subject, owner, isReleased }: Inbox, origin: SlotIndex): boolean {
+    const session = this.#broker.connections.at(origin)?.session;
+    const kind = session?.kind;
+    if (kind === "route" || (session?.kind === "leafnode" && session.isMidgeHub === true)) {
       return false;
     }
     return (
-      standby === null ||
+      isReleased ||
       (kind === "leafnode" && owner.session.kind === "leafnode") ||
       this.#subscribersOf(account, subject).some((slot) => slot !== origin)
     );
@@ -194,13 +197,16 @@ export class KeptInboxes implements AccountListener, Disposable {
       ? [...this.#inboxes.values()]
       : [this.#inboxes.get(keyOf(account, subject))];
     for (const inbox of changed) {
-      if (inbox?.standby && this.#subscribersOf(inbox.account, inbox.subject).length > 0) {
+      if (
+        inbox?.isReleased === false &&
+        this.#subscribersOf(inbox.account, inbox.subject).length > 0
+      ) {
         this.#release(inbox);
       }
     }
   }
 
-  /** The catcher stays, for the messages of servers that have not learned of the new subscription yet. */
+  /** The subscriptions stay, for the messages of servers that have not learned of the new subscription yet. */
   #release(inbox: Inbox): void {
     const client = this.#broker.internals.of(inbox.account);
     for (const message of this.#stopKeeping(inbox)) {
@@ -211,8 +217,7 @@ export class KeptInboxes implements AccountListener, Disposable {
 
   #stopKeeping(inbox: Inbox): readonly OutgoingMessage[] {
     const { messages } = inbox;
-    inbox.standby?.[Symbol.dispose]();
-    inbox.standby = null;
+    inbox.isReleased = true;
     inbox.messages = [];
     this.#keptBytes -= messages.reduce((sum, message) => sum + sizeOf(message), 0);
     this.#broker.flushList.want();
@@ -232,6 +237,7 @@ export class KeptInboxes implements AccountListener, Disposable {
   #end(inbox: Inbox | undefined): void {
     if (inbox !== undefined) {
       this.#stopKeeping(inbox);
+      inbox.standby[Symbol.dispose]();
       inbox.catcher[Symbol.dispose]();
       this.#inboxes.delete(keyOf(inbox.account, inbox.subject));
     }

@@ -22,6 +22,8 @@ export interface Link extends ConnectionSession {
   readonly backlogMillis: number;
   /** Whether the peer's messages may be forwarded to a hub or to an outbound gateway, and can wait while that link moves. */
   readonly waitsForMoves: boolean;
+  /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */
+  readonly isMidgeHub?: boolean;
   /** Must be called while the slot is open. */
   record(): ConnectionRecord;
   /** Whether the peer may publish to this subject only in response to a request. */

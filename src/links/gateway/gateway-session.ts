@@ -7,7 +7,13 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
-import { linkKind } from "../../wasm/fabric.ts";
+import {
+  type AccountIndex,
+  type LinkOptions,
+  linkKind,
+  noSlot,
+  type SlotIndex,
+} from "../../wasm/fabric.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import type { LinkDeps, LinkTiming } from "../link-session.ts";
 import { type MeshManager, MeshSession } from "../mesh-session.ts";
@@ -29,6 +35,11 @@ export interface GatewayDialTarget {
   readonly isSystemGateway?: boolean;
 }
 
+interface SystemCarrier {
+  readonly account: AccountIndex;
+  readonly connection: Connection;
+}
+
 export class GatewaySession extends MeshSession {
   readonly kind = "gateway" as const;
   /** Always null: gateways are not pooled, and every line names its account. */
@@ -38,6 +49,9 @@ export class GatewaySession extends MeshSession {
   protected readonly manager: GatewayManager;
   /** The other of the two connections of a gateway: see system-gateway.ts. */
   #partner: GatewaySession | null = null;
+  /** Only `divertSystem` sets this. */
+  system: SystemCarrier | null = null;
+  #backlogSlot: SlotIndex | null = null;
   #liveness: PeerLiveness | null = null;
 
   constructor(
@@ -102,8 +116,25 @@ export class GatewaySession extends MeshSession {
     };
   }
 
-  #open(): void {
-    this.deps.broker.fabric.links.open(this.connection.slot, {
+  /** Sets the connection that carries the system account's messages. */
+  divertSystem(system: SystemCarrier | null): void {
+    this.system = system;
+    this.divertAll(this.#backlogSlot);
+  }
+
+  /** Writes all messages to this slot, or with null to the usual connections again. */
+  divertAll(to: SlotIndex | null): void {
+    const { connection, system, deps } = this;
+    this.#backlogSlot = to;
+    if (to === null && system !== null) {
+      deps.broker.fabric.links.divert(connection.slot, system.account, system.connection.slot);
+    } else {
+      deps.broker.fabric.links.divert(connection.slot, null, to ?? noSlot);
+    }
+  }
+
+  get linkOptions(): LinkOptions {
+    return {
       kind: linkKind.gateway,
       cluster: "",
       namesAccount: true,
@@ -111,11 +142,12 @@ export class GatewaySession extends MeshSession {
       peer: this.dialTarget?.hash ?? "",
       isOnly: true,
       takesTraces: this.takesTraces,
-    });
+    };
   }
 
   greet(): void {
-    this.#open();
+    // A response to that cluster must not precede the handshake, or the peer would close the connection.
+    this.deps.broker.fabric.links.open(this.connection.slot, { ...this.linkOptions, peer: "" });
     if (this.dialTarget === null) {
       this.log("notice", "Processing inbound gateway connection");
       this.sendGreeting();
@@ -155,7 +187,7 @@ export class GatewaySession extends MeshSession {
 
   #admit(info: LinkInfo): void {
     this.identify(info);
-    this.#open();
+    this.deps.broker.fabric.links.open(this.connection.slot, this.linkOptions);
     // Only the accepting side may send interest, so interest on an inbound connection goes to `onLine` to be rejected.
     this.register(null, { headers: info.headers, decidesSubscriptions: !this.isDialled });
   }

@@ -1,6 +1,7 @@
 // Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
 // is redialled whenever it closes.
 
+import type { Broker } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
@@ -18,8 +19,9 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
-import { LinkMove, type MoveDeps } from "../link-move.ts";
+import { LinkMove } from "../link-move.ts";
 import { SilentFailover } from "../silent-failover.ts";
+import { GatewayBacklog } from "./gateway-backlog.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
@@ -30,7 +32,7 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
-  readonly moves: MoveDeps;
+  readonly broker: Broker;
   readonly silentPeers: SilentPeers;
   readonly options: () => Options;
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
@@ -57,7 +59,7 @@ export class RemoteCluster implements Disposable {
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
-  readonly #move: LinkMove;
+  readonly #move: LinkMove<GatewaySession>;
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
   #wasConnected = false;
@@ -90,7 +92,11 @@ export class RemoteCluster implements Disposable {
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
-    this.#move = new LinkMove(deps.moves, deps.timers);
+    this.#move = new LinkMove(
+      deps.broker,
+      deps.timers,
+      (leaving, onFull) => new GatewayBacklog(deps.broker, leaving, onFull),
+    );
     this.#failover = new SilentFailover({
       ...deps,
       network,

@@ -1,11 +1,10 @@
 // Dials a second connection beside an outbound gateway, to the same server, and sends the system account's messages over it, so
 // that Raft frames do not wait behind client data. The gateway still carries all interest. When either closes, so does the other.
 
-import type { Broker } from "../../broker/broker.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
-import { type AccountIndex, noSlot } from "../../wasm/fabric.ts";
+import type { AccountIndex } from "../../wasm/fabric.ts";
 import { Dialler, type DiallerDeps, type DialUrl, slowRetryMillis } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { GatewaySession } from "./gateway-session.ts";
@@ -16,7 +15,6 @@ const maxWaitMillis = 500;
 const maxWaitSetups = 4;
 
 export interface SystemGatewayDeps extends DiallerDeps {
-  readonly broker: Pick<Broker, "fabric">;
   readonly account: AccountIndex;
   readonly url: DialUrl;
   open(socket: Socket, onOpened: (session: GatewaySession) => void): SocketHandlers;
@@ -76,7 +74,6 @@ export class SystemGateway implements Disposable {
 
   /** Handles the first INFO of the second connection. */
   join(session: GatewaySession, info: LinkInfo, connect: LinkConnect): void {
-    const { broker, account } = this.#deps;
     const gateway = this.#gateway;
     if (info.serverId !== gateway.info.serverId) {
       // A load balancer has chosen another server.
@@ -85,13 +82,12 @@ export class SystemGateway implements Disposable {
     }
     session.pairWith(gateway);
     session.enter(info, { ...connect, isSystemGateway: true });
-    broker.fabric.links.divert(gateway.connection.slot, account, session.connection.slot);
+    gateway.divertSystem({ account: this.#deps.account, connection: session.connection });
     this.#endWait();
   }
 
   /** Called when either connection has closed. Replicas notice lost frames only if the gateway's interest disappears too. */
   left(closed: GatewaySession, reason: ClosedReason): void {
-    const { broker, account } = this.#deps;
     const { connection } = this.#gateway;
     const session = this.#session;
     this.#session = null;
@@ -105,7 +101,7 @@ export class SystemGateway implements Disposable {
     } else if (!closed.isRegistered) {
       this.#dialler.redial();
     } else if (!connection.isClosed) {
-      broker.fabric.links.divert(connection.slot, account, noSlot);
+      this.#gateway.divertSystem(null);
       connection.closeFor(closedReason.clientClosed);
     }
   }

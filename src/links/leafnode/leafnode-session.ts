@@ -167,6 +167,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.isRegistered && !(this.isSpoke || this.isMoving || this.isExchangingInterest);
   }
 
+  get isMidgeHub(): boolean {
+    return this.isSpoke && this.isMovable;
+  }
+
   override get keepsInterestInMove(): boolean {
     return this.isSpoke || !this.own.isClustered;
   }

@@ -157,6 +157,26 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect([far.received(), second.received()]).toEqual(["RMSG A w 1\r\nz\r\n", ""]);
   });
 
+  test("a silenced gateway that is wholly diverted takes the messages while its successor is suspended", () => {
+    const [backlog, next, client] = [link(gateway), link(gateway, "farclu"), here.client()];
+    const frames = "RMSG A w 1\r\nx\r\nRMSG A _GR_.farclu.farsrv.in 1\r\ny\r\n";
+    const publish = (): readonly string[] => {
+      client.send("PUB w 1\r\nx\r\nPUB in 1\r\ny\r\n");
+      return [backlog.received(), next.received()];
+    };
+    far.send("RS+ A w\r\n");
+    next.send("RS+ A w\r\n");
+    client.send("SUB q 1\r\n");
+    link(gateway).send("RMSG A q _GR_.farclu.farsrv.in 0\r\n\r\n");
+    here.fabric.links.divert(far.slot, null, backlog.slot);
+    here.fabric.silenceSlot(far.slot);
+    here.fabric.links.setSuspended(next.slot, true);
+    expect(publish()).toEqual([frames, ""]);
+    far.close();
+    here.fabric.links.setSuspended(next.slot, false);
+    expect(publish()).toEqual(["", frames]);
+  });
+
   test("a queue message goes to the nearest of several clusters", () => {
     const nearer = link(gateway, "nearer");
     far.send("RS+ A w crew 1\r\n");

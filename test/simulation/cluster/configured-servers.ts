@@ -99,10 +99,15 @@ export class ConfiguredServers {
     }
   }
 
-  /** The user's password equals the user's name. */
-  client(index: number, user?: string): SimulatedClient {
+  /** The user's password equals the user's name. A function chooses the server for each connection. */
+  client(index: number | (() => number), user?: string): SimulatedClient {
     const { network, timers } = this.#outside;
-    const server = { host: ip(index), port: 4222 };
+    const server = {
+      get host() {
+        return ip(typeof index === "number" ? index : index());
+      },
+      port: 4222,
+    };
     this.#clients += 1;
     const login = user === undefined ? {} : { user };
     return new SimulatedClient(`c${this.#clients}`, { network, timers, server, ...login });

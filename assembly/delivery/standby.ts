@@ -1,0 +1,70 @@
+// Decides which messages go to a stopping server that keeps the inbox of a reconnecting client: see `standbyGroup` in
+// src/broker/leaving/kept-inboxes.ts.
+
+import { findListeners, matchGroups, matchItems, releaseMatch } from "../subject/match";
+import { queueBytes } from "../subject/queue-name";
+import { Match } from "../subject/subject-table";
+import { SUB_LINK, Subscription } from "../subject/subscription";
+import { KIND_LEAF, KIND_ROUTE } from "./hops";
+import { message } from "./message";
+
+/** `_midge_s` and `_standby`: the first and the last eight bytes of `_midge_standby`. */
+const STANDBY_START: u64 = 0x735f656764696d5f;
+const STANDBY_END: u64 = 0x7962646e6174735f;
+const STANDBY_LENGTH: u32 = 14;
+
+function itemOf(match: Match, index: u32): Subscription {
+  return changetype<Subscription>(<usize>load<u32>(matchItems(match) + ((<usize>index) << 2)));
+}
+
+function isOfLeaf(subscription: Subscription): bool {
+  const slot = subscription.slot;
+  return slot != null && slot.kind == KIND_LEAF;
+}
+
+export function isStandby(member: Subscription): bool {
+  const name = member.queue;
+  return (
+    name != null &&
+    name.length >= STANDBY_LENGTH &&
+    load<u64>(queueBytes(name)) == STANDBY_START &&
+    load<u64>(queueBytes(name), STANDBY_LENGTH - 8) == STANDBY_END
+  );
+}
+
+/**
+ * Whether a standby group gets a message from this kind of source. The sender need not have chosen the group, because it may still have
+ * known the plain subscription. If a route has chosen it, only the subscriptions that a routed message can reach count.
+ */
+export function isForStandby(match: Match, member: Subscription, kind: u32, isChosen: bool): bool {
+  const name = member.queue;
+  if (kind == KIND_LEAF && name != null && name.length > STANDBY_LENGTH) {
+    return false;
+  }
+  if (kind == KIND_ROUTE && !isChosen && !isOfLeaf(member)) {
+    return false;
+  }
+  const countsAll = kind != KIND_ROUTE || !isChosen;
+  for (let index: u32 = 0; index < match.plain; index++) {
+    const other = itemOf(match, index);
+    if (other.list == member.list && (countsAll || !(other.flags & SUB_LINK) || isOfLeaf(other))) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/** Whether a server keeps the inbox that the current message is for. */
+export function hasStandby(): bool {
+  const record = findListeners(message.account, message.subject, message.subjectLength);
+  if (record == 0) {
+    return false;
+  }
+  const match = changetype<Match>(record);
+  let isFound = false;
+  for (let group: u32 = 0; group < match.groups && !isFound; group++) {
+    isFound = isStandby(itemOf(match, load<u32>(matchGroups(match) + ((<usize>group) << 3))));
+  }
+  releaseMatch(record);
+  return isFound;
+}

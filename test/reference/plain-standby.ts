@@ -1,0 +1,39 @@
+// Decides which messages go to a standby group. It is the twin of assembly/delivery/standby.ts.
+
+import { linkKind, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
+import type { PlainSubscription } from "./plain-interest.ts";
+import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
+
+const { route, leaf } = linkKind;
+/** Members of this group, and of those with a longer name, are for subjects without a plain subscription. */
+const standbyGroup = "_midge_standby";
+
+export function isForStandby(
+  [member]: readonly PlainSubscription[],
+  plain: readonly PlainSubscription[],
+  kind: number,
+  isChosen: boolean,
+): boolean {
+  const same = plain.filter(({ subject }) => subject === member?.subject);
+  if (kind !== route) {
+    return same.length === 0 && (kind !== leaf || member?.queue === standbyGroup);
+  }
+  return isChosen
+    ? !same.some(({ link, source }) => link === undefined || source === leaf)
+    : same.length === 0 && member?.source === leaf;
+}
+
+/** A wrapped response for a kept inbox may return on its route. */
+export function originOfResponse(
+  state: PlainState,
+  from: PlainSlot,
+  { account, subject }: Message,
+): SlotIndex {
+  return from.link?.kind === route && hasStandby(state.interest.match(account, subject))
+    ? noSlot
+    : from.index;
+}
+
+export function hasStandby(matched: readonly PlainSubscription[]): boolean {
+  return matched.some(({ queue }) => queue.startsWith(standbyGroup));
+}

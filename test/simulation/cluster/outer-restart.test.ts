@@ -1,0 +1,164 @@
+// Tests rolling restarts of two linked clusters while applications in the outer one use a stream in the hub.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import type { SimulatedClient } from "../host/simulated-client.ts";
+import { ConfiguredServers, ip } from "./configured-servers.ts";
+
+const [hub, outer, edge] = [[0, 1, 2], [3, 4, 5], 6] as const;
+const accounts = `no_auth_user: a, system_account: SYS
+  accounts { SYS {}, A { jetstream: enabled, users: [{ user: a, password: a }] } }`;
+const urls = (servers: readonly number[], port: number): string =>
+  `[${servers.map((at) => `"nats://a:a@${ip(at)}:${port}"`)}]`;
+const remotes = (servers: readonly number[]): string =>
+  `remotes: [{ account: A, urls: ${urls(servers, 7422)} }]`;
+const cluster = (name: string, servers: readonly number[]): string =>
+  `${accounts}\ncluster { name: ${name}, port: 6222, routes: ${urls(servers, 6222)} }`;
+const links = {
+  gateway: [
+    "gateway { name: h, port: 7222 }",
+    `gateway { name: o, port: 7222, gateways: [{ name: h, urls: ${urls(hub, 7222)} }] }, leafnodes { port: 7422 }`,
+  ],
+  "leaf node link": ["leafnodes { port: 7422 }", `leafnodes { port: 7422, ${remotes(hub)} }`],
+};
+
+/** Publishes with a reply subject, and reads the stream with its own consumer. */
+class Application {
+  readonly client: SimulatedClient;
+  readonly acks: number[] = [];
+  readonly jobs: number[] = [];
+  readonly errors: string[] = [];
+  published = 0;
+
+  constructor(client: SimulatedClient) {
+    const { name } = client;
+    this.client = client;
+    client.subscribe(`_INBOX.acks${name}.*`, ({ subject, headers, body }) =>
+      /"seq":[1-9]/.test(body)
+        ? this.acks.push(Number(subject.split(".")[2]))
+        : this.errors.push(headers + body),
+    );
+    client.subscribe(
+      `_INBOX.jobs${name}`,
+      ({ reply }) => reply && this.jobs.push(Number(reply.split(".")[5])),
+    );
+  }
+
+  step(): void {
+    const { client } = this;
+    if (client.isConnected) {
+      client.publish("jobs", "job", `_INBOX.acks${client.name}.${++this.published}`);
+      this.pull();
+    }
+  }
+
+  pull(batch = 8): void {
+    const { name } = this.client;
+    this.client.publish(
+      `$JS.d.API.CONSUMER.MSG.NEXT.S.${name}`,
+      `{"batch":${batch},"expires":300000000}`,
+      `_INBOX.jobs${name}`,
+    );
+  }
+}
+
+/** The numbers up to `last` that do not occur exactly once, with their counts. */
+function faultsOf(numbers: readonly number[], last: number): readonly string[] {
+  const found = Map.groupBy(numbers, (number) => number);
+  return Array.from(
+    { length: last },
+    (_, at) => `${at + 1}:${found.get(at + 1)?.length ?? 0}`,
+  ).filter((one) => !one.endsWith(":1"));
+}
+
+async function start(
+  seed: number,
+  [ofHub, ofOuter]: readonly string[],
+): Promise<ConfiguredServers> {
+  const servers = new ConfiguredServers(seed);
+  for (let from = 0; from <= edge; from++) {
+    for (let to = 0; to <= edge; to++) {
+      const isNear = Math.floor(from / 3) === Math.floor(to / 3);
+      const delayMillis = isNear ? 1 : 1 + ((seed * (from + to)) % 25);
+      Object.assign(servers.simulation.network.link(ip(from), ip(to)), {
+        delayMillis,
+        jitterMillis: 3,
+      });
+    }
+  }
+  for (const at of hub) {
+    servers.start(
+      at,
+      `${cluster("h", hub)}\njetstream { store_dir: "/data", domain: d }\n${ofHub}`,
+    );
+    servers.start(at + hub.length, `${cluster("o", outer)}\n${ofOuter}`);
+  }
+  servers.start(edge, `${accounts}\nleafnodes { ${remotes(outer)} }`);
+  await servers.run(4000);
+  return servers;
+}
+
+async function restartAll(
+  servers: ConfiguredServers,
+  restarted: readonly number[],
+): Promise<readonly Application[]> {
+  let dials = 0;
+  const clients = [servers.client(() => 3 + (dials++ % 3)), servers.client(edge)];
+  const applications = clients.map((client) => new Application(client));
+  const operator = servers.client(0);
+  await servers.run(50);
+  const api = (subject: string, body: object): Promise<unknown> =>
+    servers.finish(operator.request(`$JS.API.${subject}`, JSON.stringify(body), "", 10_000));
+  await api("STREAM.CREATE.S", { name: "S", subjects: ["jobs"], num_replicas: 3 });
+  for (const { name } of clients) {
+    await api(`CONSUMER.CREATE.S.${name}`, {
+      stream_name: "S",
+      config: { durable_name: name, ack_policy: "none" },
+    });
+  }
+  await servers.run(1000);
+  using _load = servers.simulation.time.every(10, () => {
+    for (const application of applications) {
+      application.step();
+    }
+  });
+  for (const at of restarted) {
+    await servers.run(300);
+    await servers.finish(servers.at(at).stop());
+    servers.kill(at);
+    servers.start(at);
+    await servers.run(1500);
+  }
+  return applications;
+}
+
+test.each(
+  Object.entries(links).flatMap(
+    ([kind, configs]) =>
+      [
+        ["outer cluster", kind, outer, configs],
+        ["hub", kind, hub, configs],
+      ] as const,
+  ),
+)(
+  "a restart of the %s loses and repeats no response or delivery across a %s",
+  async (_side, _kind, restarted, configs) => {
+    for (const seed of seeds(2)) {
+      const servers = await start(seed, configs);
+      const applications = await restartAll(servers, restarted);
+      const stored = applications.reduce((sum, { published }) => sum + published, 0);
+      for (const application of applications) {
+        application.pull(stored);
+      }
+      await servers.run(1000);
+      const found = applications.map(({ errors, acks, jobs, published }) =>
+        [errors, faultsOf(acks, published), faultsOf(jobs, stored)].map(String),
+      );
+      expect(found, `seed ${seed}`).toEqual([
+        ["", "", ""],
+        ["", "", ""],
+      ]);
+    }
+  },
+  600_000,
+);
