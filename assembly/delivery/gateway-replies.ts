@@ -40,6 +40,7 @@ import {
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { beginFrame, endFrame, putReply } from "./link-frame";
 import { displayPrefix, message } from "./message";
+import { hasStandby } from "./standby";
 import { beginHop, endHop, isFollowed } from "./traced-links";
 
 /** How long a reply's prefix is remembered, and how long a subscription counts as recent. */
@@ -443,7 +444,8 @@ export function takeWrapped(from: Slot): u32 {
   }
   if (from.kind != KIND_ROUTE && !equalBytes(subject + SERVER, own + SERVER, HASH_BYTES)) {
     const next = peerWith(subject + SERVER, KIND_ROUTE, message.account);
-    if (next != null) {
+    // The requester has left that server if its inbox is kept, and the server may exit before the response arrives.
+    if (next != null && !hasStandby(subject + WRAP_BYTES, length - WRAP_BYTES)) {
       sendWrapped(next, subject, length);
       return PASSED_ON;
     }

@@ -334,7 +334,7 @@ function takeWrappedResponse(slot: Slot): u32 {
   unwrapReply();
   splitReply();
   rememberReply();
-  if (slot.kind == KIND_ROUTE && hasStandby()) {
+  if (slot.kind == KIND_ROUTE && hasStandby(message.subject, message.subjectLength)) {
     // The requester may have reconnected to the server that has passed the response on.
     message.origin = null;
   }

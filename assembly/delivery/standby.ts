@@ -54,9 +54,9 @@ export function isForStandby(match: Match, member: Subscription, kind: u32, isCh
   return true;
 }
 
-/** Whether a server keeps the inbox that the current message is for. */
-export function hasStandby(): bool {
-  const record = findListeners(message.account, message.subject, message.subjectLength);
+/** Whether a server keeps this inbox in the current message's account. */
+export function hasStandby(subject: usize, length: usize): bool {
+  const record = findListeners(message.account, subject, length);
   if (record == 0) {
     return false;
   }

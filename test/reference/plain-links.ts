@@ -530,7 +530,9 @@ function takeWrapped(
     kind === route || server === ownServer
       ? null
       : gatewayReplies.peer(server, route, message.account);
-  return next === null ? bare : passTo(next);
+  return next === null || hasStandby(state.interest.match(message.account, bare))
+    ? bare
+    : passTo(next);
 }
 
 /** Splits an acknowledgement subject at `@`. The part after it is the subject that clients see. */

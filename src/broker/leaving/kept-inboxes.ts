@@ -23,6 +23,8 @@ const maxKeptBytes = 64 * 1024 * 1024;
 const maxSearchedSubscriptions = 10_000;
 /** An inbox is given up after this long. Clients wait two seconds before they try a server again. */
 const maxKeepMillis = 2500;
+/** A new subscription is assumed to reach other clusters within this time and a round trip. */
+const minSpreadMillis = 150;
 /** What a kept message costs in addition to its bytes. */
 const messageOverheadBytes = 512;
 
@@ -63,10 +65,19 @@ export class KeptInboxes implements AccountListener, Disposable {
   readonly #watches: Map<AccountIndex, Disposable> = new Map();
   readonly #byOwner: WeakMap<OpenConnection, Inbox[]> = new WeakMap();
   #keptBytes = 0;
+  /** By then, other clusters know the new subscriptions of the released inboxes. */
+  #spreadMillis = 0;
+  readonly #farMillis: number;
 
   constructor(broker: Broker, clock: Clock) {
     this.#broker = broker;
     this.#clock = clock;
+    this.#farMillis = [...broker.connections.links]
+      .filter(({ session }) => session.kind !== "route")
+      .reduce(
+        (max, { connection }) => Math.max(max, minSpreadMillis + connection.roundTripMillis),
+        0,
+      );
     broker.accountListeners.add(this);
   }
 
@@ -74,15 +85,18 @@ export class KeptInboxes implements AccountListener, Disposable {
     return this.#inboxes.size === 0;
   }
 
-  /** Whether a client is still expected to subscribe again on another server. */
+  /** Whether a client is still expected to subscribe again on another server, or other clusters may not know yet that it has. */
   get isAwaitingClient(): boolean {
     const now = this.#clock.monotonicMillis();
-    return this.#inboxes
-      .values()
-      .some(
-        (one) =>
-          !one.isReleased && (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
-      );
+    return (
+      now < this.#spreadMillis ||
+      this.#inboxes
+        .values()
+        .some(
+          (one) =>
+            !one.isReleased && (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
+        )
+    );
   }
 
   hasMessagesFor(owner: OpenConnection): boolean {
@@ -208,6 +222,7 @@ export class KeptInboxes implements AccountListener, Disposable {
 
   /** The subscriptions stay, for the messages of servers that have not learned of the new subscription yet. */
   #release(inbox: Inbox): void {
+    this.#spreadMillis = this.#clock.monotonicMillis() + this.#farMillis;
     const client = this.#broker.internals.of(inbox.account);
     for (const message of this.#stopKeeping(inbox)) {
       client.deliver(message);

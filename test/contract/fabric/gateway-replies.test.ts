@@ -177,6 +177,20 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect(publish()).toEqual(["", frames]);
   });
 
+  test("a kept inbox gets the messages of a gateway until its client has subscribed again", () => {
+    const [inbound, next] = [link(gateway), link(route, "nextto")];
+    const send = (): readonly string[] => {
+      inbound.send("RMSG A in 0\r\n\r\nRMSG A _GR_.clustr.nearby.in 0\r\n\r\n");
+      return [near.received(), next.received()];
+    };
+    near.send("RS+ A in _midge_standby 1\r\n");
+    expect(send()).toEqual(["RMSG A in | _midge_standby 0\r\n\r\n".repeat(2), ""]);
+    next.send("RS+ A in\r\n");
+    expect(send()).toEqual(["", "RMSG A in 0\r\n\r\n".repeat(2)]);
+    next.send("RMSG A _GR_.clustr.server.in 0\r\n\r\n");
+    expect(next.received()).toBe("RMSG A in 0\r\n\r\n");
+  });
+
   test("a queue message goes to the nearest of several clusters", () => {
     const nearer = link(gateway, "nearer");
     far.send("RS+ A w crew 1\r\n");
