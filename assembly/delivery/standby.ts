@@ -1,8 +1,9 @@
 // Decides which messages go to a stopping server that keeps the inbox of a reconnecting client: see `standbyGroup` in
 // src/broker/leaving/kept-inboxes.ts.
 
+import { equalBytes } from "../memory/copy";
 import { findListeners, matchGroups, matchItems, releaseMatch } from "../subject/match";
-import { queueBytes } from "../subject/queue-name";
+import { QueueName, queueBytes } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { SUB_LINK, Subscription } from "../subject/subscription";
 import { KIND_LEAF, KIND_ROUTE } from "./hops";
@@ -12,6 +13,8 @@ import { message } from "./message";
 const STANDBY_START: u64 = 0x735f656764696d5f;
 const STANDBY_END: u64 = 0x7962646e6174735f;
 const STANDBY_LENGTH: u32 = 14;
+/** The length of `_midge_standby_leaf.`, which the name of the leaf cluster follows. */
+const LEAF_PREFIX_LENGTH: u32 = 20;
 
 function itemOf(match: Match, index: u32): Subscription {
   return changetype<Subscription>(<usize>load<u32>(matchItems(match) + ((<usize>index) << 2)));
@@ -32,13 +35,26 @@ export function isStandby(member: Subscription): bool {
   );
 }
 
+/** Whether the inbox may be in the leaf cluster that has sent the current message. Earlier releases name no cluster. */
+function isOfSender(name: QueueName): bool {
+  const origin = message.origin;
+  const cluster: QueueName | null = origin == null ? null : origin.cluster;
+  if (name.length <= LEAF_PREFIX_LENGTH || cluster == null) {
+    return name.length > STANDBY_LENGTH;
+  }
+  return (
+    cluster.length == name.length - LEAF_PREFIX_LENGTH &&
+    equalBytes(queueBytes(cluster), queueBytes(name) + <usize>LEAF_PREFIX_LENGTH, cluster.length)
+  );
+}
+
 /**
  * Whether a standby group gets a message from this kind of source. The sender need not have chosen the group, because it may still have
  * known the plain subscription. If a route has chosen it, only the subscriptions that a routed message can reach count.
  */
 export function isForStandby(match: Match, member: Subscription, kind: u32, isChosen: bool): bool {
   const name = member.queue;
-  if (kind == KIND_LEAF && name != null && name.length > STANDBY_LENGTH) {
+  if (kind == KIND_LEAF && name != null && isOfSender(name)) {
     return false;
   }
   if (kind == KIND_ROUTE && !isChosen && !isOfLeaf(member)) {

@@ -4,35 +4,23 @@
 
 import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
+import { LinkBacklog, type MovingLink } from "./link-backlog.ts";
 import type { LinkSession } from "./link-session.ts";
 
 /** Clients are paused for at most this long while a link moves to another server. Their requests time out after five seconds. */
 const maxMoveMillis = 3000;
 
-/** Keeps the messages that this server itself sends during a move. */
-export interface MoveBacklog<Link> {
-  onJoined(next: Link): void;
-  /** Sends the messages on the latest link, if that is open. */
-  end(): void;
-}
-
-type OpenBacklog<Link> = (leaving: Link, onFull: () => void) => MoveBacklog<Link>;
-
-type MoveDeps = Pick<Broker, "inputPauses" | "closingSlots">;
-
-export class LinkMove<Link extends LinkSession = LinkSession> implements Disposable {
-  readonly #deps: MoveDeps;
+export class LinkMove implements Disposable {
+  readonly #broker: Broker;
   readonly #timers: Timers;
   #pause: Disposable | null = null;
   #timer: Disposable | null = null;
   readonly #keptInterest: Disposable[] = [];
-  readonly #openBacklog: OpenBacklog<Link> | undefined;
-  #backlog: MoveBacklog<Link> | undefined;
+  #backlog: LinkBacklog | undefined;
   #failedDials = 0;
 
-  constructor(deps: MoveDeps, timers: Timers, openBacklog?: OpenBacklog<Link>) {
-    this.#openBacklog = openBacklog;
-    this.#deps = deps;
+  constructor(broker: Broker, timers: Timers) {
+    this.#broker = broker;
     this.#timers = timers;
   }
 
@@ -42,18 +30,20 @@ export class LinkMove<Link extends LinkSession = LinkSession> implements Disposa
   }
 
   /** Call this for each link when it is registered. */
-  onJoined(link: Link): void {
+  onJoined(link: LinkSession & MovingLink): void {
     let isLeaving = false;
     link.onMove = (): void => {
       if (!isLeaving) {
         isLeaving = true;
         this.#failedDials = 0;
-        this.#pause ??= this.#deps.inputPauses.begin(link.account);
+        this.#pause ??= this.#broker.inputPauses.begin(link.account);
         if (link.keepsInterestInMove) {
-          this.#keptInterest.push(this.#deps.closingSlots.keepInterest(link.connection.slot));
+          this.#keptInterest.push(this.#broker.closingSlots.keepInterest(link.connection.slot));
         }
         this.#timer ??= this.#timers.after(maxMoveMillis, () => this[Symbol.dispose]());
-        this.#backlog ??= this.#openBacklog?.(link, () => this[Symbol.dispose]());
+        if (link.keepsMessagesInMove) {
+          this.#backlog ??= new LinkBacklog(this.#broker, link, () => this[Symbol.dispose]());
+        }
       }
     };
     if (this.isActive) {

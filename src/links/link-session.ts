@@ -77,6 +77,8 @@ export interface LinkTiming {
   readonly writeLimits: WriteLimits;
 }
 
+export type MoveStep = "leaving" | "arrived";
+
 interface NamedOrigin {
   /** "" when the link belongs to one account. */
   readonly account: string;
@@ -360,7 +362,17 @@ export abstract class LinkSession implements Link {
     return true;
   }
 
-  /** Asks the dialling side to pause its clients until it has a link to another server. */
+  /** Whether the next link can carry what this server sends during a move. */
+  get keepsMessagesInMove(): boolean {
+    return true;
+  }
+
+  /** Called on the dialling side: on the old link when a move begins, and on the next one when it has exchanged its interest. */
+  protected onMoveStep(_step: MoveStep): void {
+    // Only leaf node links act on it.
+  }
+
+  /** Asks the dialling side to pause its clients until it has a link to another server, or a hub to prefer other queue members. */
   announceMove(): void {
     this.isMoving = true;
     this.connection.write(moveLine);
@@ -372,6 +384,7 @@ export abstract class LinkSession implements Link {
     const onSynced = (): void => {
       this.#onSynced = null;
       onExchanged();
+      this.onMoveStep("arrived");
     };
     this.#onSynced = onSynced;
     deps.broker.interests.whenAdvertised(connection.slot, () =>
@@ -389,8 +402,15 @@ export abstract class LinkSession implements Link {
       return false;
     }
     if (verb === "MOVE") {
+      if (!this.isMoving) {
+        this.onMoveStep("leaving");
+      }
       this.isMoving = true;
-      this.onMove?.();
+      if (this.isDialled) {
+        this.onMove?.();
+      } else {
+        deps.broker.fabric.setAvoided(connection.slot, true);
+      }
     } else if (verb === "SYNC") {
       deps.broker.interests.whenAdvertised(connection.slot, () => connection.write(syncedLine));
     } else if (verb === "SYNCED") {

@@ -2,6 +2,7 @@
 // runs on a server without JetStream, whose clients use the streams of the others.
 
 import type { InternalClient } from "../broker/internal-client.ts";
+import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import type { Sender } from "../jetstream/holding/hold-notices.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
@@ -79,6 +80,7 @@ export class HoldingService implements Service {
     const { leafnodes } = this.#deps.leafnodes;
     leafnodes.onJoined = (link): void => this.holding.onLinkJoined(link);
     leafnodes.onLeft = (link): void => this.#onLinkLeft(link);
+    leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
     leafnodes.onNotice = (link, notice): void => this.holding.onLinkNotice(link, notice);
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
@@ -95,6 +97,16 @@ export class HoldingService implements Service {
 
   close(): void {
     this.holding[Symbol.dispose]();
+  }
+
+  #onMoveStep(link: LeafnodeSession, hasArrived: boolean): void {
+    const account = this.#deps.jetStream.engine?.account(link.account?.name ?? "");
+    if (account && link.isSpoke) {
+      const streams = [...account.streams()].flatMap(({ stream }) =>
+        stream?.ingest.isListening ? heldStreamOf(stream) : [],
+      );
+      this.holding.onLinkMove(link, hasArrived, streams);
+    }
   }
 
   /** After a planned move, the responses to direct gets arrive on the next link. */

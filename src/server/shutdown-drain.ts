@@ -4,6 +4,7 @@
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
 import type { Cluster } from "../links/cluster.ts";
+import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { LinkSession } from "../links/link-session.ts";
 import { standbyMeshVersion } from "../protocol/server-info.ts";
 import type { HoldingService } from "./holding-service.ts";
@@ -20,6 +21,9 @@ const maxResponseWaitMillis = 1000;
 const maxFlushMillis = 300;
 /** A stopping server waits this long for the last messages of a link that moves, and for their release if they are held. */
 const maxLastInputMillis = 1000;
+/** A leaf node is assumed to be linked to another server after this time and so many round trips. */
+const minRelinkMillis = 200;
+const relinkRoundTrips = 7;
 
 /** A stopping server waits this long for the messages that rate limits have held back. */
 const maxBacklogMillis = 2000;
@@ -91,22 +95,43 @@ export class ShutdownDrain implements Disposable {
     link.flush(() => {
       isRead = true;
     });
-    await this.#until(() => isRead && holding.heldBytes === 0, maxLastInputMillis);
+    await this.#until(() => isRead && holding.mayClose(link), maxLastInputMillis);
     await this.#flush(this.#routes);
   }
 
   /** Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept new ones. */
   async disconnectAll(): Promise<void> {
     const { broker } = this.#deps;
+    // A hub sends each API request to one server of a leaf cluster, and must now choose another.
+    const toHubs = this.#links.filter(
+      (link) =>
+        link instanceof LeafnodeSession &&
+        link.isDialled &&
+        link.isMidgeHub &&
+        this.#routes.length > 0,
+    );
+    for (const link of toHubs) {
+      link.announceMove();
+    }
     await this.#disconnect([...broker.connections.clients]);
+    await this.#flush(toHubs);
     await this.#awaitResponses();
     const accepted = this.#links.filter(
       ({ kind, isDialled, followsPartner }) => kind !== "route" && !isDialled && !followsPartner,
     );
     if (accepted.length > 0) {
-      await this.#disconnect(
-        accepted.map((session) => ({ session, connection: session.connection })),
-      );
+      const last = lastOfLeafClusters(accepted);
+      await this.#disconnect(accepted.filter((link) => !last.has(link)).map(openedOf));
+      if (last.size > 0 && this.#routes.length > 0) {
+        const roundTrip = last
+          .values()
+          .reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0);
+        await this.#until(
+          () => false,
+          Math.min(maxLastInputMillis, minRelinkMillis + relinkRoundTrips * roundTrip),
+        );
+      }
+      await this.#disconnect([...last].map(openedOf));
       await this.#awaitResponses();
     }
   }
@@ -159,4 +184,17 @@ export class ShutdownDrain implements Disposable {
     this.#departures?.[Symbol.dispose]();
     this.#departures = null;
   }
+}
+
+function openedOf(session: LinkSession): OpenConnection {
+  return { session, connection: session.connection };
+}
+
+/** One link of each leaf cluster that has several. It leaves after the others, so that the cluster's API and queue groups stay reachable. */
+function lastOfLeafClusters(links: readonly LinkSession[]): ReadonlySet<LinkSession> {
+  const clusters = Map.groupBy(
+    links.filter((link) => link instanceof LeafnodeSession).filter(({ isMovable }) => isMovable),
+    ({ remoteCluster, account }) => `${remoteCluster} ${account?.name}`,
+  );
+  return new Set(clusters.values().flatMap((ofCluster) => ofCluster.slice(1, 2)));
 }

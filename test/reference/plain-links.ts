@@ -197,7 +197,7 @@ export class LinkDelivery {
       ? members.every(({ source, primary }) => source === hub && primary === null)
       : (this.#from.queues?.includes(name) ?? true);
     return hasStandby(members)
-      ? isForStandby(members, this.#plain, this.#from.kind, isChosen)
+      ? isForStandby(members, this.#plain, this.#from, isChosen)
       : isChosen;
   }
 

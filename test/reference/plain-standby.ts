@@ -11,12 +11,14 @@ const standbyGroup = "_midge_standby";
 export function isForStandby(
   [member]: readonly PlainSubscription[],
   plain: readonly PlainSubscription[],
-  kind: number,
+  { kind, cluster }: { readonly kind: number; readonly cluster: string },
   isChosen: boolean,
 ): boolean {
   const same = plain.filter(({ subject }) => subject === member?.subject);
   if (kind !== route) {
-    return same.length === 0 && (kind !== leaf || member?.queue === standbyGroup);
+    const home = member?.queue.slice(`${standbyGroup}_leaf.`.length);
+    const isElsewhere = home !== "" && cluster !== "" && home !== cluster;
+    return same.length === 0 && (kind !== leaf || member?.queue === standbyGroup || isElsewhere);
   }
   return isChosen
     ? !same.some(({ link, source }) => link === undefined || source === leaf)

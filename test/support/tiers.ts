@@ -30,6 +30,8 @@ export const slowFiles: readonly string[] = [
   "test/simulation/api/across-links.test.ts",
   "test/simulation/api/restart-oracle.test.ts",
   "test/simulation/cluster/drain.test.ts",
+  "test/simulation/cluster/link-move.test.ts",
+  "test/simulation/cluster/linked-restarts.test.ts",
   "test/simulation/cluster/mesh-healing.test.ts",
   "test/simulation/leafnodes/extension.test.ts",
   "test/simulation/leafnodes/flapping-mirror.test.ts",

@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { reservedQueue } from "../../subjects/reserved.ts";
 import {
   type AccountIndex,
   type InterestChange,
@@ -30,24 +31,28 @@ const messageOverheadBytes = 512;
 
 /** The default prefix, its usual variants, the responses of a leaf node's service imports, or the shared reply subscription that clients create under any prefix. */
 const inboxSubject = /^_INBOX|^_R_\.|\.[0-9A-Za-z]{22}\.\*$/;
+/** The requests for a leaf node's JetStream domain are kept like the messages for an inbox. */
+const domainApi = /^\$JS\.[^.*]+\.API\./;
 
 /**
  * A stopping server subscribes in this queue group to the inboxes of its former clients. A member behind a link gets a message only
  * while there is no plain subscription with the same subject.
  */
 export const standbyGroup = "_midge_standby";
-/** The same for the inboxes behind a leaf node link. It gets no message from a leaf node, which may have delivered it itself. */
+/** The same for the inboxes behind a leaf node link. A dot and the leaf cluster follow. It gets no message from that cluster, which may have delivered it itself. */
 export const standbyGroupOfLeaf = "_midge_standby_leaf";
 
 interface Inbox {
   readonly account: AccountIndex;
   readonly subject: string;
+  /** Set for the direct gets of a leaf node's stream. The catcher is then a member of this group until the release. */
+  readonly queue: string;
   /** The connection that had it. */
   readonly owner: OpenConnection;
   /** Receives the messages. It is not advertised. */
   readonly catcher: Disposable;
   /** Makes the other servers send them, until they know the new subscription. */
-  readonly standby: Disposable;
+  readonly standby: Disposable | null;
   /** The inbox has appeared elsewhere. */
   isReleased: boolean;
   /** When it was taken, and later when its connection was half-closed. */
@@ -56,6 +61,8 @@ interface Inbox {
   readonly awaitMillis: number;
   messages: OutgoingMessage[];
 }
+
+type Interest = Pick<Inbox, "account" | "subject" | "queue">;
 
 export class KeptInboxes implements AccountListener, Disposable {
   readonly #broker: Broker;
@@ -111,15 +118,20 @@ export class KeptInboxes implements AccountListener, Disposable {
     const { fabric } = this.#broker;
     const page = { after: null, listed: 0, max: maxSearchedSubscriptions };
     for (const found of fabric.subscriptionsOf(owner.connection.slot, page)) {
-      const { ref, account, subject, queue } = found;
+      const { ref, subject, queue } = found;
+      const isOfApi =
+        owner.session.kind === "leafnode" &&
+        owner.session.leafCluster !== "" &&
+        domainApi.test(subject);
       const isKept =
-        queue === "" &&
-        inboxSubject.test(subject) &&
+        (queue === ""
+          ? isOfApi || inboxSubject.test(subject)
+          : isOfApi && queue === reservedQueue) &&
         (!isForReplies || subject.endsWith("*") || subject.endsWith(">")) &&
         this.#inboxes.size < maxKeptInboxes &&
-        this.#subscribersOf(account, subject).length === 1;
+        this.#subscribersOf(found).length === 1;
       if (isKept) {
-        this.#keep(owner, account, subject, awaitMillis);
+        this.#keep(owner, found, awaitMillis);
         fabric.unsubscribe(ref);
       }
     }
@@ -137,7 +149,7 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
   }
 
-  #keep(owner: OpenConnection, account: AccountIndex, subject: string, awaitMillis: number): void {
+  #keep(owner: OpenConnection, { account, subject, queue }: Interest, awaitMillis: number): void {
     const key = keyOf(account, subject);
     this.#end(this.#inboxes.get(key));
     const client = this.#broker.internals.of(account);
@@ -148,14 +160,23 @@ export class KeptInboxes implements AccountListener, Disposable {
       );
     }
     const catching = { deliver: (message: PassingMessage): void => this.#catch(inbox, message) };
-    const group = owner.session.kind === "leafnode" ? standbyGroupOfLeaf : standbyGroup;
+    const group =
+      owner.session.kind === "leafnode"
+        ? `${standbyGroupOfLeaf}.${owner.session.leafCluster}`
+        : standbyGroup;
     const sinceMillis = this.#clock.monotonicMillis();
     const inbox: Inbox = {
       account,
       subject,
+      queue,
       owner,
-      catcher: client.subscribe(subject, catching, "", interestSource.unshared),
-      standby: client.subscribe(subject, { deliver: () => undefined }, group),
+      catcher: client.subscribe(
+        subject,
+        catching,
+        queue,
+        queue === "" ? interestSource.unshared : interestSource.local,
+      ),
+      standby: queue === "" ? client.subscribe(subject, { deliver: () => undefined }, group) : null,
       isReleased: false,
       sinceMillis,
       awaitMillis,
@@ -168,16 +189,16 @@ export class KeptInboxes implements AccountListener, Disposable {
     this.#broker.flushList.want();
   }
 
-  /** The connections with a plain subscription to exactly this subject. */
-  #subscribersOf(account: AccountIndex, subject: string): readonly SlotIndex[] {
+  /** The connections with a subscription to exactly this subject and queue group. */
+  #subscribersOf({ account, subject, queue }: Interest): readonly SlotIndex[] {
     return this.#broker.fabric
       .match(account, subject)
-      .filter((one) => one.subject === subject && one.queue === "" && one.slot !== noSlot)
+      .filter((one) => one.subject === subject && one.queue === queue && one.slot !== noSlot)
       .map(({ slot }) => slot);
   }
 
   #catch(inbox: Inbox, message: PassingMessage): void {
-    if (this.#hasReachedOwner(inbox, message.origin)) {
+    if (inbox.queue === "" && this.#hasReachedOwner(inbox, message.origin)) {
       return;
     }
     const copy = copyOf(message);
@@ -193,7 +214,11 @@ export class KeptInboxes implements AccountListener, Disposable {
    * Another server of the cluster, or a Midge hub, sends a message here only if it knows no subscriber. Any other message has been delivered to the
    * subscribers that this server knows, or that are behind the link that it came from.
    */
-  #hasReachedOwner({ account, subject, owner, isReleased }: Inbox, origin: SlotIndex): boolean {
+  #hasReachedOwner(inbox: Inbox, origin: SlotIndex): boolean {
+    const {
+      owner: { session: owner },
+      isReleased,
+    } = inbox;
     const session = this.#broker.connections.at(origin)?.session;
     const kind = session?.kind;
     if (kind === "route" || (session?.kind === "leafnode" && session.isMidgeHub === true)) {
@@ -201,8 +226,10 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
     return (
       isReleased ||
-      (kind === "leafnode" && owner.session.kind === "leafnode") ||
-      this.#subscribersOf(account, subject).some((slot) => slot !== origin)
+      (session?.kind === "leafnode" &&
+        owner.kind === "leafnode" &&
+        ["", session.leafCluster].includes(owner.leafCluster)) ||
+      this.#subscribersOf(inbox).some((slot) => slot !== origin)
     );
   }
 
@@ -211,10 +238,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       ? [...this.#inboxes.values()]
       : [this.#inboxes.get(keyOf(account, subject))];
     for (const inbox of changed) {
-      if (
-        inbox?.isReleased === false &&
-        this.#subscribersOf(inbox.account, inbox.subject).length > 0
-      ) {
+      if (inbox?.isReleased === false && this.#subscribersOf(inbox).length > 0) {
         this.#release(inbox);
       }
     }
@@ -224,7 +248,11 @@ export class KeptInboxes implements AccountListener, Disposable {
   #release(inbox: Inbox): void {
     this.#spreadMillis = this.#clock.monotonicMillis() + this.#farMillis;
     const client = this.#broker.internals.of(inbox.account);
-    for (const message of this.#stopKeeping(inbox)) {
+    const messages = this.#stopKeeping(inbox);
+    if (inbox.queue !== "") {
+      this.#end(inbox);
+    }
+    for (const message of messages) {
       client.deliver(message);
       this.#broker.router.route();
     }
@@ -252,7 +280,7 @@ export class KeptInboxes implements AccountListener, Disposable {
   #end(inbox: Inbox | undefined): void {
     if (inbox !== undefined) {
       this.#stopKeeping(inbox);
-      inbox.standby[Symbol.dispose]();
+      inbox.standby?.[Symbol.dispose]();
       inbox.catcher[Symbol.dispose]();
       this.#inboxes.delete(keyOf(inbox.account, inbox.subject));
     }

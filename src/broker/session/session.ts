@@ -24,6 +24,8 @@ export interface Link extends ConnectionSession {
   readonly waitsForMoves: boolean;
   /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */
   readonly isMidgeHub?: boolean;
+  /** For a leaf node link, the cluster of the peer as the fabric knows it, or "" if it is isolated from other leaf nodes. */
+  readonly leafCluster?: string;
   /** Must be called while the slot is open. */
   record(): ConnectionRecord;
   /** Whether the peer may publish to this subject only in response to a request. */

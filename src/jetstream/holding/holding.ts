@@ -192,6 +192,16 @@ export class Holding implements NoticeListener, Disposable {
     }
   }
 
+  /** See `HubRequests.onLinkMove`. */
+  onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
+    this.#hubs.onLinkMove(link, hasArrived, streams);
+  }
+
+  /** Whether a link that moves has had all messages that are not held, and this server holds none of its messages. */
+  mayClose(link: object): boolean {
+    return this.heldBytes === 0 && !this.#leaves.awaitsConfirmation(link);
+  }
+
   /** Call in the turn in which the link's subscription interest ends. */
   onLinkLeft(link: NoticeLink): void {
     if (!this.#resources.disposed) {

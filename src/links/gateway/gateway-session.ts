@@ -1,6 +1,7 @@
 // Implements the protocol of one gateway connection. Messages flow from the dialling side, and subscription interest flows back
 // to it. The GatewayManager decides which connections exist.
 
+import { readableText } from "../../base/byte-text.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
@@ -49,8 +50,7 @@ export class GatewaySession extends MeshSession {
   protected readonly manager: GatewayManager;
   /** The other of the two connections of a gateway: see system-gateway.ts. */
   #partner: GatewaySession | null = null;
-  /** Only `divertSystem` sets this. */
-  system: SystemCarrier | null = null;
+  #system: SystemCarrier | null = null;
   #backlogSlot: SlotIndex | null = null;
   #liveness: PeerLiveness | null = null;
 
@@ -118,13 +118,21 @@ export class GatewaySession extends MeshSession {
 
   /** Sets the connection that carries the system account's messages. */
   divertSystem(system: SystemCarrier | null): void {
-    this.system = system;
+    this.#system = system;
     this.divertAll(this.#backlogSlot);
   }
 
-  /** Writes all messages to this slot, or with null to the usual connections again. */
+  /** The kept frames of the system account take the same connection as its later ones, which would otherwise overtake them. */
+  carrierOf(account: string): Connection {
+    const system = this.#system;
+    return system !== null && this.deps.broker.indexOf(readableText(account)) === system.account
+      ? system.connection
+      : this.connection;
+  }
+
   divertAll(to: SlotIndex | null): void {
-    const { connection, system, deps } = this;
+    const { connection, deps } = this;
+    const system = this.#system;
     this.#backlogSlot = to;
     if (to === null && system !== null) {
       deps.broker.fabric.links.divert(connection.slot, system.account, system.connection.slot);

@@ -21,7 +21,6 @@ import {
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import { LinkMove } from "../link-move.ts";
 import { SilentFailover } from "../silent-failover.ts";
-import { GatewayBacklog } from "./gateway-backlog.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
@@ -59,7 +58,7 @@ export class RemoteCluster implements Disposable {
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
-  readonly #move: LinkMove<GatewaySession>;
+  readonly #move: LinkMove;
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
   #wasConnected = false;
@@ -92,11 +91,7 @@ export class RemoteCluster implements Disposable {
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
-    this.#move = new LinkMove(
-      deps.broker,
-      deps.timers,
-      (leaving, onFull) => new GatewayBacklog(deps.broker, leaving, onFull),
-    );
+    this.#move = new LinkMove(deps.broker, deps.timers);
     this.#failover = new SilentFailover({
       ...deps,
       network,

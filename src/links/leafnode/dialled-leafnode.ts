@@ -225,7 +225,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.extension = this.#context.extension();
     const streamGroup = this.#wantedGroup;
     this.#extendedGroup = streamGroup;
-    const takesHolds = info.holdsMessages && this.isSpoke && this.own.isClustered;
+    const takesHolds =
+      info.holdsMessages && this.isSpoke && (this.own.isClustered || info.movesLinks);
     this.takesHolds = takesHolds;
     this.isMovable = info.movesLinks;
     this.connection.write(

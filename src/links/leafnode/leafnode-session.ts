@@ -25,12 +25,15 @@ import { calloutSubjects, mqttRetainedPrefix } from "../../subjects/reserved.ts"
 import {
   importGroupPrefix,
   type LinkMessage,
+  type LinkOptions,
   linkKind,
   noPermissions,
+  noSlot,
   type PermissionsRef,
+  type SlotIndex,
   type SlotOptions,
 } from "../../wasm/fabric.ts";
-import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
+import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
 import {
   areShared,
   deniedBothWays,
@@ -61,6 +64,9 @@ const acrossGateways = "_GR_.>";
 
 /** Servers subscribe to these regardless of permissions, for loop detection and gateway replies. */
 const alwaysAllowed = /^(?:\$LDS|_GR_|\$GR)\./;
+
+/** Responses through a gateway or a service import need no permission. */
+const routedResponse = /^_G?R_\./;
 
 /** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
 const mqttPrefix = "$MQTT.";
@@ -126,7 +132,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   #takesHeaders = false;
   /** The peer announced `midge_imports`. Only the dialling side knows this. */
   protected peerNegotiatesImports = false;
-  /** Both ends announced `midge_holds`, so the hub can hold messages for the streams of the leaf cluster. */
+  /** Both ends announced `midge_holds`, so the hub can hold messages for the streams of the leaf node. */
   protected takesHolds = false;
   /** Null until the link is joined to its account. */
   #imports: LinkImports | null = null;
@@ -167,12 +173,34 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.isRegistered && !(this.isSpoke || this.isMoving || this.isExchangingInterest);
   }
 
+  get leafCluster(): string {
+    return this.isIsolated ? "" : this.linkOptions.cluster;
+  }
+
   get isMidgeHub(): boolean {
     return this.isSpoke && this.isMovable;
   }
 
   override get keepsInterestInMove(): boolean {
     return this.isSpoke || !this.own.isClustered;
+  }
+
+  /** The next server would take a response to a request of this link for a permissions violation. */
+  override get keepsMessagesInMove(): boolean {
+    return this.isSpoke && this.#inForce.responses === null;
+  }
+
+  protected override onMoveStep(step: MoveStep): void {
+    this.own.leafnodes.onMoveStep?.(this, step);
+  }
+
+  divertAll(to: SlotIndex | null): void {
+    this.deps.broker.fabric.links.divert(this.connection.slot, null, to ?? noSlot);
+  }
+
+  /** The fabric applies no permissions to what it keeps for a closed link. */
+  carrierOf(subject: string): Connection | null {
+    return routedResponse.test(subject) || this.maySend(subject) ? this.connection : null;
   }
 
   isBelowConnectionLimit(account: Account): boolean {
@@ -218,10 +246,13 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   /** The slot parses the link protocol from the start. */
   #openLink(): void {
-    const { fabric } = this.deps.broker;
+    this.deps.broker.fabric.links.open(this.connection.slot, this.linkOptions);
+  }
+
+  get linkOptions(): LinkOptions {
     // The name must be a single word in route protocol lines.
     const name = this.remoteName.replace(/[ \t\r\n]/g, "_");
-    fabric.links.open(this.connection.slot, {
+    return {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
       cluster: byteTextOf(this.remoteCluster === "" ? name : this.remoteCluster),
       namesAccount: false,
@@ -231,7 +262,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       takesHolds: this.takesHolds,
       takesMoves: this.takesMoves,
       importGroup: this.#importGroup,
-    });
+    };
   }
 
   /** Binds the link to its account. From now on messages flow and local interest is advertised to the peer. */

@@ -2,6 +2,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Random } from "../../ports/random.ts";
+import type { MoveStep } from "../link-session.ts";
 
 const loopSubjectBytes = 16;
 
@@ -19,6 +20,7 @@ export class Leafnodes<Link extends JoinedLink> {
   onNotice: ((link: Link, notice: Uint8Array) => void) | null = null;
   onJoined: ((link: Link) => void) | null = null;
   onLeft: ((link: Link) => void) | null = null;
+  onMoveStep: ((link: Link, step: MoveStep) => void) | null = null;
   readonly #random: Random;
   readonly #joined: Set<Link> = new Set();
   readonly #dialled: Set<Link> = new Set();

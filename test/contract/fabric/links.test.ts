@@ -344,6 +344,15 @@ describeFabrics("links", ({ create }) => {
     expect(stopping.received()).toBe("RMSG A in | _midge_standby_leaf 0\r\n\r\n");
   });
 
+  test.each([
+    ["L", 0],
+    ["", 0],
+    ["M", 1],
+  ])("the standby for an inbox in cluster %p gets %d messages from cluster L", (cluster, count) => {
+    want(link(route), "in", `${standbyGroupOfLeaf}.${cluster}`);
+    expect(arrive(link(leaf, { cluster: "L" }), "in", "1")).toBe(count);
+  });
+
   test("a nats-server is sent a rerouted queue message without the reroute marker", () => {
     const [from, other] = [link(route), link(route, { isNatsServer: true })];
     want(other, "a", "q");

@@ -4,11 +4,13 @@ import { encode } from "../../codec.ts";
 import { idOf, type StreamName } from "../../stream/stream-name.ts";
 import type { HeldStream } from "../held-stream.ts";
 import type { HoldingDeps } from "../holding-deps.ts";
-import { linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
+import { type LinkNotice, linkNoticeCodec, type NoticeLink } from "./link-notices.ts";
 import { Rounds } from "./rounds.ts";
 
 /** A leader in a leaf cluster waits this long for its hubs to confirm that they hold a stream's messages. */
 const maxHubConfirmMillis = 1000;
+/** When a link moves, the hub waits for the confirmations itself. No handover has this round. */
+const linkMoveRound = 2 ** 40;
 
 export class HubRequests {
   readonly #deps: HoldingDeps;
@@ -70,6 +72,16 @@ export class HubRequests {
       if (account === link.account?.name) {
         this.#announce(link, id);
       }
+    }
+  }
+
+  /** The hub holds the messages of these streams from the end of the old link until the next one is ready. */
+  onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
+    for (const stream of streams.filter((one) => !this.#leaving.has(idOf(one)))) {
+      const notice: LinkNotice = hasArrived
+        ? { kind: "leading", id: idOf(stream) }
+        : { kind: "leaving", stream, round: linkMoveRound };
+      link.sendNotice(encode(linkNoticeCodec, notice));
     }
   }
 

@@ -73,6 +73,7 @@ export class LeafHolds implements Disposable {
   readonly #servers: ReadonlySet<string>;
   readonly #holds: TimedHolds<Held>;
   readonly #leaders: LeafLeaders = new LeafLeaders();
+  readonly #unconfirmed: WeakMap<object, Set<Held>> = new WeakMap();
   #systemClient: InternalClient | null = null;
   #subscription: Disposable | null = null;
 
@@ -107,8 +108,26 @@ export class LeafHolds implements Disposable {
   onLeaving(link: NoticeLink, stream: HeldStream, round: number): void {
     const respond = (isHeld: boolean): unknown =>
       link.sendNotice(encode(linkNoticeCodec, { kind: "holding", round, isHeld }));
-    const held = this.#holdFor(link, stream, round);
-    held === null ? respond(false) : this.#spread(held, () => respond(true));
+    // The held copies would include the messages of other leaf nodes, which an isolated one must not get.
+    const held = link.isMoving && link.isIsolated ? null : this.#holdFor(link, stream, round);
+    if (held === null) {
+      respond(false);
+      return;
+    }
+    const unconfirmed = this.#unconfirmed.get(link) ?? new Set();
+    this.#unconfirmed.set(link, unconfirmed);
+    if (link.isMoving) {
+      unconfirmed.add(held);
+    }
+    this.#spread(held, () => {
+      unconfirmed.delete(held);
+      respond(true);
+    });
+  }
+
+  /** Whether other servers may still send messages for the streams behind a link that moves. */
+  awaitsConfirmation(link: object): boolean {
+    return (this.#unconfirmed.get(link)?.size ?? 0) > 0;
   }
 
   /** Another server may still have the former leader's link. */
@@ -129,7 +148,10 @@ export class LeafHolds implements Disposable {
   }
 
   onUnlinked(link: NoticeLink): void {
-    for (const stream of this.#leaders.take(link).values()) {
+    for (const [id, stream] of this.#leaders.take(link)) {
+      if (link.isMoving && this.#holds.causeOf(id) !== undefined) {
+        continue;
+      }
       const held = this.#holdFor(link, stream, failureRound);
       const client = held && this.#deps.clientOf(held.order.account);
       if (held !== null && client !== null) {
@@ -220,9 +242,9 @@ export class LeafHolds implements Disposable {
   #hold(id: string, order: Order): Held | null {
     const { account, cluster, stream, takesPulls, round } = order;
     const skips = (message: PassingMessage): boolean => {
-      // The leaf cluster holds the messages of its own clients.
+      // The leaf cluster holds the messages of its own clients, and an isolated leaf node does not reach the stream.
       const link = this.#deps.leafLinkOf(message);
-      return link?.remoteCluster === cluster && link.account?.name === account;
+      return link?.account?.name === account && (link.remoteCluster === cluster || link.isIsolated);
     };
     const gates = { account, stream, key: keyOf(order), skipsPulls: !takesPulls, skips };
     const held: Held = { order, confirmation: null, placeholder: null };

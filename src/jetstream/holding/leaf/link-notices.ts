@@ -6,6 +6,8 @@
 //   the next leader serves  -- leading -->  all its servers release them
 //                           -- serving -->  they will hold them if this link closes
 //   no longer leads         -- stopped -->  they will not
+//
+// When the link moves to another server of the hub, any leaf node sends `leaving` on the old link and `leading` on the new one.
 
 import { type Codec, flag, number, text, variants } from "../../codec.ts";
 import { type HeldStream, heldStreamCodec } from "../held-stream.ts";
@@ -33,6 +35,9 @@ export interface NoticeLink {
   readonly remoteCluster: string;
   /** The peer is this server's hub. */
   readonly isSpoke: boolean;
+  /** The server at one end has announced that it stops. */
+  readonly isMoving: boolean;
+  readonly isIsolated: boolean;
   /** Both ends share one JetStream, and understand the keys of a moving stream. */
   readonly takesMoves: boolean;
   /** Whether the link's permissions let every subject of the pattern go to the peer. */

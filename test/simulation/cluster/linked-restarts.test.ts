@@ -1,4 +1,4 @@
-// Tests rolling restarts of two linked clusters while applications in the outer one use a stream in the hub.
+// Tests rolling restarts of two linked clusters while applications on one side use a stream on the other.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
@@ -14,19 +14,35 @@ const remotes = (servers: readonly number[]): string =>
   `remotes: [{ account: A, urls: ${urls(servers, 7422)} }]`;
 const cluster = (name: string, servers: readonly number[]): string =>
   `${accounts}\ncluster { name: ${name}, port: 6222, routes: ${urls(servers, 6222)} }`;
-const links = {
-  gateway: [
-    "gateway { name: h, port: 7222 }",
-    `gateway { name: o, port: 7222, gateways: [{ name: h, urls: ${urls(hub, 7222)} }] }, leafnodes { port: 7422 }`,
-  ],
-  "leaf node link": ["leafnodes { port: 7422 }", `leafnodes { port: 7422, ${remotes(hub)} }`],
-};
+const jetStream = 'jetstream { store_dir: "/data", domain: d }';
+const listener = "leafnodes { port: 7422 }";
+const toHub = `leafnodes { port: 7422, ${remotes(hub)} }`;
+
+interface Layout {
+  readonly ofHub: string;
+  /** Null if the outer side is one leaf node with JetStream. */
+  readonly ofOuter: string | null;
+  /** One application uses these servers in turn, and the other a leaf node of theirs. */
+  readonly entry: readonly number[];
+}
+
+const layouts = {
+  "across a gateway": {
+    ofHub: `${jetStream}, gateway { name: h, port: 7222 }`,
+    ofOuter: `gateway { name: o, port: 7222, gateways: [{ name: h, urls: ${urls(hub, 7222)} }] }, ${listener}`,
+    entry: outer,
+  },
+  "in the hub": { ofHub: `${jetStream}, ${listener}`, ofOuter: toHub, entry: outer },
+  "in a leaf cluster": { ofHub: listener, ofOuter: `${jetStream}, ${toHub}`, entry: hub },
+  "on a leaf node": { ofHub: listener, ofOuter: null, entry: hub },
+} satisfies Record<string, Layout>;
 
 /** Publishes with a reply subject, and reads the stream with its own consumer. */
 class Application {
   readonly client: SimulatedClient;
   readonly acks: number[] = [];
   readonly jobs: number[] = [];
+  readonly responses: number[] = [];
   readonly errors: string[] = [];
   published = 0;
 
@@ -42,12 +58,20 @@ class Application {
       `_INBOX.jobs${name}`,
       ({ reply }) => reply && this.jobs.push(Number(reply.split(".")[5])),
     );
+    client.subscribe(
+      `_INBOX.api${name}.*`,
+      ({ subject, headers }) =>
+        headers.startsWith("NATS/1.0 503") || this.responses.push(Number(subject.split(".")[2])),
+    );
   }
 
   step(): void {
     const { client } = this;
     if (client.isConnected) {
       client.publish("jobs", "job", `_INBOX.acks${client.name}.${++this.published}`);
+      const request =
+        this.published % 4 === 0 ? `CONSUMER.INFO.S.${client.name}` : "DIRECT.GET.S.jobs";
+      client.publish(`$JS.d.API.${request}`, "", `_INBOX.api${client.name}.${this.published}`);
       this.pull();
     }
   }
@@ -71,10 +95,7 @@ function faultsOf(numbers: readonly number[], last: number): readonly string[] {
   ).filter((one) => !one.endsWith(":1"));
 }
 
-async function start(
-  seed: number,
-  [ofHub, ofOuter]: readonly string[],
-): Promise<ConfiguredServers> {
+async function start(seed: number, { ofHub, ofOuter, entry }: Layout): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers(seed);
   for (let from = 0; from <= edge; from++) {
     for (let to = 0; to <= edge; to++) {
@@ -87,13 +108,17 @@ async function start(
     }
   }
   for (const at of hub) {
+    servers.start(at, `${cluster("h", hub)}\n${ofHub}`);
+  }
+  for (const at of ofOuter === null ? [outer[0]] : outer) {
     servers.start(
       at,
-      `${cluster("h", hub)}\njetstream { store_dir: "/data", domain: d }\n${ofHub}`,
+      ofOuter === null
+        ? `${accounts}, ${jetStream}, ${toHub}`
+        : `${cluster("o", outer)}\n${ofOuter}`,
     );
-    servers.start(at + hub.length, `${cluster("o", outer)}\n${ofOuter}`);
   }
-  servers.start(edge, `${accounts}\nleafnodes { ${remotes(outer)} }`);
+  servers.start(edge, `${accounts}\nleafnodes { ${remotes(entry)} }`);
   await servers.run(4000);
   return servers;
 }
@@ -101,15 +126,21 @@ async function start(
 async function restartAll(
   servers: ConfiguredServers,
   restarted: readonly number[],
+  { entry, ofOuter }: Layout,
 ): Promise<readonly Application[]> {
   let dials = 0;
-  const clients = [servers.client(() => 3 + (dials++ % 3)), servers.client(edge)];
+  const clients = [servers.client(() => entry[dials++ % 3] ?? 0), servers.client(edge)];
   const applications = clients.map((client) => new Application(client));
-  const operator = servers.client(0);
+  const operator = servers.client(entry === hub ? outer[0] : hub[0]);
   await servers.run(50);
   const api = (subject: string, body: object): Promise<unknown> =>
     servers.finish(operator.request(`$JS.API.${subject}`, JSON.stringify(body), "", 10_000));
-  await api("STREAM.CREATE.S", { name: "S", subjects: ["jobs"], num_replicas: 3 });
+  await api("STREAM.CREATE.S", {
+    name: "S",
+    subjects: ["jobs"],
+    allow_direct: true,
+    num_replicas: ofOuter === null ? 1 : 3,
+  });
   for (const { name } of clients) {
     await api(`CONSUMER.CREATE.S.${name}`, {
       stream_name: "S",
@@ -132,31 +163,36 @@ async function restartAll(
   return applications;
 }
 
-test.each(
-  Object.entries(links).flatMap(
-    ([kind, configs]) =>
-      [
-        ["outer cluster", kind, outer, configs],
-        ["hub", kind, hub, configs],
-      ] as const,
-  ),
-)(
-  "a restart of the %s loses and repeats no response or delivery across a %s",
-  async (_side, _kind, restarted, configs) => {
+test.each([
+  ["outer cluster", "across a gateway", outer],
+  ["hub", "across a gateway", hub],
+  ["outer cluster", "in the hub", outer],
+  ["hub", "in the hub", hub],
+  ["outer cluster", "in a leaf cluster", outer],
+  ["hub", "in a leaf cluster", hub],
+  ["hub", "on a leaf node", hub],
+] as const)(
+  "a restart of the %s loses and repeats no response or delivery of a stream %s",
+  async (_side, place, restarted) => {
     for (const seed of seeds(2)) {
-      const servers = await start(seed, configs);
-      const applications = await restartAll(servers, restarted);
+      const servers = await start(seed, layouts[place]);
+      const applications = await restartAll(servers, restarted, layouts[place]);
       const stored = applications.reduce((sum, { published }) => sum + published, 0);
       for (const application of applications) {
         application.pull(stored);
       }
       await servers.run(1000);
-      const found = applications.map(({ errors, acks, jobs, published }) =>
-        [errors, faultsOf(acks, published), faultsOf(jobs, stored)].map(String),
+      const found = applications.map(({ errors, acks, responses, jobs, published }) =>
+        [
+          errors,
+          faultsOf(acks, published),
+          faultsOf(responses, published),
+          faultsOf(jobs, stored),
+        ].map(String),
       );
       expect(found, `seed ${seed}`).toEqual([
-        ["", "", ""],
-        ["", "", ""],
+        ["", "", "", ""],
+        ["", "", "", ""],
       ]);
     }
   },

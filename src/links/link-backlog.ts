@@ -1,0 +1,92 @@
+// Keeps the messages for an outbound gateway or a hub while the link moves, and sends them on the next link. Clients are paused
+// meanwhile, but streams go on acknowledging and delivering.
+
+import { byteTextAt } from "../base/byte-text.ts";
+import { concatBytes } from "../base/bytes.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { Connection } from "../broker/connection/connection.ts";
+import { takeFinalWrites } from "../broker/connection/final-writes.ts";
+import { linkSlotOptions } from "../broker/connection/slot-options.ts";
+import type { LinkOptions, SlotIndex } from "../wasm/fabric.ts";
+
+/** A link that moves keeps at most this much. Beyond it, the move ends, and messages are lost until the next link is connected. */
+const maxBacklogBytes = 64 * 1024 * 1024;
+const lineFeed = 0x0a;
+
+export interface MovingLink {
+  readonly connection: Connection;
+  readonly linkOptions: LinkOptions;
+  /** Writes all messages to this slot, or with null to the usual connections again. */
+  divertAll(to: SlotIndex | null): void;
+  /** The connection for a frame with this first argument, which is byte text. Null if the frame must not be sent. */
+  carrierOf(accountOrSubject: string): Connection | null;
+}
+
+export class LinkBacklog {
+  readonly #broker: Broker;
+  /** Has no connection. The fabric writes the leaving link's frames to its outbox. */
+  readonly #slot: SlotIndex;
+  readonly #collecting: Disposable;
+  /** Each holds whole frames. */
+  readonly #chunks: Uint8Array[] = [];
+  #bytes = 0;
+  #latest: MovingLink;
+
+  /** Throws FabricFull. */
+  constructor(broker: Broker, leaving: MovingLink, onFull: () => void) {
+    const { fabric, flushList, globalAccount } = broker;
+    this.#broker = broker;
+    this.#latest = leaving;
+    this.#slot = fabric.openSlot({ ...linkSlotOptions(globalAccount), headers: true });
+    fabric.links.open(this.#slot, { ...leaving.linkOptions, peer: "" });
+    leaving.divertAll(this.#slot);
+    this.#collecting = flushList.beforeFlush(
+      () => this.#collect(),
+      () => this.#bytes > maxBacklogBytes && onFull(),
+    );
+  }
+
+  onJoined(next: MovingLink): void {
+    this.#latest = next;
+    // The leaving link's interest still applies, so a message would otherwise be sent twice.
+    this.#broker.fabric.links.setSuspended(next.connection.slot, true);
+  }
+
+  /** Sends the messages on the latest link, if that is open. */
+  end(): void {
+    const { fabric } = this.#broker;
+    const link = this.#latest;
+    this.#collecting[Symbol.dispose]();
+    this.#collect();
+    if (!link.connection.isClosed) {
+      link.divertAll(null);
+      fabric.links.setSuspended(link.connection.slot, false);
+      for (const chunk of this.#chunks) {
+        this.#send(chunk, link);
+      }
+    }
+    fabric.closeSlot(this.#slot);
+  }
+
+  #collect(): void {
+    const blocks = takeFinalWrites(this.#broker.fabric, this.#slot, false, () => 0);
+    if (blocks.length > 0) {
+      const chunk = concatBytes(blocks);
+      this.#chunks.push(chunk);
+      this.#bytes += chunk.length;
+    }
+  }
+
+  #send(chunk: Uint8Array, link: MovingLink): void {
+    for (let at = 0; at < chunk.length; ) {
+      const payload = chunk.indexOf(lineFeed, at) + 1;
+      if (payload === 0) {
+        return;
+      }
+      const words = byteTextAt(chunk, at, payload - at).split(" ");
+      const end = payload + Number(words.at(-1)) + "\r\n".length;
+      link.carrierOf(words[1] ?? "")?.write(chunk.subarray(at, end));
+      at = end;
+    }
+  }
+}
