@@ -20,7 +20,6 @@ import {
   FLAG_OPEN,
   FLAG_STOPS,
   FLAG_STUCK,
-  FLAG_SUSPENDED,
   OPTION_FLAGS,
   releaseSlot,
   Slot,
@@ -498,11 +497,6 @@ export function pendingBytes(index: u32): u32 {
 export function setStuck(index: u32, isStuck: u32): void {
   const slot = slotAt(index);
   slot.flags = isStuck ? slot.flags | FLAG_STUCK : slot.flags & ~FLAG_STUCK;
-}
-
-export function setSuspended(index: u32, isSuspended: u32): void {
-  const slot = slotAt(index);
-  slot.flags = isSuspended ? slot.flags | FLAG_SUSPENDED : slot.flags & ~FLAG_SUSPENDED;
 }
 
 export function setAvoided(index: u32, isAvoided: u32): void {

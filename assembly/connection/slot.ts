@@ -34,8 +34,6 @@ export const FLAG_STOPS: u32 = 131072;
 export const FLAG_ALLOWED: u32 = 262144;
 /** The slot's queue members get a message only if no other member takes it. */
 export const FLAG_AVOIDED: u32 = 524288;
-/** The link gets no messages yet. */
-export const FLAG_SUSPENDED: u32 = 1048576;
 
 /** Protocol lines on this link name the account. Without this flag the link belongs to one account. */
 export const LINK_NAMES_ACCOUNT: u32 = 1;

@@ -6,7 +6,6 @@ import {
   carrierOf,
   FLAG_OPEN,
   FLAG_STUCK,
-  FLAG_SUSPENDED,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
   Slot,
@@ -255,11 +254,7 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   if (held.isReleased != 0 && (held.isLocal != 0 || !getsKeys(slot))) {
     return false;
   }
-  if (
-    (slot.flags & (FLAG_OPEN | FLAG_SUSPENDED)) != FLAG_OPEN ||
-    slot == message.origin ||
-    returnsToOrigin(subscription, slot)
-  ) {
+  if (!(slot.flags & FLAG_OPEN) || slot == message.origin || returnsToOrigin(subscription, slot)) {
     return false;
   }
   const isShadow = (subscription.flags & SUB_SHADOW) != 0;
@@ -526,7 +521,17 @@ function deliverToGroup(items: usize, start: u32, count: u32): bool {
 
 /** A link gets one frame per message, or one per stream import that brings the message into its account. */
 function sharesFrame(one: Subscription, other: Subscription): bool {
-  return one.slot == other.slot && (!(one.flags & SUB_SHADOW) || one.sid == other.sid);
+  const slot = one.slot;
+  const second = other.slot;
+  if (slot == second || slot == null || second == null) {
+    return slot == second && (!(one.flags & SUB_SHADOW) || one.sid == other.sid);
+  }
+  // A link that moves and its successor are diverted to the same backlog.
+  return (
+    slot.divertedTo != 0 &&
+    slot.divertedTo == second.divertedTo &&
+    !((one.flags | other.flags) & SUB_SHADOW)
+  );
 }
 
 /** The origin that the frame names, if the link is a route that takes origins. */

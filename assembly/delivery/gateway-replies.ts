@@ -6,14 +6,7 @@
 // The responder's server delivers the bare reply subject, and remembers the prefix for a while. A leaf node has no gateways
 // itself: it sends the wrapped response to the link that advertises `_GR_.>`.
 
-import {
-  carrierOf,
-  FLAG_OPEN,
-  FLAG_SUSPENDED,
-  LINK_NAMES_ACCOUNT,
-  Slot,
-  slotAt,
-} from "../connection/slot";
+import { carrierOf, FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
@@ -320,7 +313,6 @@ function peerWith(hash: usize, kind: u32, account: Account): Slot | null {
     const slot = slotAt(index);
     if (
       slot.kind == kind &&
-      !(slot.flags & FLAG_SUSPENDED) &&
       equalBytes(changetype<usize>(slot) + offsetof<Slot>("peer"), hash, HASH_BYTES) &&
       (slot.linkFlags & LINK_NAMES_ACCOUNT || slot.account == account)
     ) {

@@ -48,8 +48,8 @@ export class LinkBacklog {
 
   onJoined(next: MovingLink): void {
     this.#latest = next;
-    // The leaving link's interest still applies, so a message would otherwise be sent twice.
-    this.#broker.fabric.links.setSuspended(next.connection.slot, true);
+    // The interest of both links applies until the new one is complete.
+    next.divertAll(this.#slot);
   }
 
   /** Sends the messages on the latest link, if that is open. */
@@ -60,7 +60,6 @@ export class LinkBacklog {
     this.#collect();
     if (!link.connection.isClosed) {
       link.divertAll(null);
-      fabric.links.setSuspended(link.connection.slot, false);
       for (const chunk of this.#chunks) {
         this.#send(chunk, link);
       }

@@ -102,6 +102,7 @@ export abstract class LinkSession implements Link {
   isMovable = false;
   /** A MOVE was sent or received. */
   isMoving = false;
+  movesStreams = false;
   /** Called on a dialled link when the peer is about to stop, and another server can replace it. */
   onMove: (() => void) | null = null;
   #onSynced: (() => void) | null = null;

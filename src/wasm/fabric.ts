@@ -404,8 +404,6 @@ export interface Links {
   setDistance(slot: SlotIndex, microseconds: number): void;
   /** Writes a gateway's messages of one account, or with null of all, on the link `to` instead. Undo it with `noSlot` when that link closes. */
   divert(slot: SlotIndex, account: AccountIndex | null, to: SlotIndex): void;
-  /** A suspended link gets no messages. */
-  setSuspended(slot: SlotIndex, isSuspended: boolean): void;
   /** Sets the account's name in link protocol lines. */
   nameAccount(account: AccountIndex, name: string): void;
   /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */

@@ -232,7 +232,6 @@ export interface FabricExports {
   nameIntroduction(text: number, length: number): void;
   namePeer(slot: number, hash: number, length: number): void;
   setDedicatedRoute(account: number, isDedicated: number): void;
-  setSuspended(slot: number, isSuspended: number): void;
   divertAccount(slot: number, account: number, to: number): void;
   setDistance(slot: number, microseconds: number): void;
   startAdvertising(slot: number, share: number, shares: number): void;

@@ -80,10 +80,6 @@ export class WasmLinks implements Links {
     this.#stage.clear();
   }
 
-  setSuspended(slot: SlotIndex, isSuspended: boolean): void {
-    this.#exports.setSuspended(slot, isSuspended ? 1 : 0);
-  }
-
   divert(slot: SlotIndex, account: AccountIndex | null, to: SlotIndex): void {
     this.#exports.divertAccount(slot, account === null ? 0 : this.#handleOf(account) | 0, to);
   }

@@ -169,8 +169,8 @@ export class PlainGatewayReplies {
   /** Returns the newest link of this kind whose peer has this hash. */
   peer(hash: string, kind: number, account: AccountIndex): PlainSlot | null {
     const found = [...this.#state.slots.values()].filter(
-      ({ link, options, isSuspended, isSilenced }) =>
-        !(isSuspended || isSilenced) &&
+      ({ link, options, isSilenced }) =>
+        !isSilenced &&
         link?.kind === kind &&
         link.peer === hash &&
         (link.namesAccount || options.account === account),

@@ -259,7 +259,6 @@ export class LinkDelivery {
     return (
       (!this.#held.isReleased ||
         (this.#held.namesFor(this.#link(one)).length > 0 && this.#from.isLocal !== true)) &&
-      !this.#state.slot(one.slot).isSuspended &&
       one.slot !== this.#message.origin &&
       !this.#returnsToOrigin(one) &&
       !isDenied &&
@@ -358,7 +357,11 @@ export class LinkDelivery {
   #send(full: SlotIndex[]): number {
     let sent = 0;
     this.#state.chosen = this.#chosen;
-    const frames = Map.groupBy(this.#chosen, ({ slot, importNumber }) => `${slot} ${importNumber}`);
+    const frames = Map.groupBy(
+      this.#chosen,
+      ({ slot, importNumber }) =>
+        `${this.#carrierOf(this.#state.slot(slot)).index} ${importNumber}`,
+    );
     for (const [first, ...others] of frames.values()) {
       assert(first !== undefined, "a frame has a subscription");
       const slot = this.#carrierOf(this.#state.slot(first.slot));
@@ -563,10 +566,6 @@ export class PlainLinks implements Links {
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
     this.#state.gatewayReplies.name = [clusterHash, serverHash];
     this.advertising.introduction = accountIntroduction(cluster);
-  }
-
-  setSuspended(slot: SlotIndex, isSuspended: boolean): void {
-    this.#state.slot(slot).isSuspended = isSuspended;
   }
 
   divert(slot: SlotIndex, account: LinkMessage["account"] | null, to: SlotIndex): void {

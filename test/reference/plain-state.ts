@@ -105,7 +105,6 @@ export class PlainSlot {
   consumerDeliveries = 0;
   isStuck = false;
   isAvoided = false;
-  isSuspended = false;
   isSilenced = false;
   mqttVersion: 0 | 4 | 5 = 0;
   /** Null for a client. */

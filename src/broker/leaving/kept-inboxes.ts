@@ -121,6 +121,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       const { ref, subject, queue } = found;
       const isOfApi =
         owner.session.kind === "leafnode" &&
+        owner.session.movesStreams === true &&
         owner.session.leafCluster !== "" &&
         domainApi.test(subject);
       const isKept =

@@ -26,6 +26,8 @@ export interface Link extends ConnectionSession {
   readonly isMidgeHub?: boolean;
   /** For a leaf node link, the cluster of the peer as the fabric knows it, or "" if it is isolated from other leaf nodes. */
   readonly leafCluster?: string;
+  /** The peer is a leaf node that has asked for holds while its link moves. It also keeps the responses of its streams meanwhile. */
+  readonly movesStreams?: boolean;
   /** Must be called while the slot is open. */
   record(): ConnectionRecord;
   /** Whether the peer may publish to this subject only in response to a request. */

@@ -197,9 +197,9 @@ export class Holding implements NoticeListener, Disposable {
     this.#hubs.onLinkMove(link, hasArrived, streams);
   }
 
-  /** Whether a link that moves has had all messages that are not held, and this server holds none of its messages. */
-  mayClose(link: object): boolean {
-    return this.heldBytes === 0 && !this.#leaves.awaitsConfirmation(link);
+  /** Whether a link that moves has had all messages that are not held, and none of its own is held here. Those for its streams wait for the next link. */
+  mayClose(link: { readonly movesStreams: boolean }): boolean {
+    return link.movesStreams ? !this.#leaves.awaitsConfirmation(link) : this.heldBytes === 0;
   }
 
   /** Call in the turn in which the link's subscription interest ends. */

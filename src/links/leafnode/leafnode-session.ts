@@ -443,6 +443,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     const isValid =
       hex.length % 2 === 0 && hex.length <= 2 * maxNoticeBytes && !/[^0-9a-f]/.test(hex);
     if (isValid) {
+      this.movesStreams ||= this.isMoving;
       this.own.leafnodes.onNotice?.(this, Uint8Array.fromHex(hex));
     }
     return isValid;

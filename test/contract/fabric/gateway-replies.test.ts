@@ -157,7 +157,7 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect([far.received(), second.received()]).toEqual(["RMSG A w 1\r\nz\r\n", ""]);
   });
 
-  test("a silenced gateway that is wholly diverted takes the messages while its successor is suspended", () => {
+  test("a silenced gateway and its successor write each message once to the link that both are diverted to", () => {
     const [backlog, next, client] = [link(gateway), link(gateway, "farclu"), here.client()];
     const frames = "RMSG A w 1\r\nx\r\nRMSG A _GR_.farclu.farsrv.in 1\r\ny\r\n";
     const publish = (): readonly string[] => {
@@ -170,10 +170,10 @@ describeFabrics("responses across gateways", ({ create }) => {
     link(gateway).send("RMSG A q _GR_.farclu.farsrv.in 0\r\n\r\n");
     here.fabric.links.divert(far.slot, null, backlog.slot);
     here.fabric.silenceSlot(far.slot);
-    here.fabric.links.setSuspended(next.slot, true);
+    here.fabric.links.divert(next.slot, null, backlog.slot);
     expect(publish()).toEqual([frames, ""]);
     far.close();
-    here.fabric.links.setSuspended(next.slot, false);
+    here.fabric.links.divert(next.slot, null, noSlot);
     expect(publish()).toEqual(["", frames]);
   });
 

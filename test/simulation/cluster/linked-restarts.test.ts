@@ -11,7 +11,7 @@ const accounts = `no_auth_user: a, system_account: SYS
 const urls = (servers: readonly number[], port: number): string =>
   `[${servers.map((at) => `"nats://a:a@${ip(at)}:${port}"`)}]`;
 const remotes = (servers: readonly number[]): string =>
-  `remotes: [{ account: A, urls: ${urls(servers, 7422)} }]`;
+  `remotes: [{ account: A, urls: ${urls(servers, 7422)}, no_randomize: true }]`;
 const cluster = (name: string, servers: readonly number[]): string =>
   `${accounts}\ncluster { name: ${name}, port: 6222, routes: ${urls(servers, 6222)} }`;
 const jetStream = 'jetstream { store_dir: "/data", domain: d }';
@@ -54,10 +54,12 @@ class Application {
         ? this.acks.push(Number(subject.split(".")[2]))
         : this.errors.push(headers + body),
     );
-    client.subscribe(
-      `_INBOX.jobs${name}`,
-      ({ reply }) => reply && this.jobs.push(Number(reply.split(".")[5])),
-    );
+    client.subscribe(`_INBOX.jobs${name}`, ({ reply }) => {
+      if (reply !== "") {
+        this.jobs.push(Number(reply.split(".")[5]));
+        client.publish(reply, "+ACK");
+      }
+    });
     client.subscribe(
       `_INBOX.api${name}.*`,
       ({ subject, headers }) =>
@@ -144,7 +146,7 @@ async function restartAll(
   for (const { name } of clients) {
     await api(`CONSUMER.CREATE.S.${name}`, {
       stream_name: "S",
-      config: { durable_name: name, ack_policy: "none" },
+      config: { durable_name: name, ack_policy: "explicit", ack_wait: 1.5e9 },
     });
   }
   await servers.run(1000);
