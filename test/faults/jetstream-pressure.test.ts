@@ -65,10 +65,12 @@ async function fill(stream: string, count: number, size: number): Promise<void> 
   const before = await admin.messages(stream);
   const frame = `PUB ${stream}.a ${size}\r\n${"x".repeat(size)}\r\n`;
   const atOnce = Math.max(1, Math.floor(mebibyte / frame.length));
-  const block = frame.repeat(atOnce);
+  const block = Buffer.from(frame.repeat(atOnce));
   for (let sent = 0; sent < count; sent += atOnce) {
     publisher.send(count - sent < atOnce ? frame.repeat(count - sent) : block);
     await waitUntil("room to send", () => publisher.unsentBytes < 4 * mebibyte, 20_000);
+    // While the socket accepts everything, the loop would keep the timers that answer PINGs from running.
+    await new Promise((resolve) => setImmediate(resolve));
   }
   await publisher.roundTrip(30_000);
   await waitUntil(
