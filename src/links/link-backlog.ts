@@ -1,5 +1,5 @@
 // Keeps the messages for an outbound gateway or a hub while the link moves, and sends them on the next link. Clients are paused
-// meanwhile, but streams go on acknowledging and delivering.
+// meanwhile, but streams continue to send acknowledgements and deliveries.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { concatBytes } from "../base/bytes.ts";

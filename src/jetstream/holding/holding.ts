@@ -197,7 +197,10 @@ export class Holding implements NoticeListener, Disposable {
     this.#hubs.onLinkMove(link, hasArrived, streams);
   }
 
-  /** Whether a link that moves has had all messages that are not held, and none of its own is held here. Those for its streams wait for the next link. */
+  /**
+   * Whether a moving link may be closed. If the leaf node has streams, all servers must have confirmed that they hold those streams'
+   * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
+   */
   mayClose(link: { readonly movesStreams: boolean }): boolean {
     return link.movesStreams ? !this.#leaves.awaitsConfirmation(link) : this.heldBytes === 0;
   }

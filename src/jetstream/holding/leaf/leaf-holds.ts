@@ -242,7 +242,7 @@ export class LeafHolds implements Disposable {
   #hold(id: string, order: Order): Held | null {
     const { account, cluster, stream, takesPulls, round } = order;
     const skips = (message: PassingMessage): boolean => {
-      // The leaf cluster holds the messages of its own clients, and an isolated leaf node does not reach the stream.
+      // Messages from the stream's leaf cluster are already held there. Messages from an isolated leaf node must not reach the stream.
       const link = this.#deps.leafLinkOf(message);
       return link?.account?.name === account && (link.remoteCluster === cluster || link.isIsolated);
     };
