@@ -93,6 +93,12 @@ rerouted.length = 9;
 store<u8>(queueBytes(rerouted), 36);
 store<u64>(queueBytes(rerouted), 0x444554554f524552, 1);
 
+/** `$NOLEAF` and a space. As the first queue group of a rerouted message, it says that an isolated leaf node may get the message. */
+export const NO_LEAF: u64 = 0x204641454c4f4e24;
+const noLeaf: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 8));
+noLeaf.length = 7;
+store<u64>(queueBytes(noLeaf), NO_LEAF);
+
 /**
  * The origin `$HUB`. It marks a request that this server mapped for its leaf cluster. The request may reach the next server
  * before the interest in its reply does, which travels over that server's own link to the hub.
@@ -560,13 +566,17 @@ function sendTo(slot: Slot, first: u32): bool {
     }
   }
   const namesHolds = held.count != 0 && getsKeys(slot);
-  if (queues < 2 && !namesHolds && writtenWhole(slot, origin, queue)) {
+  const namesNoLeaf = origin == rerouted && slot.kind == KIND_ROUTE && queues > 0 && !isOfLeaf();
+  if (queues < 2 && !namesHolds && !namesNoLeaf && writtenWhole(slot, origin, queue)) {
     return true;
   }
   if (!beginFrame(slot, origin)) {
     return false;
   }
   putReply(slot, queues > 0 || namesHolds);
+  if (namesNoLeaf) {
+    putQueue(slot, noLeaf);
+  }
   if (namesHolds) {
     putHoldNames(slot);
   }

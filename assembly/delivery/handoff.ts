@@ -10,6 +10,7 @@ import { message } from "./message";
 export class Row {
   receiver: u32;
   subscription: u32;
+  /** The publishing slot. The highest bit is set if the message comes from a leaf node of another server. */
   origin: u32;
   account: u32;
   subject: u32;
@@ -34,6 +35,12 @@ if (offsetof<Row>() != ROW_BYTES) {
 
 let rows: u32 = 0;
 let round: u64 = 1;
+let farLeafBit: u32 = 0;
+
+/** Sets whether the following rows are for a message from a leaf node of another server, with 0 or 1. */
+export function setRowsOfFarLeaf(isOfFarLeaf: u32): void {
+  farLeafBit = isOfFarLeaf << 31;
+}
 
 /** Returns a number that changes whenever the rows are cleared. It is never 0. */
 export function rowRound(): u64 {
@@ -62,7 +69,7 @@ export function addRow(subscription: Subscription): bool {
   const origin = message.origin;
   row.receiver = subscription.sid;
   row.subscription = <u32>changetype<usize>(subscription);
-  row.origin = origin == null ? 0 : origin.index;
+  row.origin = origin == null ? 0 : origin.index | farLeafBit;
   row.account = message.account.index;
   row.subject = <u32>message.subject;
   row.subjectLength = <u32>message.subjectLength;

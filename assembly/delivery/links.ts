@@ -26,6 +26,7 @@ import {
   endSource,
   isOfMesh,
   mappedRequest,
+  NO_LEAF,
   rerouted,
   returnedResponse,
   sendsKeys,
@@ -46,6 +47,7 @@ import {
   unwrapReply,
 } from "./gateway-replies";
 import { hasGateways, isWrapped } from "./gateway-wrap";
+import { setRowsOfFarLeaf } from "./handoff";
 import { held, isHoldName, readHoldName } from "./holds";
 import { KIND_CLIENT, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { noteAsked } from "./link-answers";
@@ -301,11 +303,14 @@ export function deliverFromLink(
     source.isOfFarLeaf != 0 && isName(returnedResponse, cluster, clusterLength) ? 1 : 0;
   if (source.isOfFarLeaf != 0 && isName(rerouted, cluster, clusterLength)) {
     source.reroutedTo = changetype<Match>(match);
+    source.isOfFarLeaf = queuesLength > 8 && load<u64>(queues) == NO_LEAF ? 0 : 1;
   }
+  setRowsOfFarLeaf(source.isOfFarLeaf);
   const receivers = isMappedFromHub
     ? deliverMappedFromHub(slot, match)
     : deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
   source.isOfFarLeaf = 0;
+  setRowsOfFarLeaf(0);
   source.isReturned = 0;
   source.skipsHub = 0;
   source.reroutedTo = null;

@@ -146,6 +146,8 @@ export interface HandoffRows {
   subscription(row: number): SubscriptionRef;
   /** The publishing slot, or 0 for a message from inside the server. */
   origin(row: number): SlotIndex;
+  /** Whether the message came over a route from a leaf node of another server. */
+  isOfFarLeaf(row: number): boolean;
   account(row: number): AccountIndex;
   subjectStart(row: number): number;
   subjectLength(row: number): number;

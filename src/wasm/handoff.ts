@@ -58,7 +58,11 @@ export class WasmRows implements HandoffRows {
   }
 
   origin(row: number): SlotIndex {
-    return this.#word(row, 2) as SlotIndex;
+    return (this.#word(row, 2) & 0x7fffffff) as SlotIndex;
+  }
+
+  isOfFarLeaf(row: number): boolean {
+    return this.#word(row, 2) >>> 31 === 1;
   }
 
   account(row: number): AccountIndex {

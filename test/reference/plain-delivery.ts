@@ -10,6 +10,7 @@ import {
   respondsByGateway,
   returnsToHub,
   type Source,
+  withSource,
 } from "./plain-links.ts";
 import { packetFor } from "./plain-mqtt.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
@@ -47,8 +48,9 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   if (from.isLogged === true && matched.length > 0) {
     state.trafficLog.arrived(message, state.now);
   }
+  const sourced = withSource(message, from);
   const delivered = isAcross
-    ? new LinkDelivery(state, message, from, (one) => offer(state, message, one, full)).deliver(
+    ? new LinkDelivery(state, sourced, from, (one) => offer(state, sourced, one, full)).deliver(
         matched,
         full,
       )

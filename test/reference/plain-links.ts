@@ -79,6 +79,7 @@ export const fromHere: Source = { kind: 0, cluster: "", queues: null };
 
 /** The origin of a routed message that is passed on once, for its queue groups only. */
 const rerouted = "$REROUTED";
+const noLeaf = "$NOLEAF";
 
 /** The origin of a request that another server of this leaf cluster has mapped. */
 const mappedRequest = "$HUB";
@@ -91,6 +92,13 @@ function isOfMesh(link: LinkOptions | null): boolean {
 }
 
 type Offer = (subscription: PlainSubscription) => boolean;
+
+/** Notes whether the message comes from a leaf node of another server. */
+export function withSource(message: Message, { kind, cluster, queues }: Source): Message {
+  const isOfCluster =
+    ["", mappedRequest].includes(cluster) || (cluster === rerouted && queues?.[0] === noLeaf);
+  return { ...message, isOfFarLeaf: kind === route && !isOfCluster };
+}
 
 export class LinkDelivery {
   readonly #state: PlainState;
@@ -237,7 +245,7 @@ export class LinkDelivery {
   get #isOfLeaf(): boolean {
     const { origin } = this.#message;
     return (
-      (this.#from.kind === route && !["", mappedRequest].includes(this.#from.cluster)) ||
+      this.#message.isOfFarLeaf === true ||
       (origin !== noSlot && this.#state.slot(origin).link?.kind === leaf)
     );
   }
@@ -369,6 +377,10 @@ export class LinkDelivery {
       if (headers !== null && !this.#state.refusesFrames(slot)) {
         const queues = [first, ...others].map(({ queue }) => queue).filter((queue) => queue !== "");
         const names = [...this.#held.namesFor(slot.link), ...queues];
+        const isRerouting = slot.link?.kind === route && this.#originFor(slot.link) === rerouted;
+        if (isRerouting && queues.length > 0 && !this.#isOfLeaf) {
+          names.unshift(noLeaf);
+        }
         this.#state.write(slot, this.#frame(slot, this.#messageFor(first), names, headers));
         this.#count(slot, first);
         sent += 1;

@@ -15,6 +15,7 @@ export interface PlainRow {
   readonly receiver: number;
   readonly subscription: SubscriptionRef;
   readonly origin: SlotIndex;
+  readonly isOfFarLeaf?: boolean;
   readonly account: AccountIndex;
   readonly subject: string;
   readonly reply: string;
@@ -79,6 +80,10 @@ export class PlainRows implements HandoffRows {
 
   subscription(row: number): SubscriptionRef {
     return this.row(row).subscription;
+  }
+
+  isOfFarLeaf(row: number): boolean {
+    return this.row(row).isOfFarLeaf === true;
   }
 
   origin(row: number): SlotIndex {

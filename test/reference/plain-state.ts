@@ -63,6 +63,7 @@ export class PlainAccount {
 export interface Message {
   readonly account: AccountIndex;
   readonly origin: SlotIndex;
+  readonly isOfFarLeaf?: boolean;
   readonly subject: string;
   readonly reply: string;
   readonly headers: string;

@@ -267,7 +267,7 @@ describeFabrics("links", ({ create }) => {
     expect([client.received(), other.received()]).toEqual(["MSG a 1 1\r\nx\r\n", ""]);
     client.close();
     arrive(from, "a", "x", { queues: ["q"] });
-    expect(other.received()).toBe("LMSG $REROUTED A a | q 0 1\r\nx\r\n");
+    expect(other.received()).toBe("LMSG $REROUTED A a | $NOLEAF q 0 1\r\nx\r\n");
     arrive(from, "a", "x", { queues: ["q"], cluster: "$REROUTED" });
     expect(other.received()).toBe("");
   });
@@ -314,7 +314,7 @@ describeFabrics("links", ({ create }) => {
     want(nats, "a", "q");
     arrive(from, "a", "1", { queues: ["q"] });
     arrive(from, "a", "2", { queues: ["q"], cluster: "$REROUTED" });
-    expect(other.received()).toBe("LMSG $REROUTED A a | q 0 1\r\n1\r\n");
+    expect(other.received()).toBe("LMSG $REROUTED A a | $NOLEAF q 0 1\r\n1\r\n");
     other.close();
     arrive(from, "a", "3", { queues: ["q"] });
     expect(leaving.received()).toBe("MSG a 1 1\r\n2\r\nMSG a 1 1\r\n3\r\n");
@@ -450,6 +450,27 @@ describeFabrics("links", ({ create }) => {
       expect(here.publish("a", "")).toBe(1);
     },
   );
+
+  test("a rerouted message reaches an isolated leaf node unless it came from a leaf node", () => {
+    const [from, other] = [link(route), link(route)];
+    want(other, "a", "q");
+    arrive(from, "a", "", { queues: ["q"], cluster: "unknown" });
+    expect(other.received()).toBe("LMSG $REROUTED A a | q 0 0\r\n\r\n");
+    want(joined(leaf, { cluster: "own", isIsolated: true }), "a", "q");
+    expect(arrive(from, "a", "", { queues: ["q"], cluster: "$REROUTED" })).toBe(0);
+    expect(arrive(from, "a", "", { queues: ["$NOLEAF", "q"], cluster: "$REROUTED" })).toBe(1);
+  });
+
+  test("a row tells whether its message came from a leaf node of another server", () => {
+    here.fabric.subscribeInternal(here.account, "a", "", 5);
+    const from = link(route);
+    for (const cluster of ["far", ""]) {
+      arrive(from, "a", "x", { cluster });
+      const { rows } = here.fabric;
+      expect([rows.origin(0), rows.isOfFarLeaf(0)]).toEqual([from.slot, cluster !== ""]);
+      here.routeRows();
+    }
+  });
 
   test("a leaf node's request with Nats-Request-Info is passed to its session, except in the system account", () => {
     const line = (reply: string, before: string): string => {
