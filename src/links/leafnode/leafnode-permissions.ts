@@ -50,7 +50,11 @@ export function parseSubjectLists(advertised: JsonObject | null): SubjectLists {
   }
   const fields = new Fields(advertised);
   const allow = fields.strings("allow");
-  return { allow: allow.length === 0 ? null : allow, deny: fields.strings("deny") };
+  // An empty list allows nothing, as for a user that has only `allow_responses`. nats-server omits it.
+  return {
+    allow: fields.has("allow") ? allow : null,
+    deny: fields.strings("deny"),
+  };
 }
 
 export function parseResponses(advertised: JsonObject | null): LeafnodePermissions["responses"] {
