@@ -11,6 +11,9 @@ import type { LinkOptions, SlotIndex } from "../wasm/fabric.ts";
 
 /** A link that moves keeps at most this much. Beyond it, the move ends, and messages are lost until the next link is connected. */
 const maxBacklogBytes = 64 * 1024 * 1024;
+/** One step sends this much. A frame counts as at least `minFrameBytes`. */
+const stepBytes = 2 * 1024 * 1024;
+const minFrameBytes = 512;
 const lineFeed = 0x0a;
 
 export interface MovingLink {
@@ -20,6 +23,7 @@ export interface MovingLink {
   divertAll(to: SlotIndex | null): void;
   /** The connection for a frame with this first argument, which is byte text. Null if the frame must not be sent. */
   carrierOf(accountOrSubject: string): Connection | null;
+  log(level: "warn", text: string): void;
 }
 
 export class LinkBacklog {
@@ -52,19 +56,31 @@ export class LinkBacklog {
     next.divertAll(this.#slot);
   }
 
-  /** Sends the messages on the latest link, if that is open. */
+  /** Sends the oldest messages on the latest link. Returns whether more remain. */
+  sendSome(): boolean {
+    this.#send(stepBytes);
+    return this.#bytes > 0;
+  }
+
+  /** Sends the remaining messages on the latest link, or drops them if that is closed. */
   end(): void {
-    const { fabric } = this.#broker;
     const link = this.#latest;
     this.#collecting[Symbol.dispose]();
     this.#collect();
     if (!link.connection.isClosed) {
       link.divertAll(null);
-      for (const chunk of this.#chunks) {
-        this.#send(chunk, link);
-      }
+      this.#send(Number.POSITIVE_INFINITY);
+    } else if (this.#bytes > 0) {
+      const cause =
+        this.#bytes > maxBacklogBytes
+          ? "the buffer is full"
+          : "no other server was reached in time";
+      link.log(
+        "warn",
+        `Dropped ${this.#bytes} bytes of messages that waited for a new link: ${cause}`,
+      );
     }
-    fabric.closeSlot(this.#slot);
+    this.#broker.fabric.closeSlot(this.#slot);
   }
 
   #collect(): void {
@@ -76,16 +92,23 @@ export class LinkBacklog {
     }
   }
 
-  #send(chunk: Uint8Array, link: MovingLink): void {
-    for (let at = 0; at < chunk.length; ) {
-      const payload = chunk.indexOf(lineFeed, at) + 1;
-      if (payload === 0) {
+  #send(maxBytes: number): void {
+    for (let left = maxBytes; left > 0; ) {
+      const [chunk] = this.#chunks;
+      if (chunk === undefined) {
         return;
       }
-      const words = byteTextAt(chunk, at, payload - at).split(" ");
+      const payload = chunk.indexOf(lineFeed) + 1;
+      const words = byteTextAt(chunk, 0, payload).split(" ");
       const end = payload + Number(words.at(-1)) + "\r\n".length;
-      link.carrierOf(words[1] ?? "")?.write(chunk.subarray(at, end));
-      at = end;
+      this.#latest.carrierOf(words[1] ?? "")?.write(chunk.subarray(0, end));
+      left -= Math.max(minFrameBytes, end);
+      this.#bytes -= end;
+      if (end < chunk.length) {
+        this.#chunks[0] = chunk.subarray(end);
+      } else {
+        this.#chunks.shift();
+      }
     }
   }
 }

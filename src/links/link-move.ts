@@ -48,7 +48,17 @@ export class LinkMove implements Disposable {
     };
     if (this.isActive) {
       this.#backlog?.onJoined(link);
-      link.exchangeInterest(() => isLeaving || this[Symbol.dispose]());
+      const finish = (): void => {
+        if (isLeaving || link.connection.isClosed) {
+          return;
+        }
+        if (this.#backlog?.sendSome() === true) {
+          this.#timers.endOfTurn(finish);
+        } else {
+          this[Symbol.dispose]();
+        }
+      };
+      link.exchangeInterest(finish);
     }
   }
 

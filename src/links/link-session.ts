@@ -388,6 +388,8 @@ export abstract class LinkSession implements Link {
       this.onMoveStep("arrived");
     };
     this.#onSynced = onSynced;
+    // The waits that follow the end of the old link depend on the distance.
+    this.#sendPing(this.#measure);
     deps.broker.interests.whenAdvertised(connection.slot, () =>
       this.isMovable ? connection.write(syncLine) : this.flush(onSynced),
     );
@@ -611,7 +613,7 @@ export abstract class LinkSession implements Link {
 
   abstract onClosed(reason: ClosedReason): void;
 
-  protected log(level: "error" | "warn" | "notice" | "debug", text: string): void {
+  log(level: "error" | "warn" | "notice" | "debug", text: string): void {
     this.deps.log[level](`${this.connection.label} - ${text}`);
   }
 }

@@ -21,6 +21,8 @@ const maxResponseWaitMillis = 1000;
 const maxFlushMillis = 300;
 /** A stopping server waits this long for the last messages of a link that moves, and for their release if they are held. */
 const maxLastInputMillis = 1000;
+/** The time that the streams of a leaf node get to acknowledge their last messages, if the next link may not carry the responses. */
+const lastResponsesMillis = 150;
 /** A leaf node is assumed to be linked to another server after this time and so many round trips. */
 const minRelinkMillis = 200;
 const relinkRoundTrips = 7;
@@ -96,6 +98,9 @@ export class ShutdownDrain implements Disposable {
       isRead = true;
     });
     await this.#until(() => isRead && holding.mayClose(link), maxLastInputMillis);
+    if (link instanceof LeafnodeSession && link.movesStreams && link.needsLinkOfRequest) {
+      await this.#until(() => false, lastResponsesMillis);
+    }
     await this.#flush(this.#routes);
   }
 

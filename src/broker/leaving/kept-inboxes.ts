@@ -122,7 +122,6 @@ export class KeptInboxes implements AccountListener, Disposable {
       const isOfApi =
         owner.session.kind === "leafnode" &&
         owner.session.movesStreams === true &&
-        owner.session.leafCluster !== "" &&
         domainApi.test(subject);
       const isKept =
         (queue === ""
@@ -199,7 +198,10 @@ export class KeptInboxes implements AccountListener, Disposable {
   }
 
   #catch(inbox: Inbox, message: PassingMessage): void {
-    if (inbox.queue === "" && this.#hasReachedOwner(inbox, message.origin)) {
+    if (
+      this.#isIsolatedFrom(inbox, message) ||
+      (inbox.queue === "" && this.#hasReachedOwner(inbox, message.origin))
+    ) {
       return;
     }
     const copy = copyOf(message);
@@ -209,6 +211,15 @@ export class KeptInboxes implements AccountListener, Disposable {
       this.#keptBytes += sizeOf(copy);
       inbox.messages.push(copy);
     }
+  }
+
+  /** The kept copy no longer shows that it came from another leaf node. */
+  #isIsolatedFrom({ owner: { session } }: Inbox, { rows, row, origin }: PassingMessage): boolean {
+    if (session.kind !== "leafnode" || session.leafCluster !== "") {
+      return false;
+    }
+    const sender = this.#broker.connections.at(origin)?.session;
+    return rows.isOfFarLeaf(row) || (sender?.kind === "leafnode" && sender.isMidgeHub !== true);
   }
 
   /**
@@ -229,7 +240,7 @@ export class KeptInboxes implements AccountListener, Disposable {
       isReleased ||
       (session?.kind === "leafnode" &&
         owner.kind === "leafnode" &&
-        ["", session.leafCluster].includes(owner.leafCluster)) ||
+        session.leafCluster === owner.leafCluster) ||
       this.#subscribersOf(inbox).some((slot) => slot !== origin)
     );
   }

@@ -15,6 +15,11 @@ import { sendNoResponders } from "./refusals.ts";
 /** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
 const maxBatchPauseMillis = 500;
 
+/** On a thin line, responses queue up. Gets are repeated only once none of them has been answered for this long. */
+const quietMillis = 150;
+/** How often the repetition of direct gets is postponed because responses are still arriving. */
+const maxQuietWaits = 6;
+
 /** Stands for all routes and gateways in `LoggedMessage.link`. */
 const anyMeshLink = 0;
 
@@ -47,12 +52,12 @@ export class LostGets implements Disposable {
 
   /** The link has closed, and carried gets from this position of the log on. */
   linkLost(account: string, link: number, from: number): void {
-    const { clientOf, timers } = this.#deps;
+    const { clientOf, timers, maxRoundTripMillis } = this.#deps;
     const until = clientOf(account)?.logPosition ?? from;
     const losses: Losses = this.#losses.get(account) ?? new Map();
     losses.set(link, { from: losses.get(link)?.from ?? from, until });
     this.#losses.set(account, losses);
-    this.#timer ??= timers.after(graceMillis, () => {
+    this.#timer ??= timers.after(graceMillis + maxRoundTripMillis(), () => {
       const all = this.#losses;
       this.#losses = new Map();
       this.#timer = null;
@@ -62,7 +67,7 @@ export class LostGets implements Disposable {
     });
   }
 
-  *#makeUp(account: string, client: InternalClient, losses: Losses): Gradual<void> {
+  *#makeUp(account: string, client: InternalClient, losses: Losses, waits = 0): Gradual<void> {
     const { clock } = this.#deps;
     const from = losses
       .values()
@@ -75,11 +80,23 @@ export class LostGets implements Disposable {
       );
     };
     const logged: LoggedMessage[] = [];
+    const awaited = new Set<string>();
+    let answeredMillis = Number.NEGATIVE_INFINITY;
     yield* forEachInBatches(client.readLog(from), stepEntries, (entry) => {
-      if (entry.isResponse ? logged.length > 0 : isLost(entry)) {
+      if (entry.isResponse && logged.length > 0) {
         logged.push(entry);
+        answeredMillis = awaited.delete(entry.subject) ? entry.millis : answeredMillis;
+      } else if (!entry.isResponse && isLost(entry)) {
+        logged.push(entry);
+        awaited.add(entry.reply);
       }
     });
+    if (waits < maxQuietWaits && clock.monotonicMillis() - answeredMillis < quietMillis) {
+      this.#after(quietMillis, () =>
+        this.#work.run(account, (current) => this.#makeUp(account, current, losses, waits + 1)),
+      );
+      return;
+    }
     yield* forEachInBatches(yield* unansweredRequests(logged), stepEntries, (get) => {
       const { subject, reply, body, millis } = get;
       const isRepeated = millis >= sinceMillis && this.#kindOf(get) === "single";
@@ -95,17 +112,23 @@ export class LostGets implements Disposable {
 
   /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
   #watch(account: string, replies: ReadonlySet<string>): void {
-    const { clientOf, timers, maxRoundTripMillis } = this.#deps;
+    const { clientOf, maxRoundTripMillis } = this.#deps;
     const client = clientOf(account);
     if (client === null || replies.size === 0) {
       return;
     }
     const from = client.logPosition;
-    const timer = timers.after(maxBatchPauseMillis + maxRoundTripMillis(), () => {
-      this.#watches.delete(timer);
+    this.#after(maxBatchPauseMillis + maxRoundTripMillis(), () => {
       if (clientOf(account) === client) {
         this.#watch(account, endStalled(client, replies, from));
       }
+    });
+  }
+
+  #after(millis: number, action: () => void): void {
+    const timer = this.#deps.timers.after(millis, () => {
+      this.#watches.delete(timer);
+      action();
     });
     this.#watches.add(timer);
   }

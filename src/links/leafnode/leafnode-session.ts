@@ -185,9 +185,14 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.isSpoke || !this.own.isClustered;
   }
 
-  /** The next server would take a response to a request of this link for a permissions violation. */
+  /** Whether the leaf node needs `allow_responses` to reach an inbox. That permits a response only on the link of its request. */
+  get needsLinkOfRequest(): boolean {
+    const { responses, incoming, outgoing } = this.#inForce;
+    return responses !== null && !allowsAll(this.isSpoke ? outgoing : incoming, "_INBOX.>");
+  }
+
   override get keepsMessagesInMove(): boolean {
-    return this.isSpoke && this.#inForce.responses === null;
+    return this.isSpoke && !this.needsLinkOfRequest;
   }
 
   protected override onMoveStep(step: MoveStep): void {

@@ -145,3 +145,49 @@ describe.each(Object.entries(configs))("behind a %s", (_kind, [ofHub, ...chain])
     expect(received).toEqual(["words"]);
   });
 });
+
+describe("a leaf node with a stream", () => {
+  const count = 10_000;
+
+  /** The link has begun to move, and a paused consumer is about to send all its messages to a client of the hub. */
+  async function moving(received: number[]): Promise<ConfiguredServers> {
+    const servers = new ConfiguredServers();
+    servers.delay(near + 1, 100);
+    servers.delay(3, 1);
+    for (const index of [0, 1, 2]) {
+      servers.start(index, `${member}\n${listener}`);
+    }
+    servers.start(near, `${accounts}, jetstream { store_dir: "/data" }, ${leafOf(0)}`);
+    const client = servers.client(near);
+    servers.client(2).subscribe("out", ({ body }) => received.push(Number(body)));
+    await servers.run(3000);
+    await servers.finish(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+    for (let number = 0; number < count; number++) {
+      client.publish("S", `${number}`);
+    }
+    await servers.run(2000);
+    const resumesAt = new Date(servers.host(near).clock.wallMillis() + 1200);
+    const config = { deliver_subject: "out", ack_policy: "none", pause_until: resumesAt };
+    client.publish(
+      "$JS.API.CONSUMER.CREATE.S.c",
+      JSON.stringify({ stream_name: "S", config }),
+      "reply",
+    );
+    void servers.at(0).stop();
+    return servers;
+  }
+
+  test("sends a backlog of several steps in order", async () => {
+    const received: number[] = [];
+    await (await moving(received)).run(6000);
+    expect(received).toEqual(Array.from({ length: count }, (_, number) => number));
+  });
+
+  test("logs a backlog that it cannot send", async () => {
+    const servers = await moving([]);
+    servers.simulation.network.cut(ip(near), ip(1));
+    servers.simulation.network.cut(ip(near), ip(2));
+    await servers.run(6000);
+    expect(servers.complaints(near).join()).toMatch(/Dropped \d{6} bytes .* no other server/);
+  });
+});

@@ -3,15 +3,20 @@
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
+import type { LineConditions } from "../host/simulated-line.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const [hub, outer, edge] = [[0, 1, 2], [3, 4, 5], 6] as const;
 const accounts = `no_auth_user: a, system_account: SYS
-  accounts { SYS {}, A { jetstream: enabled, users: [{ user: a, password: a }] } }`;
-const urls = (servers: readonly number[], port: number): string =>
-  `[${servers.map((at) => `"nats://a:a@${ip(at)}:${port}"`)}]`;
-const remotes = (servers: readonly number[]): string =>
-  `remotes: [{ account: A, urls: ${urls(servers, 7422)}, no_randomize: true }]`;
+  accounts { SYS {}, A { jetstream: enabled, users: [
+    { user: a, password: a }
+    { user: inboxes, password: a, permissions { publish: "_INBOX.>", allow_responses: true } }
+    { user: responses, password: a, permissions { allow_responses { max: -1 } } }
+  ] } }`;
+const urls = (servers: readonly number[], port: number, user = "a"): string =>
+  `[${servers.map((at) => `"nats://${user}:a@${ip(at)}:${port}"`)}]`;
+const remotes = (servers: readonly number[], user = "a", isIsolated = false): string =>
+  `remotes: [{ account: A, urls: ${urls(servers, 7422, user)}, no_randomize: true, request_isolation: ${isIsolated} }]`;
 const cluster = (name: string, servers: readonly number[]): string =>
   `${accounts}\ncluster { name: ${name}, port: 6222, routes: ${urls(servers, 6222)} }`;
 const jetStream = 'jetstream { store_dir: "/data", domain: d }';
@@ -24,6 +29,9 @@ interface Layout {
   readonly ofOuter: string | null;
   /** One application uses these servers in turn, and the other a leaf node of theirs. */
   readonly entry: readonly number[];
+  /** Of the one leaf node. If it is isolated, both applications use the hub. */
+  readonly user?: string;
+  readonly isIsolated?: boolean;
 }
 
 const layouts = {
@@ -35,6 +43,19 @@ const layouts = {
   "in the hub": { ofHub: `${jetStream}, ${listener}`, ofOuter: toHub, entry: outer },
   "in a leaf cluster": { ofHub: listener, ofOuter: `${jetStream}, ${toHub}`, entry: hub },
   "on a leaf node": { ofHub: listener, ofOuter: null, entry: hub },
+  "on an isolated leaf node": { ofHub: listener, ofOuter: null, entry: hub, isIsolated: true },
+  "on a leaf node that may send to inboxes": {
+    ofHub: listener,
+    ofOuter: null,
+    entry: hub,
+    user: "inboxes",
+  },
+  "on a leaf node that may only respond": {
+    ofHub: listener,
+    ofOuter: null,
+    entry: hub,
+    user: "responses",
+  },
 } satisfies Record<string, Layout>;
 
 /** Publishes with a reply subject, and reads the stream with its own consumer. */
@@ -97,7 +118,18 @@ function faultsOf(numbers: readonly number[], last: number): readonly string[] {
   ).filter((one) => !one.endsWith(":1"));
 }
 
-async function start(seed: number, { ofHub, ofOuter, entry }: Layout): Promise<ConfiguredServers> {
+/** The line between the hub and the outer side. The applications use about half of the thin one. */
+const lines = {
+  short: null,
+  long: { roundTripMillis: 300 },
+  thin: { roundTripMillis: 150, bitsPerSecond: 1_000_000 },
+} satisfies Record<string, LineConditions | null>;
+
+async function start(
+  seed: number,
+  { ofHub, ofOuter, entry, user = "a", isIsolated = false }: Layout,
+  line: LineConditions | null,
+): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers(seed);
   for (let from = 0; from <= edge; from++) {
     for (let to = 0; to <= edge; to++) {
@@ -109,6 +141,9 @@ async function start(seed: number, { ofHub, ofOuter, entry }: Layout): Promise<C
       });
     }
   }
+  if (line !== null) {
+    servers.simulation.network.connectSites(hub.map(ip), outer.map(ip), line);
+  }
   for (const at of hub) {
     servers.start(at, `${cluster("h", hub)}\n${ofHub}`);
   }
@@ -116,23 +151,28 @@ async function start(seed: number, { ofHub, ofOuter, entry }: Layout): Promise<C
     servers.start(
       at,
       ofOuter === null
-        ? `${accounts}, ${jetStream}, ${toHub}`
+        ? `${accounts}, ${jetStream}, leafnodes { ${remotes(hub, user, isIsolated)} }`
         : `${cluster("o", outer)}\n${ofOuter}`,
     );
   }
   servers.start(edge, `${accounts}\nleafnodes { ${remotes(entry)} }`);
-  await servers.run(4000);
+  await servers.run(6000);
   return servers;
 }
 
 async function restartAll(
   servers: ConfiguredServers,
   restarted: readonly number[],
-  { entry, ofOuter }: Layout,
+  { entry, ofOuter, isIsolated }: Layout,
+  intervalMillis: number,
 ): Promise<readonly Application[]> {
   let dials = 0;
-  const clients = [servers.client(() => entry[dials++ % 3] ?? 0), servers.client(edge)];
+  const clients = [
+    servers.client(() => entry[dials++ % 3] ?? 0),
+    servers.client(isIsolated ? () => entry[dials++ % 3] ?? 0 : edge),
+  ];
   const applications = clients.map((client) => new Application(client));
+  const stranger = servers.client(edge);
   const operator = servers.client(entry === hub ? outer[0] : hub[0]);
   await servers.run(50);
   const api = (subject: string, body: object): Promise<unknown> =>
@@ -146,13 +186,18 @@ async function restartAll(
   for (const { name } of clients) {
     await api(`CONSUMER.CREATE.S.${name}`, {
       stream_name: "S",
-      config: { durable_name: name, ack_policy: "explicit", ack_wait: 1.5e9 },
+      config: { durable_name: name, ack_policy: "explicit", ack_wait: 6e9 },
     });
   }
   await servers.run(1000);
-  using _load = servers.simulation.time.every(10, () => {
+  using _load = servers.simulation.time.every(intervalMillis, () => {
     for (const application of applications) {
       application.step();
+    }
+    if (isIsolated) {
+      // None of these may reach the stream.
+      stranger.publish("jobs", "foreign");
+      stranger.publish("$JS.d.API.STREAM.DELETE.S", "", "foreign");
     }
   });
   for (const at of restarted) {
@@ -160,12 +205,12 @@ async function restartAll(
     await servers.finish(servers.at(at).stop());
     servers.kill(at);
     servers.start(at);
-    await servers.run(1500);
+    await servers.run(120 * intervalMillis + 300);
   }
   return applications;
 }
 
-test.each([
+const restarts = [
   ["outer cluster", "across a gateway", outer],
   ["hub", "across a gateway", hub],
   ["outer cluster", "in the hub", outer],
@@ -173,23 +218,37 @@ test.each([
   ["outer cluster", "in a leaf cluster", outer],
   ["hub", "in a leaf cluster", hub],
   ["hub", "on a leaf node", hub],
-] as const)(
-  "a restart of the %s loses and repeats no response or delivery of a stream %s",
-  async (_side, place, restarted) => {
-    for (const seed of seeds(2)) {
-      const servers = await start(seed, layouts[place]);
-      const applications = await restartAll(servers, restarted, layouts[place]);
+  ["hub", "on an isolated leaf node", hub],
+  ["hub", "on a leaf node that may send to inboxes", hub],
+  ["hub", "on a leaf node that may only respond", hub],
+] as const;
+
+test.each(
+  Object.entries(lines).flatMap(([name, line]) =>
+    restarts.map(([side, place, restarted]) => [side, place, name, { restarted, line }] as const),
+  ),
+)(
+  "a restart of the %s loses and repeats no response or delivery of a stream %s, on a %s line",
+  async (_side, place, _name, { restarted, line }) => {
+    for (const seed of seeds(1)) {
+      const servers = await start(seed, layouts[place], line);
+      const applications = await restartAll(
+        servers,
+        restarted,
+        layouts[place],
+        line === null ? 10 : 25,
+      );
       const stored = applications.reduce((sum, { published }) => sum + published, 0);
       for (const application of applications) {
         application.pull(stored);
       }
-      await servers.run(1000);
+      await servers.run(9000);
       const found = applications.map(({ errors, acks, responses, jobs, published }) =>
         [
           errors,
           faultsOf(acks, published),
           faultsOf(responses, published),
-          faultsOf(jobs, stored),
+          [...faultsOf(jobs, stored), ...jobs.filter((job) => job > stored)],
         ].map(String),
       );
       expect(found, `seed ${seed}`).toEqual([

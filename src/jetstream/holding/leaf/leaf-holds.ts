@@ -19,6 +19,8 @@ import { TimedHolds } from "./timed-holds.ts";
 
 /** Followed by a server id. Servers of older releases do not subscribe. */
 const prefix = "$MIDGE.LEAFHOLD.";
+/** Takes the place of `prefix` in an order for an isolated leaf node. Releases up to 1.2.1 do not subscribe. */
+const isolatedPrefix = "$MIDGE.LEAFHOLD_ISOLATED.";
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
 /** The round of a hold that no leader has asked for. */
@@ -62,6 +64,8 @@ const codec = record<{ readonly from: Sender; readonly message: Message }>({
 
 interface Held {
   readonly order: Order;
+  /** The stream must not get the messages of other leaf nodes. */
+  readonly isIsolated: boolean;
   /** On the server that has the link: the servers that have yet to confirm. */
   confirmation: { readonly awaited: Set<string>; readonly send: () => void } | null;
   /** On the server whose link has closed, until all servers have confirmed. */
@@ -75,7 +79,7 @@ export class LeafHolds implements Disposable {
   readonly #leaders: LeafLeaders = new LeafLeaders();
   readonly #unconfirmed: WeakMap<object, Set<Held>> = new WeakMap();
   #systemClient: InternalClient | null = null;
-  #subscription: Disposable | null = null;
+  #subscriptions: readonly Disposable[] = [];
 
   /** `servers` has the ids of the other servers. `total` is shared by all holds of this server. */
   constructor(deps: HoldingDeps, servers: ReadonlySet<string>, total: { bytes: number }) {
@@ -86,21 +90,27 @@ export class LeafHolds implements Disposable {
 
   listen(systemClient: InternalClient): void {
     this.#systemClient = systemClient;
-    this.#subscription = systemClient.subscribe(prefix + this.#deps.self().id, {
-      deliver: ({ body }) => {
-        const received = decode(codec, body);
-        if (received !== null) {
-          this.#receive(received.from, received.message);
-        }
-      },
-    });
+    this.#subscriptions = [prefix, isolatedPrefix].map((start) =>
+      systemClient.subscribe(start + this.#deps.self().id, {
+        deliver: ({ body }) => {
+          const received = decode(codec, body);
+          if (received !== null) {
+            this.#receive(received.from, received.message, start === isolatedPrefix);
+          }
+        },
+      }),
+    );
   }
 
   /** Whether all servers of this cluster or supercluster know the notices of leaf node links. */
   get isSupported(): boolean {
-    const isListening = (id: string): boolean =>
-      this.#systemClient?.hasListener(prefix + id) === true;
-    return this.#deps.isSupported() && this.#servers.values().every(isListening);
+    return this.#deps.isSupported() && this.#areAllListening(prefix);
+  }
+
+  #areAllListening(start: string): boolean {
+    return this.#servers
+      .values()
+      .every((id) => this.#systemClient?.hasListener(start + id) === true);
   }
 
   // --- notices of a leaf node
@@ -108,8 +118,9 @@ export class LeafHolds implements Disposable {
   onLeaving(link: NoticeLink, stream: HeldStream, round: number): void {
     const respond = (isHeld: boolean): unknown =>
       link.sendNotice(encode(linkNoticeCodec, { kind: "holding", round, isHeld }));
-    // The held copies would include the messages of other leaf nodes, which an isolated one must not get.
-    const held = link.isMoving && link.isIsolated ? null : this.#holdFor(link, stream, round);
+    // Older servers would also hold the messages of other leaf nodes, which an isolated one must not get.
+    const isRefused = link.isMoving && link.isIsolated && !this.#areAllListening(isolatedPrefix);
+    const held = isRefused ? null : this.#holdFor(link, stream, round);
     if (held === null) {
       respond(false);
       return;
@@ -167,7 +178,9 @@ export class LeafHolds implements Disposable {
     const takesPulls = isAllowed && link.maySendAll(pullPatternOf(stream));
     const order: Order = { kind: "hold", account, cluster, stream, takesPulls, round };
     const fits = this.#holds.subjects + stream.subjects.length < maxLeafSubjects;
-    return isAllowed && fits ? this.#hold(idAtLink(link, idOf(stream)), order) : null;
+    return isAllowed && fits
+      ? this.#hold(idAtLink(link, idOf(stream)), order, link.isIsolated)
+      : null;
   }
 
   /** Has the other servers hold too. */
@@ -176,27 +189,28 @@ export class LeafHolds implements Disposable {
     const { account, cluster, stream, round } = held.order;
     const awaited = new Set([self().id, ...this.#servers].filter((server) => !isSilent(server)));
     held.confirmation = { awaited, send: onConfirmed };
-    this.#send(this.#servers, held.order);
+    const isIsolated = held.isIsolated && this.#areAllListening(isolatedPrefix);
+    this.#send(this.#servers, held.order, isIsolated ? isolatedPrefix : prefix);
     this.#confirm(self(), idAtHub(account, cluster, idOf(stream)), round);
   }
 
   // --- between the servers of the hub
 
-  #send(servers: Iterable<string>, message: Message): void {
+  #send(servers: Iterable<string>, message: Message, start: string = prefix): void {
     const body = encode(codec, { from: this.#deps.self(), message });
     for (const server of servers) {
-      this.#systemClient?.publish(prefix + server, body);
+      this.#systemClient?.publish(start + server, body);
     }
   }
 
   /** As in holding.ts, a flush orders these messages with the account's messages and interest. */
-  #receive(from: Sender, message: Message): void {
+  #receive(from: Sender, message: Message, isIsolated: boolean): void {
     const { flushLinks } = this.#deps;
     switch (message.kind) {
       case "hold": {
         const { account, cluster, stream, round } = message;
         const id = idAtHub(account, cluster, idOf(stream));
-        this.#hold(id, message);
+        this.#hold(id, message, isIsolated);
         flushLinks(from, () => this.#send([from.id], { kind: "holding", id, round }));
         break;
       }
@@ -239,15 +253,18 @@ export class LeafHolds implements Disposable {
 
   // --- holds
 
-  #hold(id: string, order: Order): Held | null {
+  #hold(id: string, order: Order, isIsolated: boolean): Held | null {
     const { account, cluster, stream, takesPulls, round } = order;
     const skips = (message: PassingMessage): boolean => {
-      // Messages from the stream's leaf cluster are already held there. Messages from an isolated leaf node must not reach the stream.
+      // Messages from the stream's leaf cluster are already held there. Isolation keeps those of other leaf nodes from the stream.
       const link = this.#deps.leafLinkOf(message);
-      return link?.account?.name === account && (link.remoteCluster === cluster || link.isIsolated);
+      return (
+        link?.account?.name === account &&
+        (link.remoteCluster === cluster || link.isIsolated || isIsolated)
+      );
     };
     const gates = { account, stream, key: keyOf(order), skipsPulls: !takesPulls, skips };
-    const held: Held = { order, confirmation: null, placeholder: null };
+    const held: Held = { order, isIsolated, confirmation: null, placeholder: null };
     const hold = this.#holds.hold(id, gates, held);
     if (round === failureRound) {
       hold?.leaderFailed();
@@ -261,7 +278,9 @@ export class LeafHolds implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#subscription?.[Symbol.dispose]();
+    for (const subscription of this.#subscriptions) {
+      subscription[Symbol.dispose]();
+    }
     this.#systemClient = null;
     this.#holds[Symbol.dispose]();
   }
