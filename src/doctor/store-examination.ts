@@ -10,7 +10,7 @@ import { decodeConsumerDescription } from "../jetstream/consumer/config/consumer
 import type { MessageStore } from "../jetstream/store/message-store.ts";
 import { MessageView } from "../jetstream/store/message-view.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
-import type { FoundStream, Stores } from "../jetstream/store/stores.ts";
+import type { FoundConsumer, FoundStream, Stores } from "../jetstream/store/stores.ts";
 import { SubjectFilter } from "../jetstream/store/subject-filter.ts";
 import type { RemoteObject } from "../jetstream/store/tier/store-tier.ts";
 import { attemptRead } from "../jetstream/store/unreadable.ts";
@@ -245,7 +245,7 @@ function readAll(store: MessageStore): readonly number[] {
 async function* examineConsumer(
   stores: Stores,
   { location }: FoundStream,
-  { name, description }: FoundStream["consumers"][number],
+  { name, description }: FoundConsumer,
   subject: string,
 ): AsyncGenerator<Diagnostic> {
   const read = description === null ? null : decodeConsumerDescription(description);

@@ -1,7 +1,7 @@
 // Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's writes together, and shuts down
 // in order. Streams, consumers and the API are implemented elsewhere.
 
-import { atOnce, type Gradual, runFor } from "../base/gradual.ts";
+import { atOnce, type Gradual, overTurns, runFor } from "../base/gradual.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
 import { haltReason } from "../base/input-guard.ts";
@@ -104,7 +104,7 @@ export class Engine {
   /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
   #settings: EngineSettings;
-  /** The recovery at startup, while it is in progress. */
+  /** The recovery at startup, or of an account that was enabled later, while it is in progress. */
   #recovery: Gradual<void> | null = null;
   #isRecovered = false;
   #isStopped = false;
@@ -212,12 +212,13 @@ export class Engine {
     return index?.configs.get(stream) ?? null;
   }
 
+  /** Also returns null while the account's streams are being recovered. */
   #accountOrFetch(name: string): AccountAssets | null {
     const account = this.account(name);
     if (account === null) {
       void this.#deps.fetchAccount?.(name);
     }
-    return account;
+    return account?.recovery === null ? account : null;
   }
 
   *directConsumersOf({ access }: ApiStream): Iterable<ApiConsumer> {
@@ -243,7 +244,7 @@ export class Engine {
       this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
     }
     this.#reportUnknown(found);
-    this.#recovery = this.#recoverAll(found);
+    this.#recovery = this.#recoverAll(found, []);
     this.#recover(onReady);
   }
 
@@ -274,10 +275,7 @@ export class Engine {
       return;
     }
     this.#isStopped = true;
-    if (this.#recovery !== null) {
-      // The stream that is half open can be closed only once it is listed.
-      atOnce(this.#recovery);
-    }
+    this.#finishRecovery();
     if (this.#cluster !== null) {
       await this.#cluster.handOver();
     }
@@ -316,6 +314,9 @@ export class Engine {
       if (account !== undefined) {
         this.#router.close(account);
         this.#accounts.delete(name);
+        if (account.recovery !== null) {
+          this.#finishRecovery();
+        }
         this.#cluster?.leave(account);
         dropped.push(account.close());
       }
@@ -352,10 +353,13 @@ export class Engine {
       const isFresh = !this.#accounts.has(tenant.name) || !account.isEnabled;
       this.#accounts.set(tenant.name, account);
       closing.push(account.configure(tenant.limits));
+      this.#openApiOf(tenant);
       if (isFresh && account.isEnabled) {
         await this.#recoverAccount(account);
       }
-      this.#openApiOf(tenant);
+      if (this.#isStopped) {
+        break;
+      }
     }
     await Promise.all(closing);
   }
@@ -364,12 +368,25 @@ export class Engine {
 
   async #recoverAccount(account: AccountAssets): Promise<void> {
     const found = this.#unreplicated(this.stores.find(account.name));
-    const streams = found.map((stream) =>
-      atOnce(recoverStream(account, stream, this.#accountDeps)),
-    );
-    await new Promise<void>((resolve) => this.stores.syncFound(resolve));
-    for (const stream of this.#isStopped ? [] : streams) {
-      this.#startStream(account, stream);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    account.recovery = found.length > 0 ? promise : null;
+    try {
+      const streams: AccountStream[] = [];
+      this.#recovery = this.#recoverAll(found, streams);
+      await overTurns(this.#recovery, this.#accountDeps.longWork);
+      if (!this.#isStopped) {
+        await new Promise<void>((done) => this.stores.syncFound(done));
+      }
+      account.recovery = null;
+      for (const stream of this.#isStopped || this.account(account.name) !== account
+        ? []
+        : streams) {
+        this.#startStream(account, stream);
+      }
+    } finally {
+      this.#recovery = null;
+      account.recovery = null;
+      resolve();
     }
   }
 
@@ -404,11 +421,11 @@ export class Engine {
     }
   }
 
-  *#recoverAll(found: readonly FoundStream[]): Gradual<void> {
+  *#recoverAll(found: readonly FoundStream[], opened: AccountStream[]): Gradual<void> {
     for (const stream of found) {
       const account = this.#accounts.get(stream.location.account);
       if (account?.isEnabled && !this.#isStopped) {
-        yield* recoverStream(account, stream, this.#accountDeps);
+        opened.push(yield* recoverStream(account, stream, this.#accountDeps));
         yield;
       }
     }
@@ -426,6 +443,13 @@ export class Engine {
         this.#begin(onReady);
       }
     });
+  }
+
+  /** A stream that is half open can be closed only once it is listed. The remaining streams are skipped. */
+  #finishRecovery(): void {
+    if (this.#recovery !== null) {
+      atOnce(this.#recovery);
+    }
   }
 
   #begin(onReady: () => void): void {

@@ -85,6 +85,8 @@ export interface ApiAccount {
   readonly isSystem: boolean;
   /** Whether JetStream is on for this account. */
   readonly isEnabled: boolean;
+  /** Set while the streams of an account that was enabled after the start are being recovered. Its requests wait for that. */
+  readonly recovery?: Promise<void> | null;
   readonly counts: ApiCounts;
   /** The publishes and requests that a limit rejected on this server, by stream. */
   readonly rejections: RecentRejections;

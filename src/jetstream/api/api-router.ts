@@ -110,7 +110,7 @@ export class ApiRouter {
   readonly #held: HeldReplies;
   /** Null on a standalone server. */
   readonly #dispatch: RequestDispatch | null;
-  /** Requests that wait for their account to be fetched. */
+  /** Requests that wait for their account to be fetched or recovered. */
   #awaitingAccount = 0;
 
   constructor(context: ApiContext, dispatch: RequestDispatch | null = null) {
@@ -356,29 +356,31 @@ export class ApiRouter {
     );
   }
 
-  /** Fetches the account if necessary. If the account does not exist, the system account is used instead. */
-  #withAccount(name: string, use: (account: ApiAccount) => void, onClosed?: () => void): void {
+  /** Fetches the account if necessary, and waits for its recovery. If the account does not exist, the system account is used instead. */
+  #withAccount(
+    name: string,
+    use: (account: ApiAccount) => void,
+    onClosed?: () => void,
+    mayFetch = true,
+  ): void {
     const { fetchAccount, settings, systemAccount } = this.#context;
-    const proceed = (): void => {
-      const account = this.#context.account(name) ?? this.#context.account(systemAccount);
-      if (account === null) {
-        onClosed?.();
-      } else {
-        use(account);
-      }
-    };
-    const isWanted =
-      this.#context.account(name) === null && this.#awaitingAccount < settings.requestQueueLimit;
-    const fetched = (isWanted ? fetchAccount?.(name) : null) ?? null;
-    if (fetched === null) {
-      proceed();
+    const own = this.#context.account(name);
+    const mayWait = this.#awaitingAccount < settings.requestQueueLimit;
+    const awaited = own === null ? mayWait && mayFetch && fetchAccount?.(name) : own.recovery;
+    if (awaited && mayWait) {
+      this.#awaitingAccount++;
+      void awaited.then(() => {
+        this.#awaitingAccount--;
+        this.#withAccount(name, use, onClosed, false);
+      });
       return;
     }
-    this.#awaitingAccount++;
-    void fetched.then(() => {
-      this.#awaitingAccount--;
-      proceed();
-    });
+    const account = own ?? this.#context.account(systemAccount);
+    if (account === null || awaited) {
+      onClosed?.();
+    } else {
+      use(account);
+    }
   }
 
   #routeOf(isSystem: boolean, tokens: readonly string[]): Route {

@@ -44,6 +44,7 @@ export class AccountAssets implements ApiAccount {
   readonly resources: AccountResources;
   readonly advisories: Advisories;
   readonly host: StreamHost;
+  recovery: Promise<void> | null = null;
   readonly #deps: AccountDeps;
   readonly #changes: KeyedQueue = new KeyedQueue();
   readonly #restores: Set<AccountRestore> = new Set();

@@ -275,11 +275,8 @@ export class AccountConsumers implements ConsumerChanges {
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
   }
 
-  /** Like `stop`, but in steps, unless a consumer that still runs could remove a message that a stopped one needs. */
+  /** Like `stop`, but in steps. The stream's retention must be suspended. */
   async stopForScaling(): Promise<void> {
-    if (this.#deps.stream.config.retention !== "limits") {
-      return this.stop("leadership");
-    }
     this.closedError = apiErrors.clusterNotAvail;
     const ends: Promise<void>[] = [];
     await new Promise<void>((resolve) =>
@@ -483,8 +480,14 @@ export class AccountConsumers implements ConsumerChanges {
     isAdopted: boolean,
   ): Consumer {
     const { accountDeps, location, stream } = this.#deps;
+    const { clock, random, log, turns, interests, windows } = accountDeps;
     return new Consumer({
-      ...accountDeps,
+      clock,
+      random,
+      log,
+      turns,
+      interests,
+      windows,
       timers: stream.timers ?? accountDeps.timers,
       stream,
       config,

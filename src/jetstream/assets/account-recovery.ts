@@ -2,7 +2,7 @@
 // kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
 import { utf8Text } from "../../base/bytes.ts";
-import { atOnce, type Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -26,6 +26,7 @@ import type { AccountDeps } from "./account-deps.ts";
 import { offlineConsumer } from "./account-offline.ts";
 import type { AccountStream } from "./account-stream.ts";
 
+const stepDirectories = 64;
 const unreadable = "its stored configuration cannot be read";
 const lenientStream = shape("description", { created: timeNanos, config: streamConfigKind });
 const lenientConsumer = shape("description", { created: timeNanos, config: consumerConfigKind });
@@ -44,9 +45,11 @@ export function* recoverStream(
 ): Gradual<AccountStream> {
   const where = `'${assets.name} > ${found.location.stream}'`;
   const { description, offlineReason } = readStream(found);
+  const consumers: FoundConsumer[] = [];
+  yield* forEachInBatches(found.consumers, stepDirectories, (one) => consumers.push(one));
   const openOffline = (reason: string): AccountStream => {
     const offline = assets.host.openOffline(description, reason);
-    for (const consumer of found.consumers) {
+    for (const consumer of consumers) {
       offline.consumerSet.adoptOffline(offlineConsumer(readConsumer(consumer).description, reason));
     }
     return offline;
@@ -73,22 +76,17 @@ export function* recoverStream(
       `  Stream ${where} lost ${lost.sequences.length} messages (${lost.bytes} bytes) to damaged files: run the doctor command to list them; a backup or a mirror may still have them`,
     );
   }
-  if (found.consumers.length > 0) {
-    log.notice(`  Recovering ${found.consumers.length} consumers for stream - ${where}`);
+  if (consumers.length > 0) {
+    log.notice(`  Recovering ${consumers.length} consumers for stream - ${where}`);
   }
-  for (const [at, consumer] of found.consumers.entries()) {
-    const recovering = recoverConsumer(local, consumer, where, log);
-    // Under another policy, an acknowledgement for a started consumer could remove a message that one of the remaining ones needs.
-    if (description.config.retention === "limits" || at === 0) {
-      yield;
-      yield* recovering;
-    } else {
-      atOnce(recovering);
-    }
+  local.stream?.suspendRetention();
+  for (const consumer of consumers) {
+    yield;
+    yield* recoverConsumer(local, consumer, where, log);
   }
   // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
   if (local.offlineReason === "") {
-    local.stream?.reconcile();
+    local.stream?.resumeRetention();
   }
   return local;
 }

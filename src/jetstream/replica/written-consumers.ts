@@ -43,7 +43,7 @@ export async function writeConsumers(
 
 /** Starts the operations over several turns, and returns the first failure when all have ended. */
 async function runAll<Item>(
-  items: readonly Item[],
+  items: Iterable<Item>,
   overTurns: OverTurns,
   start: (item: Item) => Outcome,
 ): Outcome {

@@ -461,7 +461,7 @@ class FileStores implements Stores {
   #findStream(location: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
       this.#contentIn(this.#streamDirectory(location), descriptionName, contextOf(location));
-    const consumers = (): readonly FoundConsumer[] => this.findConsumers(location);
+    const consumers = (): Iterable<FoundConsumer> => this.findConsumers(location);
     const replica = (): ReplicaMarker | null => this.#replicaMarker(location);
     return {
       location,
@@ -488,7 +488,7 @@ class FileStores implements Stores {
     return { id, isShared: kind !== unreplicatedMarker };
   }
 
-  findConsumers(location: StreamLocation): readonly FoundConsumer[] {
+  findConsumers(location: StreamLocation): Iterable<FoundConsumer> {
     const directory = `${this.#streamDirectory(location)}/${consumersDirectory}`;
     this.#sweep(directory);
     return this.#finishedIn(directory).map((name) => {
@@ -528,21 +528,19 @@ class FileStores implements Stores {
   }
 
   /** Returns the sorted asset names in a directory. An unreadable directory hides only its own contents. */
-  #namesIn(directory: string): readonly string[] {
+  *#namesIn(directory: string): Generator<string, void> {
     const { disk, log } = this.#options;
     try {
-      return disk.isDirectory(directory)
-        ? disk
-            .list(directory)
-            .filter((name) => this.#isAsset(`${directory}/${name}`))
-            .map(nameOfDirectory)
-            .filter((name) => name !== null)
-            .sort()
-        : [];
+      const entries = disk.isDirectory(directory) ? disk.list(directory) : [];
+      const byName = new Map(entries.map((entry) => [nameOfDirectory(entry), entry]));
+      for (const name of [...byName.keys()].sort()) {
+        if (name !== null && this.#isAsset(`${directory}/${byName.get(name)}`)) {
+          yield name;
+        }
+      }
     } catch (failure) {
       log.error(`JetStream: ${directory}: ${messageOrRethrow(failure)}`);
       this.#failure ??= messageOrRethrow(failure);
-      return [];
     }
   }
 
@@ -551,7 +549,7 @@ class FileStores implements Stores {
    * temporary configuration file, or at most a key and a replica marker. Any other asset without a configuration is kept and
    * reported.
    */
-  #finishedIn(parent: string): readonly string[] {
+  #finishedIn(parent: string): IteratorObject<string> {
     const { log } = this.#options;
     return this.#namesIn(parent).filter((name) => {
       const directory = `${parent}/${directoryName(name)}`;

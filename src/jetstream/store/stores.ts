@@ -71,7 +71,8 @@ export interface FoundStream {
   readonly location: StreamLocation;
   /** The stored configuration. Null means that it is unreadable: the stream is damaged, stays on disk and is reported. */
   readonly description: Uint8Array | null;
-  readonly consumers: readonly FoundConsumer[];
+  /** Each iteration reads the disk as it goes. */
+  readonly consumers: Iterable<FoundConsumer>;
   /** Null if the stream was created by a standalone server. */
   readonly replica: ReplicaMarker | null;
 }
@@ -83,7 +84,7 @@ export interface Stores {
    */
   find(account?: string): readonly FoundStream[];
   /** Lists the consumers at a location that `find` does not list. Absent for stores in memory. */
-  findConsumers?(location: StreamLocation): readonly FoundConsumer[];
+  findConsumers?(location: StreamLocation): Iterable<FoundConsumer>;
   /** Stores or replaces a stream's configuration. `onDone` gets null once it is durable, or the reason for a failure. */
   describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void;
   /**

@@ -40,6 +40,8 @@ export class Retention {
   };
   readonly #message: MessageView = new MessageView();
   #cancellations = 0;
+  #isSuspended = false;
+  #hasSkippedRemoval = false;
 
   constructor(deps: RetentionDeps) {
     this.#deps = deps;
@@ -60,7 +62,9 @@ export class Retention {
         // Filters of a work queue's consumers never overlap.
         return true;
       case "interest":
-        return this.#groups.listenerCount === 1 || !this.#isNeeded(sequence, by);
+        return (
+          !this.#isSuspended && (this.#groups.listenerCount === 1 || !this.#isNeeded(sequence, by))
+        );
       default:
         return unreachable(this.#config.retention);
     }
@@ -68,6 +72,10 @@ export class Retention {
 
   /** Removes the messages at or after `from` that no consumer other than `leaving` needs. Large removals take several turns. */
   removeUnneeded(from: number, leaving: StreamListener | null): void {
+    if (this.#isSuspended) {
+      this.#hasSkippedRemoval = true;
+      return;
+    }
     const { changes, isAlive, propose } = this.#deps;
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
     if (others === 0) {
@@ -87,6 +95,23 @@ export class Retention {
           mayContinue && this.#config.retention !== "limits" ? this.#removeSome(next, null) : 0;
         return next > 0;
       });
+    }
+  }
+
+  /** Call this while only some consumers are listening. Until `resume`, no message is removed that another one may need. */
+  suspend(): void {
+    this.#isSuspended = true;
+    this.cancelRemovals();
+  }
+
+  /** Call this once all consumers are listening. Removes what would have been removed meanwhile, or before a crash. */
+  resume(): void {
+    const { retention } = this.#config;
+    const hasLostConsumer = this.#hasSkippedRemoval && retention === "interest";
+    this.#isSuspended = false;
+    this.#hasSkippedRemoval = false;
+    if (hasLostConsumer || (retention !== "limits" && this.#groups.listenerCount > 0)) {
+      this.removeUnneeded(1, null);
     }
   }
 

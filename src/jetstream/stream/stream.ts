@@ -380,6 +380,15 @@ export class Stream implements StreamCore {
     this.#queue.setDomain(settings.domain);
   }
 
+  /** See `Retention.suspend`. */
+  suspendRetention(): void {
+    this.#retention.suspend();
+  }
+
+  resumeRetention(): void {
+    this.guarded(() => this.#retention.resume())();
+  }
+
   /** After recovery of the consumers: removes what interest or work-queue retention would have removed. */
   reconcile(from = 1): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {

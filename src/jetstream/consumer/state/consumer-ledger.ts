@@ -249,6 +249,7 @@ export class ConsumerLedger {
 
   /** Drops the pending and exceeded messages below `first`. This is not recorded either. */
   dropBelow(first: number): void {
+    this.#dropFromFloor(first);
     for (let index = this.pending.first(); index !== -1; index = this.pending.first()) {
       const sequence = this.pending.sequence(index);
       if (sequence >= first) {
@@ -417,6 +418,27 @@ export class ConsumerLedger {
     if (highest > floorStream) {
       this.floorStream = Math.min(highest, order.firstFrom(floorStream + 1) - 1);
     }
+  }
+
+  /** Drops the pending messages below `first` in bulk, if the ack floor would follow them one by one. */
+  #dropFromFloor(first: number): void {
+    const { pending } = this;
+    const head = pending.first();
+    if (
+      this.order !== null ||
+      head === -1 ||
+      pending.consumerSequence(head) !== this.floorConsumer + 1 ||
+      pending.sequence(head) >= first
+    ) {
+      return;
+    }
+    this.redelivery.removeUpTo(first - 1);
+    const next = pending.first();
+    if (next === -1) {
+      this.redelivery.clear();
+    }
+    this.floorConsumer = next === -1 ? this.deliveredConsumer : pending.consumerSequence(next) - 1;
+    this.floorStream = next === -1 ? this.deliveredStream : pending.sequence(next) - 1;
   }
 
   #dropExceeded(first: number, last: number): void {

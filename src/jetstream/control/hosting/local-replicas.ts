@@ -2,6 +2,7 @@
 // jetstream/control/hosting/replica-registry.ts. A stream with one replica runs without a Raft group, as on a standalone server.
 
 import { equalBytes } from "../../../base/bytes.ts";
+import type { Gradual } from "../../../base/gradual.ts";
 import { clearList } from "../../../base/lists.ts";
 import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
@@ -46,6 +47,7 @@ export class LocalReplicas implements ReplicaHost {
   readonly #transfer: LeadershipTransfer;
   readonly #deps: LocalReplicasDeps;
   readonly #registry: ReplicaRegistry;
+  #isMaintaining = false;
 
   constructor(deps: LocalReplicasDeps, transfer: LeadershipTransfer) {
     this.#deps = deps;
@@ -338,8 +340,16 @@ export class LocalReplicas implements ReplicaHost {
 
   /** Call about once a second. */
   maintain(): void {
-    const { replicator } = this.#deps.service();
     this.unassigned.recheck();
+    if (!this.#isMaintaining) {
+      this.#isMaintaining = true;
+      this.#registry.inTurns(this.#maintainEach());
+    }
+  }
+
+  /** Each replica may hash some of its messages, to compare them with its peers. */
+  *#maintainEach(): Gradual<void> {
+    const { replicator } = this.#deps.service();
     for (const replica of this.#registry.all.values()) {
       const { state, location } = replica;
       if (state.kind === "replicated") {
@@ -349,7 +359,9 @@ export class LocalReplicas implements ReplicaHost {
           this.#registry.remove(replica);
         }
       }
+      yield;
     }
+    this.#isMaintaining = false;
   }
 
   /** The account is about to be removed from this server. The other replicas continue without it. */

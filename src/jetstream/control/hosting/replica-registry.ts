@@ -11,7 +11,7 @@
 //
 // Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
 
-import { type Gradual, overTurns } from "../../../base/gradual.ts";
+import { type Gradual, inTurns, overTurns } from "../../../base/gradual.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
@@ -213,6 +213,10 @@ export class ReplicaRegistry {
   /** Runs a long part of a transition. If JetStream stops meanwhile, the transition ends there, and the next start repeats it. */
   readonly overTurns = <T>(work: Gradual<T>): Promise<T> =>
     overTurns(work, this.deps.accountDeps.longWork, () => !this.#isStopped);
+
+  inTurns(work: Gradual<void>): void {
+    inTurns(work, this.deps.accountDeps.longWork, () => !this.#isStopped);
+  }
 
   stop(): void {
     this.#isStopped = true;

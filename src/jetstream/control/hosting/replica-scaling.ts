@@ -31,6 +31,7 @@ export async function promote(
   const { id, account, location } = replica;
   replica.state = { kind: "promoting" };
   registry.stopAndHold(id, local);
+  local.stream?.suspendRetention();
   await local.consumerSet.stopForScaling();
   const consumers = await registry.overTurns(entriesOf(local.consumerSet.logged));
   if (stream.isInMemory) {
@@ -97,6 +98,7 @@ export async function demote(
   const state = { kind: "demoting", local, replicated } as const;
   replica.state = state;
   registry.stopAndHold(replica.id, local);
+  local.stream?.suspendRetention();
   await local.consumerSet.stopForScaling();
   await replicated.settle();
   if (replica.state === state) {

@@ -67,7 +67,7 @@ describe("stores in memory", () => {
       ["A", "Z"],
       ["B", "A"],
     ]);
-    expect(found[0]?.consumers.map(({ name }) => name)).toEqual(["one", "two"]);
+    expect(Array.from(found[0]?.consumers ?? [], ({ name }) => name)).toEqual(["one", "two"]);
     expect(stores.openMessages(location, file).state.messages).toBe(1);
     const again = stores.openConsumer(location, "one", "file");
     const recovered = again.takeRecovered();

@@ -31,7 +31,7 @@ test("a store without a configuration journal opens with all its data, even afte
     const [stream, ...others] = stores.find();
     expect([stream?.location, others]).toEqual([location, []]);
     expect(decoder.decode(stream?.description ?? undefined)).toContain('"subjects":["old.');
-    expect(stream?.consumers.map(({ name }) => name)).toEqual(["C"]);
+    expect(Array.from(stream?.consumers ?? [], ({ name }) => name)).toEqual(["C"]);
     const store = stores.openMessages(location, {
       storage: "file",
       compression: "none",

@@ -70,7 +70,8 @@ async function described(): Promise<void> {
 async function found(): Promise<string> {
   const stores = openStores();
   const told = stores.find().map((stream) => {
-    const consumers = stream.consumers.map(
+    const consumers = Array.from(
+      stream.consumers,
       (one) => `${one.name} ${one.description === null ? "damaged" : "well"}`,
     );
     return [stream.description === null ? "damaged" : "well", ...consumers].join(", ");

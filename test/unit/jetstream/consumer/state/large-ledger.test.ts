@@ -70,3 +70,24 @@ test("a message that is queued during an update is timed again after its redeliv
   ledger.redeliver(0, 20);
   expect([...ledger.redelivery.takeDue(1000, 10)]).toEqual([1]);
 });
+
+test.each([1, 2, 9, size, 2 * size, 2 * size + 1])(
+  "dropping the messages below %d equals dropping each",
+  (first) => {
+    const [bulk, single] = [largeLedger(), largeLedger()];
+    for (const ledger of [bulk, single]) {
+      ledger.redeliver(1, 500);
+      ledger.redelivery.enqueue(2);
+      ledger.acknowledge(10);
+    }
+    bulk.dropBelow(first);
+    for (let sequence = 2; sequence < first; sequence += 2) {
+      single.acknowledge(sequence);
+    }
+    expect(snapshotOf(bulk, clock, 0)).toEqual(snapshotOf(single, clock, 0));
+    expect([bulk.redelivery.queued, bulk.pending.redelivered]).toEqual([
+      single.redelivery.queued,
+      single.pending.redelivered,
+    ]);
+  },
+);
