@@ -3,16 +3,12 @@
 
 import { equalBytes } from "../memory/copy";
 import { findListeners, matchGroups, matchItems, releaseMatch } from "../subject/match";
-import { QueueName, queueBytes } from "../subject/queue-name";
+import { isStandbyName, QueueName, queueBytes, STANDBY_LENGTH } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { SUB_LINK, Subscription } from "../subject/subscription";
 import { KIND_LEAF, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 
-/** `_midge_s` and `_standby`: the first and the last eight bytes of `_midge_standby`. */
-const STANDBY_START: u64 = 0x735f656764696d5f;
-const STANDBY_END: u64 = 0x7962646e6174735f;
-const STANDBY_LENGTH: u32 = 14;
 /** The length of `_midge_standby_leaf.`, which the name of the leaf cluster follows. */
 const LEAF_PREFIX_LENGTH: u32 = 20;
 
@@ -26,13 +22,7 @@ function isOfLeaf(subscription: Subscription): bool {
 }
 
 export function isStandby(member: Subscription): bool {
-  const name = member.queue;
-  return (
-    name != null &&
-    name.length >= STANDBY_LENGTH &&
-    load<u64>(queueBytes(name)) == STANDBY_START &&
-    load<u64>(queueBytes(name), STANDBY_LENGTH - 8) == STANDBY_END
-  );
+  return isStandbyName(member.queue);
 }
 
 /** Whether the inbox may be in the leaf cluster that has sent the current message. Earlier releases name no cluster. */

@@ -30,7 +30,7 @@ import {
 } from "./interest-weight";
 import { introduce, numberGateway } from "./introduced-accounts";
 import { contains, hasPattern, listsAllow, overlaps, PatternSet } from "./permission";
-import { QueueName, queueBytes } from "./queue-name";
+import { isStandbyName, QueueName, queueBytes, STANDBY_LENGTH } from "./queue-name";
 import { hasWildcard, isValidPattern } from "./trie";
 
 const SPACE: u8 = 32;
@@ -199,7 +199,11 @@ export function writeLine(
   weight: u32,
   origin: QueueName | null,
 ): void {
-  if (!mayAdvertise(slot, subject, length)) {
+  const isKeptForLeaf = queue != null && isStandbyName(queue) && queue.length > STANDBY_LENGTH;
+  if (
+    !mayAdvertise(slot, subject, length) ||
+    (isKeptForLeaf && slot.linkFlags & LINK_IS_ISOLATED)
+  ) {
     return;
   }
   if (

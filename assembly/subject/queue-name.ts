@@ -90,3 +90,18 @@ export function releaseQueueName(name: QueueName): void {
   unlink(names, name.hash, changetype<usize>(name), offsetof<QueueName>("next"));
   free(changetype<usize>(name), offsetof<QueueName>() + <usize>name.length);
 }
+
+/** `_midge_s` and `_standby`: the first and the last eight bytes of `_midge_standby`. */
+const STANDBY_START: u64 = 0x735f656764696d5f;
+const STANDBY_END: u64 = 0x7962646e6174735f;
+export const STANDBY_LENGTH: u32 = 14;
+
+/** See delivery/standby.ts. A longer name stands for an inbox behind a leaf node. */
+export function isStandbyName(name: QueueName | null): bool {
+  return (
+    name != null &&
+    name.length >= STANDBY_LENGTH &&
+    load<u64>(queueBytes(name)) == STANDBY_START &&
+    load<u64>(queueBytes(name), STANDBY_LENGTH - 8) == STANDBY_END
+  );
+}

@@ -249,6 +249,9 @@ export class PlainAdvertising {
     if (!mayPeerPublish(this.#state, slot, link, subject) && !mayAskPart) {
       return;
     }
+    if (link.isIsolated && /^_midge_standby./s.test(queue)) {
+      return;
+    }
     const { mappedSubjects } = this.#state.account(account);
     if (
       isOfLeaf(link) &&

@@ -168,6 +168,15 @@ describeFabrics("links are sent", ({ create }) => {
     expect(told(late)).toEqual([]);
   });
 
+  test("an isolated leaf node is not told of the inboxes that are kept for other leaf nodes", () => {
+    const links = [link(leaf, { cluster: "m" }), link(leaf, { cluster: "n", isIsolated: true })];
+    link(route).send("RS+ A a _midge_standby_leaf.l 1\r\nRS+ A b _midge_standby 1\r\n");
+    expect(links.map((one) => told(one).toSorted())).toEqual([
+      ["LS+ a _midge_standby_leaf.l 1", "LS+ b _midge_standby 1"],
+      ["LS+ b _midge_standby 1"],
+    ]);
+  });
+
   test("interest from another link, recorded with its cluster", () => {
     const other = link(route);
     other.send("LS+ lc A a q 3\r\nRS+ A b\r\n");
