@@ -52,6 +52,11 @@ export class InterestFeed {
     this.#wantTurnEnd();
   }
 
+  /** Whether the link has yet to be sent some of the initial interest. */
+  isStarting(slot: SlotIndex): boolean {
+    return this.#starting.has(slot);
+  }
+
   /** Calls back when the link has been sent all initial interest. Replaces an earlier callback. */
   whenAdvertised(slot: SlotIndex, onAdvertised: () => void): void {
     if (this.#starting.has(slot)) {

@@ -22,6 +22,8 @@ const maxKeptInboxes = 20_000;
 const maxKeptBytes = 64 * 1024 * 1024;
 /** Only the first subscriptions of a closing connection are searched for inboxes. */
 const maxSearchedSubscriptions = 10_000;
+/** The same for a leaf node, which is searched once, after the clients of the stopping server have left. */
+const maxSearchedLeafSubscriptions = 200_000;
 /** An inbox is given up after this long. Clients wait two seconds before they try a server again. */
 const maxKeepMillis = 2500;
 /** A new subscription is assumed to reach other clusters within this time and a round trip. */
@@ -116,7 +118,9 @@ export class KeptInboxes implements AccountListener, Disposable {
    */
   takeFrom(owner: OpenConnection, awaitMillis: number, isForReplies: boolean): void {
     const { fabric } = this.#broker;
-    const page = { after: null, listed: 0, max: maxSearchedSubscriptions };
+    const max =
+      owner.session.kind === "leafnode" ? maxSearchedLeafSubscriptions : maxSearchedSubscriptions;
+    const page = { after: null, listed: 0, max };
     for (const found of fabric.subscriptionsOf(owner.connection.slot, page)) {
       const { ref, subject, queue } = found;
       const isOfApi =

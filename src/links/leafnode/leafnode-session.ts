@@ -177,6 +177,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.isIsolated ? "" : this.linkOptions.cluster;
   }
 
+  get isSendingInterest(): boolean {
+    const { isClosed, slot } = this.connection;
+    return !isClosed && this.deps.broker.interests.isStarting(slot);
+  }
+
   get isMidgeHub(): boolean {
     return this.isSpoke && this.isMovable;
   }

@@ -1,6 +1,6 @@
 // Tests what the clients behind a leaf node or gateway see when the server that carries their link stops.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const near = 3;
@@ -146,25 +146,36 @@ describe.each(Object.entries(configs))("behind a %s", (_kind, [ofHub, ...chain])
   });
 });
 
-describe("a leaf node with a stream", () => {
+describe("a leaf cluster with a stream", () => {
   const count = 10_000;
 
-  /** The link has begun to move, and a paused consumer is about to send all its messages to a client of the hub. */
-  async function moving(received: number[]): Promise<ConfiguredServers> {
+  async function started(): Promise<ConfiguredServers> {
     const servers = new ConfiguredServers();
     servers.delay(near + 1, 100);
     servers.delay(3, 1);
     for (const index of [0, 1, 2]) {
       servers.start(index, `${member}\n${listener}`);
     }
-    servers.start(near, `${accounts}, jetstream { store_dir: "/data" }, ${leafOf(0)}`);
+    const leaf = `${accounts}, jetstream { store_dir: "/data" }
+      cluster { name: l, port: 6222, routes: [nats://${ip(near)}:6222, nats://${ip(near + 1)}:6222] }`;
+    servers.start(near, `${leaf}, server_tags: [near], ${leafOf(0)}`);
+    servers.start(near + 1, leaf);
     const client = servers.client(near);
-    servers.client(2).subscribe("out", ({ body }) => received.push(Number(body)));
     await servers.run(3000);
-    await servers.finish(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+    await servers.finish(
+      client.request("$JS.API.STREAM.CREATE.S", '{"name":"S","placement":{"tags":["near"]}}'),
+    );
     for (let number = 0; number < count; number++) {
       client.publish("S", `${number}`);
     }
+    return servers;
+  }
+
+  /** The link has begun to move, and a paused consumer is about to send all its messages to a client of the hub. */
+  async function moving(received: number[]): Promise<ConfiguredServers> {
+    const servers = await started();
+    const client = servers.client(near);
+    servers.client(2).subscribe("out", ({ body }) => received.push(Number(body)));
     await servers.run(2000);
     const resumesAt = new Date(servers.host(near).clock.wallMillis() + 1200);
     const config = { deliver_subject: "out", ack_policy: "none", pause_until: resumesAt };
@@ -181,6 +192,36 @@ describe("a leaf node with a stream", () => {
     const received: number[] = [];
     await (await moving(received)).run(6000);
     expect(received).toEqual(Array.from({ length: count }, (_, number) => number));
+  });
+
+  test("gets the held acknowledgements although it needs long to advertise its interest", async () => {
+    const servers = await started();
+    const [local, worker] = [servers.client(near), servers.client(2)];
+    const { timers } = servers.host(near);
+    using _slowTurns = spyOn(timers, "endOfTurn").mockImplementation(
+      (action) => void timers.after(30, action),
+    );
+    for (let at = 0; at < count; at++) {
+      local.subscribe(`device.${at}`, () => undefined);
+    }
+    const replies: string[] = [];
+    worker.subscribe("out", ({ reply }) => replies.push(reply));
+    await servers.run(500);
+    const config = { deliver_subject: "out", ack_policy: "explicit" };
+    local.publish(
+      "$JS.API.CONSUMER.CREATE.S.c",
+      JSON.stringify({ stream_name: "S", config }),
+      "reply",
+    );
+    await servers.run(2000);
+    void servers.at(0).stop();
+    for (const reply of replies.slice(0, 100)) {
+      worker.publish(reply, "+ACK");
+      await servers.run(40);
+    }
+    await servers.run(1000);
+    const info = await servers.finish(local.request("$JS.API.CONSUMER.INFO.S.c", ""));
+    expect(JSON.parse(info?.body ?? "").ack_floor.stream_seq).toBe(100);
   });
 
   test("logs a backlog that it cannot send", async () => {

@@ -1,6 +1,6 @@
 // Tests rolling restarts of two linked clusters while applications on one side use a stream on the other.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import type { LineConditions } from "../host/simulated-line.ts";
@@ -32,6 +32,8 @@ interface Layout {
   /** Of the one leaf node. If it is isolated, both applications use the hub. */
   readonly user?: string;
   readonly isIsolated?: boolean;
+  /** It needs several slow turns to advertise its subscriptions. */
+  readonly isBusy?: boolean;
 }
 
 const layouts = {
@@ -43,6 +45,7 @@ const layouts = {
   "in the hub": { ofHub: `${jetStream}, ${listener}`, ofOuter: toHub, entry: outer },
   "in a leaf cluster": { ofHub: listener, ofOuter: `${jetStream}, ${toHub}`, entry: hub },
   "on a leaf node": { ofHub: listener, ofOuter: null, entry: hub },
+  "on a busy leaf node": { ofHub: listener, ofOuter: null, entry: hub, isBusy: true },
   "on an isolated leaf node": { ofHub: listener, ofOuter: null, entry: hub, isIsolated: true },
   "on a leaf node that may send to inboxes": {
     ofHub: listener,
@@ -127,7 +130,7 @@ const lines = {
 
 async function start(
   seed: number,
-  { ofHub, ofOuter, entry, user = "a", isIsolated = false }: Layout,
+  { ofHub, ofOuter, entry, user = "a", isIsolated = false, isBusy }: Layout,
   line: LineConditions | null,
 ): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers(seed);
@@ -156,6 +159,14 @@ async function start(
     );
   }
   servers.start(edge, `${accounts}\nleafnodes { ${remotes(entry)} }`);
+  if (isBusy) {
+    const { timers } = servers.host(outer[0]);
+    spyOn(timers, "endOfTurn").mockImplementation((action) => void timers.after(3, action));
+    const client = servers.client(outer[0]);
+    for (let at = 0; at < 10_000; at++) {
+      client.subscribe(`device.${at}`, () => undefined);
+    }
+  }
   await servers.run(6000);
   return servers;
 }
@@ -218,6 +229,7 @@ const restarts = [
   ["outer cluster", "in a leaf cluster", outer],
   ["hub", "in a leaf cluster", hub],
   ["hub", "on a leaf node", hub],
+  ["hub", "on a busy leaf node", hub],
   ["hub", "on an isolated leaf node", hub],
   ["hub", "on a leaf node that may send to inboxes", hub],
   ["hub", "on a leaf node that may only respond", hub],

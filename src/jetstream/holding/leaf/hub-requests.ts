@@ -9,6 +9,7 @@ import { Rounds } from "./rounds.ts";
 
 /** A leader in a leaf cluster waits this long for its hubs to confirm that they hold a stream's messages. */
 const maxHubConfirmMillis = 1000;
+const recheckMillis = 20;
 /** When a link moves, the hub waits for the confirmations itself. No handover has this round. */
 const linkMoveRound = 2 ** 40;
 
@@ -85,12 +86,14 @@ export class HubRequests {
     }
   }
 
-  /** The notices follow the stream's subscription interest, which is written at the end of the turn. */
-  #announce(link: NoticeLink, id: string): void {
+  /** The notices follow the stream's subscription interest, which is written at the end of the turn, or over many turns on a new link. */
+  #announce(link: NoticeLink, id: string, delayMillis = 0): void {
     const { timers, routedServers, isSupported } = this.#deps;
-    timers.after(0, () => {
+    timers.after(delayMillis, () => {
       const stream = this.#served.get(id);
-      if (stream !== undefined && !this.#leaving.has(id)) {
+      if (stream !== undefined && link.isSendingInterest) {
+        this.#announce(link, id, recheckMillis);
+      } else if (stream !== undefined && !this.#leaving.has(id)) {
         link.sendNotice(encode(linkNoticeCodec, { kind: "leading", id }));
         // A single server has no successor, and an older one would not end the hold.
         if (routedServers().length > 0 && isSupported()) {

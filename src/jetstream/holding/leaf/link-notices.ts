@@ -38,6 +38,8 @@ export interface NoticeLink {
   /** The server at one end has announced that it stops. */
   readonly isMoving: boolean;
   readonly isIsolated: boolean;
+  /** The link is new, and the peer does not have all the subscription interest yet. */
+  readonly isSendingInterest: boolean;
   /** Both ends share one JetStream, and understand the keys of a moving stream. */
   readonly takesMoves: boolean;
   /** Whether the link's permissions let every subject of the pattern go to the peer. */
