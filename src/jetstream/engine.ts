@@ -370,24 +370,28 @@ export class Engine {
     const found = this.#unreplicated(this.stores.find(account.name));
     const { promise, resolve } = Promise.withResolvers<void>();
     account.recovery = found.length > 0 ? promise : null;
+    const streams: AccountStream[] = [];
     try {
-      const streams: AccountStream[] = [];
       this.#recovery = this.#recoverAll(found, streams);
       await overTurns(this.#recovery, this.#accountDeps.longWork);
       if (!this.#isStopped) {
         await new Promise<void>((done) => this.stores.syncFound(done));
       }
-      account.recovery = null;
-      for (const stream of this.#isStopped || this.account(account.name) !== account
-        ? []
-        : streams) {
-        this.#startStream(account, stream);
-      }
     } finally {
       this.#recovery = null;
-      account.recovery = null;
-      resolve();
+      // A server that stops has only some of the streams, so it must not answer the requests that wait.
+      if (!this.#isStopped) {
+        account.recovery = null;
+        resolve();
+      }
     }
+    for (const stream of this.#isOpen(account) ? streams : []) {
+      this.#startStream(account, stream);
+    }
+  }
+
+  #isOpen(account: AccountAssets): boolean {
+    return !this.#isStopped && this.account(account.name) === account;
   }
 
   #startStream(account: AccountAssets, stream: AccountStream): void {
@@ -425,7 +429,9 @@ export class Engine {
     for (const stream of found) {
       const account = this.#accounts.get(stream.location.account);
       if (account?.isEnabled && !this.#isStopped) {
-        opened.push(yield* recoverStream(account, stream, this.#accountDeps));
+        opened.push(
+          yield* recoverStream(account, stream, this.#accountDeps, () => this.#isOpen(account)),
+        );
         yield;
       }
     }
@@ -445,7 +451,7 @@ export class Engine {
     });
   }
 
-  /** A stream that is half open can be closed only once it is listed. The remaining streams are skipped. */
+  /** A stream that is half open can be closed only once it is listed. The remaining consumers and streams are skipped. */
   #finishRecovery(): void {
     if (this.#recovery !== null) {
       atOnce(this.#recovery);

@@ -37,11 +37,12 @@ interface Found<T> {
   readonly offlineReason: string;
 }
 
-/** Opens the stream and its consumers. The stream accepts no messages before `start()`. */
+/** Opens the stream and its consumers. The stream accepts no messages before `start()`. If it is no longer wanted, it may only be closed. */
 export function* recoverStream(
   assets: AccountAssets,
   found: FoundStream,
   { log, clock }: AccountDeps,
+  isWanted: () => boolean = () => true,
 ): Gradual<AccountStream> {
   const where = `'${assets.name} > ${found.location.stream}'`;
   const { description, offlineReason } = readStream(found);
@@ -82,6 +83,9 @@ export function* recoverStream(
   local.stream?.suspendRetention();
   for (const consumer of consumers) {
     yield;
+    if (!isWanted()) {
+      return local;
+    }
     yield* recoverConsumer(local, consumer, where, log);
   }
   // Not for an offline stream, because it is unknown which messages an offline consumer still needs.

@@ -95,6 +95,20 @@ describe.each([
     expect(JSON.parse(info)).toMatchObject(whole);
   });
 
+  test("a server that stops meanwhile does not claim that the stream is missing", async () => {
+    const servers = await disabled();
+    const [client, responses] = [servers.client(0, "a"), [] as string[]];
+    client.subscribe("info", ({ body }) => responses.push(body));
+    await servers.run(50);
+    await duringRecovery(servers, () => {
+      client.publish("$JS.API.STREAM.INFO.S", "", "info");
+      servers.simulation.time.after(5, () => void servers.at(0).stop());
+    });
+    await servers.finish(servers.at(0).whenStopped);
+    const truthful = new RegExp(`"err_code":10008|"consumer_count":${consumers}`);
+    expect(responses.filter((body) => !truthful.test(body))).toEqual([]);
+  });
+
   test.each(["disabled", "removed", "stopped"] as const)(
     "nothing is lost if it is %s meanwhile",
     async (state) => {
