@@ -53,6 +53,15 @@ export class SequenceSet {
     return bytes;
   }
 
+  /** An upper bound for the number of runs. */
+  get maxRunCount(): number {
+    return this.#pieces.reduce(
+      (sum, { bits, count, runCount }) =>
+        sum + (bits === null ? Math.max(1, runCount) : Math.min(count, pieceSize + 1 - count)),
+      0,
+    );
+  }
+
   has(sequence: number): boolean {
     const piece = this.#pieceOf(keyOf(sequence));
     return piece !== undefined && holds(piece, lowOf(sequence));

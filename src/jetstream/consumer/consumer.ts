@@ -34,6 +34,7 @@ import type { ConsumerActivity } from "./state/consumer-state.ts";
 import {
   applyMissedRemovals,
   applyPurge,
+  applyPurgeProgress,
   applyRemoval,
   type CopiedPending,
 } from "./state/removals.ts";
@@ -417,6 +418,16 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     if (applyRemoval(core.ledger, store, sequence, isPurged, core)) {
       this.touch();
+    }
+  }
+
+  onPurging(from: number, below: number): void {
+    const core = this.#core;
+    const { store } = this.#deps.stream;
+    // With order per key, a dropped message would free its key before the purge is durable.
+    if (!core.isFenced && this.#order === null) {
+      core.removedTicket = store.written;
+      applyPurgeProgress(core.ledger, store, from, below);
     }
   }
 

@@ -15,7 +15,12 @@ import {
   type StateClock,
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
-import { applyPurge, applyRemoval, dropMissingHeldBack } from "../consumer/state/removals.ts";
+import {
+  applyPurge,
+  applyPurgeProgress,
+  applyRemoval,
+  dropMissingHeldBack,
+} from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -150,6 +155,13 @@ export class ConsumerReplica implements StreamListener {
   onRemoved(sequence: number, isPurged = false): void {
     this.#beforeChange();
     applyRemoval(this.ledger, this.#stream.store, sequence, isPurged);
+  }
+
+  onPurging(from: number, below: number): void {
+    if (this.ledger.order === null && this.ledger.pending.size > 0) {
+      this.#beforeChange();
+      applyPurgeProgress(this.ledger, this.#stream.store, from, below);
+    }
   }
 
   onPurged(isPrefix = false): void {

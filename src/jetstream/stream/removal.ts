@@ -14,6 +14,8 @@ import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entr
 
 /** Up to this many removals are reported to listeners individually. More are reported as one purge. */
 export const maxIndividualNotifications = 16;
+/** A wide purge reports its progress to the listeners after this many removals. */
+const progressMessages = 8192;
 
 export class Removal {
   /** Null unless the configuration allows schedules. */
@@ -26,6 +28,9 @@ export class Removal {
   readonly #subject: TextBytes = new TextBytes();
   /** True while messages are being removed by a purge. */
   #isPurging = false;
+  /** The messages that a wide purge has removed since it last reported its progress, and the first of their sequences. */
+  #unreported = 0;
+  #unreportedFrom = 0;
 
   constructor(
     store: MessageStore,
@@ -112,8 +117,22 @@ export class Removal {
     }
   }
 
-  /** Applies one step of a wide purge. Consumers are notified once, after the last step. */
-  clear({ filter, from, below }: ClearEntry): Removed {
+  /** Applies one step of a wide purge. Consumers count their messages again only after the last step. */
+  clear(entry: ClearEntry): Removed {
+    const { messages } = this.#store.state;
+    const removed = this.#clear(entry);
+    this.#unreportedFrom = this.#unreported === 0 ? entry.from : this.#unreportedFrom;
+    this.#unreported += messages - this.#store.state.messages;
+    if (this.#unreported >= progressMessages) {
+      this.#unreported = 0;
+      for (const listener of this.#groups.listeners()) {
+        listener.onPurging?.(this.#unreportedFrom, entry.below);
+      }
+    }
+    return removed;
+  }
+
+  #clear({ filter, from, below }: ClearEntry): Removed {
     const { messages } = this.#store.state;
     try {
       if (isAll(filter)) {
@@ -129,6 +148,7 @@ export class Removal {
 
   /** Notifies the schedules and the affected listeners of a bulk removal. */
   notifyPurged(filter: string): void {
+    this.#unreported = 0;
     this.schedules?.purged();
     for (const group of [...this.#groups.touching(filter)]) {
       for (const listener of [...group.listeners]) {

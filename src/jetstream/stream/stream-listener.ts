@@ -14,6 +14,8 @@ export interface StreamListener {
   onRemoved(sequence: number, isPurged?: boolean): void;
   /** Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first remaining one. */
   onPurged(isPrefix?: boolean): void;
+  /** A long purge has removed messages in this range. `onPurged` follows, and has less to do if the listener drops them now. */
+  onPurging?(from: number, below: number): void;
   /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */
   needs(sequence: number): boolean;
 }

@@ -38,16 +38,11 @@ export function encodeFooter(
   salt: bigint,
   checksum: RecordChecksum,
 ): Uint8Array {
-  const runs: number[] = [];
-  footer.removed.eachRun((first, last) => {
-    runs.push(first, last);
-    return true;
-  });
-  const { table } = footer;
-  const length = recordOverhead + 4 + table.count * pairBytes + 4 + runs.length * 8 + 4;
-  const bytes = new Uint8Array(length);
+  const { table, removed } = footer;
+  const lengthWith = (count: number): number =>
+    recordOverhead + (table.count + count) * pairBytes + 12;
+  const bytes = new Uint8Array(lengthWith(removed.maxRunCount));
   const view = new DataView(bytes.buffer);
-  writeChange(bytes, view, 0, length, recordKind.footer, footer.lastSequence, footer.removedBelow);
   let at: number = fieldOffset.content;
   view.setUint32(at, table.count, true);
   at += 4;
@@ -57,15 +52,21 @@ export function encodeFooter(
     writeUint64(view, at + 8, table.offsetOf(entry));
     at += pairBytes;
   }
-  view.setUint32(at, runs.length / 2, true);
-  at += 4;
-  for (const sequence of runs) {
-    writeUint64(view, at, sequence);
-    at += 8;
-  }
+  const runsAt = at + 4;
+  at = runsAt;
+  removed.eachRun((first, last) => {
+    writeUint64(view, at, first);
+    writeUint64(view, at + 8, last);
+    at += pairBytes;
+    return true;
+  });
+  const runs = (at - runsAt) / pairBytes;
+  const length = lengthWith(runs);
+  writeChange(bytes, view, 0, length, recordKind.footer, footer.lastSequence, footer.removedBelow);
+  view.setUint32(runsAt - 4, runs, true);
   view.setUint32(at, length, true);
   checksum.seal(bytes, view, 0, length, salt);
-  return bytes;
+  return bytes.subarray(0, length);
 }
 
 /** Decodes a verified record. `end` is the offset at which the preceding records end. Returns null if it is not a footer. */

@@ -7,6 +7,10 @@ import type { MessageStore } from "../../store/message-store.ts";
 import { type Pending, stepPending } from "../ack/pending.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 
+/** Skipping to the next gap costs several times as much as checking the next message. After a skip this short, `plainSteps` are checked one by one. */
+const nearSequences = 8;
+const plainSteps = 64;
+
 export interface RemovalObserver {
   /** A pending message was dropped from the ledger. */
   onPendingRemoved(
@@ -50,6 +54,16 @@ export function applyPurge(ledger: ConsumerLedger, store: MessageStore, isPrefix
   if (!isPrefix) {
     dropMissingOrdered(ledger, store);
   }
+}
+
+/** See `StreamListener.onPurging`. */
+export function applyPurgeProgress(
+  ledger: ConsumerLedger,
+  store: MessageStore,
+  from: number,
+  below: number,
+): void {
+  dropMissingPending(ledger, store, (index) => ledger.dropPurged(index), from, below);
 }
 
 /** The pending messages that a new leader has copied from its replica of a consumer. */
@@ -99,13 +113,25 @@ function dropMissingPending(
   { pending }: ConsumerLedger,
   store: MessageStore,
   drop: (index: number) => void,
+  from = 0,
+  below = Number.POSITIVE_INFINITY,
 ): void {
-  for (let index = pending.first(); index !== -1 && store.state.deleted > 0; ) {
+  let stepsLeft = 0;
+  for (let index = pending.firstFrom(from); index !== -1 && store.state.deleted > 0; ) {
     const sequence = pending.sequence(index);
+    if (sequence >= below) {
+      return;
+    }
     if (isMissing(store, sequence)) {
       drop(index);
     }
-    index = pending.firstFrom(store.index.nextAbsent(sequence + 1), index);
+    if (stepsLeft-- > 0) {
+      index = pending.after(index);
+    } else {
+      index = pending.firstFrom(store.index.nextAbsent(sequence + 1), index);
+      stepsLeft =
+        index !== -1 && pending.sequence(index) - sequence < nearSequences ? plainSteps : 0;
+    }
   }
 }
 
