@@ -20,7 +20,7 @@ import { TimedHolds } from "./timed-holds.ts";
 /** Followed by a server id. Servers of older releases do not subscribe. */
 const prefix = "$MIDGE.LEAFHOLD.";
 /** Takes the place of `prefix` in an order for an isolated leaf node. Releases up to 1.2.1 do not subscribe. */
-const isolatedPrefix = "$MIDGE.LEAFHOLD_ISOLATED.";
+const isolatedPrefix = "$MIDGE.LEAFHOLD.ISOLATED.";
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
 /** The round of a hold that no leader has asked for. */
