@@ -103,6 +103,8 @@ export class Engine {
   readonly #recovered: PromiseWithResolvers<void> = Promise.withResolvers();
   /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
+  /** The accounts that the current change has yet to reach. One may be dropped while an earlier one is being recovered. */
+  #unapplied: Map<string, Tenant> = new Map();
   #settings: EngineSettings;
   /** The recovery at startup, or of an account that was enabled later, while it is in progress. */
   #recovery: Gradual<void> | null = null;
@@ -310,6 +312,7 @@ export class Engine {
   dropAccounts(names: Iterable<string>): Promise<void> {
     const dropped: Promise<void>[] = [];
     for (const name of names) {
+      this.#unapplied.delete(name);
       const account = this.#accounts.get(name);
       if (account !== undefined) {
         this.#router.close(account);
@@ -347,7 +350,9 @@ export class Engine {
 
   async #apply(tenants: readonly Tenant[]): Promise<void> {
     const closing: Promise<void>[] = [];
-    for (const tenant of tenants) {
+    this.#unapplied = new Map(tenants.map((tenant) => [tenant.name, tenant]));
+    for (const tenant of this.#unapplied.values()) {
+      this.#unapplied.delete(tenant.name);
       const account =
         this.#accounts.get(tenant.name) ?? new AccountAssets(this.#accountDeps, tenant);
       const isFresh = !this.#accounts.has(tenant.name) || !account.isEnabled;

@@ -18,6 +18,7 @@ describe.each([
     jetstream { store_dir: "/data" }, system_account: SYS
     accounts { SYS {}, B { jetstream: enabled }
       ${state === "removed" ? "" : `A { jetstream: ${state}, users: [{ user: a, password: a }] }`}
+      ${state === "enabled" ? "Z { jetstream: enabled }" : ""}
     }`;
 
   function reload(servers: ConfiguredServers, state: Parameters<typeof configOf>[0]): void {
@@ -93,6 +94,19 @@ describe.each([
     await duringRecovery(servers, () => client.publish("$JS.API.STREAM.INFO.S", "", "info"));
     expect(received).toEqual(["{}"]);
     expect(JSON.parse(info)).toMatchObject(whole);
+  });
+
+  test("an account that is removed while it waits for another one's recovery is not opened", async () => {
+    const servers = await disabled();
+    const withoutZ = configOf("enabled").replace("Z { jetstream: enabled }", "");
+    reload(servers, "removed");
+    await servers.run(500);
+    await duringRecovery(servers, () => {
+      for (const index of indexes) {
+        servers.reload(index, withoutZ);
+      }
+    });
+    expect(indexes.filter((at) => servers.at(at).jetStream.engine?.account("Z"))).toEqual([]);
   });
 
   test("a server that stops meanwhile does not claim that the stream is missing", async () => {
