@@ -167,7 +167,7 @@ async function start(
       client.subscribe(`device.${at}`, () => undefined);
     }
   }
-  await servers.run(6000);
+  await servers.run(line === null ? 4000 : 6000);
   return servers;
 }
 
@@ -175,7 +175,7 @@ async function restartAll(
   servers: ConfiguredServers,
   restarted: readonly number[],
   { entry, ofOuter, isIsolated }: Layout,
-  intervalMillis: number,
+  isShort: boolean,
 ): Promise<readonly Application[]> {
   let dials = 0;
   const clients = [
@@ -197,11 +197,11 @@ async function restartAll(
   for (const { name } of clients) {
     await api(`CONSUMER.CREATE.S.${name}`, {
       stream_name: "S",
-      config: { durable_name: name, ack_policy: "explicit", ack_wait: 6e9 },
+      config: { durable_name: name, ack_policy: "explicit", ack_wait: isShort ? 1.5e9 : 6e9 },
     });
   }
   await servers.run(1000);
-  using _load = servers.simulation.time.every(intervalMillis, () => {
+  using _load = servers.simulation.time.every(isShort ? 10 : 25, () => {
     for (const application of applications) {
       application.step();
     }
@@ -216,7 +216,7 @@ async function restartAll(
     await servers.finish(servers.at(at).stop());
     servers.kill(at);
     servers.start(at);
-    await servers.run(120 * intervalMillis + 300);
+    await servers.run(isShort ? 1500 : 3300);
   }
   return applications;
 }
@@ -242,19 +242,14 @@ test.each(
 )(
   "a restart of the %s loses and repeats no response or delivery of a stream %s, on a %s line",
   async (_side, place, _name, { restarted, line }) => {
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(line === null ? 2 : 1)) {
       const servers = await start(seed, layouts[place], line);
-      const applications = await restartAll(
-        servers,
-        restarted,
-        layouts[place],
-        line === null ? 10 : 25,
-      );
+      const applications = await restartAll(servers, restarted, layouts[place], line === null);
       const stored = applications.reduce((sum, { published }) => sum + published, 0);
       for (const application of applications) {
         application.pull(stored);
       }
-      await servers.run(9000);
+      await servers.run(line === null ? 1000 : 9000);
       const found = applications.map(({ errors, acks, responses, jobs, published }) =>
         [
           errors,
