@@ -31,6 +31,11 @@ export interface Disk {
   /** "read" and "update" require the file to exist. "create" creates the file or truncates an existing one. */
   openFile(path: string, access: FileAccess): DiskFile;
   /**
+   * Reads a range in the background, so that reading it again is unlikely to wait for the disk. Failures are left to that read.
+   * `onDone` is never called before this method has returned.
+   */
+  prefetch(path: string, position: number, length: number, onDone: () => void): void;
+  /**
    * Syncs a directory. Entries created, renamed or removed before the call are durable when `onDone` is called, if the file
    * system supports it. Some network and user-space file systems cannot sync directories.
    */

@@ -37,6 +37,7 @@ import { OpenLimit } from "../open-limit.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
+import { prefetch } from "./prefetch.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
@@ -113,6 +114,8 @@ class BunAppendFile implements AppendFile {
 }
 
 export class BunDisk implements Disk {
+  /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
+  #prefetches: Promise<void> = Promise.resolve();
   /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
   readonly syncsReachDisk: boolean = process.platform !== "darwin";
   readonly #limit: OpenLimit = new OpenLimit();
@@ -182,6 +185,13 @@ export class BunDisk implements Disk {
 
   openFile(path: string, access: FileAccess): DiskFile {
     return this.#limit.within(() => new BunDiskFile(path, access, this.#limit));
+  }
+
+  prefetch(path: string, position: number, length: number, onDone: () => void): void {
+    const done = (): void => exitingOnError(onDone);
+    this.#prefetches = this.#prefetches
+      .then(() => prefetch(path, position, length))
+      .then(done, done);
   }
 
   syncDirectory(path: string, onDone: OnSynced): void {

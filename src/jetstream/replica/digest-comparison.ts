@@ -9,6 +9,7 @@ import type { ReplicaId } from "../../replication/replica-id.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import {
   decide,
+  deepInventoryBytes,
   digestOf,
   eachHash,
   HashCursor,
@@ -57,8 +58,12 @@ interface Round {
 export class DigestComparison {
   readonly #context: RepairContext;
   readonly #passes: readonly Pass[];
-  /** Requests that wait until this replica has applied their index. */
+  /** Requests that wait until this replica has applied their index and prefetched their records. */
   readonly #requests: Map<ReplicaId, Compare> = new Map();
+  /** The prefetch for the next deep inventory of each asker. Null stands for this replica. */
+  readonly #prefetches: Map<ReplicaId | null, { readonly from: number; isDone: boolean }> =
+    new Map();
+  readonly #onPrefetched: () => void;
   #round: Round | null = null;
   #lastRoundId: number;
   #budgetMillis = 0;
@@ -67,7 +72,8 @@ export class DigestComparison {
   /** The current shallow pass has found such a message. */
   #hasUnverifiedRange = false;
 
-  constructor(context: RepairContext) {
+  constructor(context: RepairContext, onPrefetched: () => void) {
+    this.#onPrefetched = onPrefetched;
     this.#context = context;
     this.isVerified = !context.hasSeenDamage();
     const now = context.stream.clock.monotonicMillis();
@@ -83,7 +89,7 @@ export class DigestComparison {
     }));
   }
 
-  /** Called once a second while the replica is up to date. */
+  /** Called once a second, and after `onPrefetched`, while the replica is up to date. */
   tick(position: LogPosition): void {
     for (const [peer, request] of this.#requests) {
       this.answer(peer, request, position);
@@ -102,11 +108,12 @@ export class DigestComparison {
   interrupt(): void {
     this.#round = null;
     this.#requests.clear();
+    this.#prefetches.clear();
   }
 
   answer(peer: ReplicaId, request: Compare, { applied, lastIndex }: LogPosition): void {
     const { integrity, stream, send, hasSeenDamage } = this.#context;
-    if (applied < request.index) {
+    if (applied < request.index || (request.isDeep && !this.#takePrefetch(peer, request.from))) {
       this.#requests.set(peer, request);
       return;
     }
@@ -136,6 +143,23 @@ export class DigestComparison {
     return this.#context.stream.store.tier?.uploadedSequence ?? 0;
   }
 
+  /** Returns true, once, if the records from this sequence on have been prefetched. Otherwise it starts doing so. */
+  #takePrefetch(asker: ReplicaId | null, from: number): boolean {
+    let prefetch = this.#prefetches.get(asker);
+    if (prefetch === undefined || (prefetch.isDone && prefetch.from !== from)) {
+      const begun = { from, isDone: false };
+      this.#context.integrity.prefetch(from, deepInventoryBytes, () => {
+        begun.isDone = true;
+        if (this.#prefetches.get(asker) === begun) {
+          this.#onPrefetched();
+        }
+      });
+      prefetch = begun;
+      this.#prefetches.set(asker, begun);
+    }
+    return prefetch.isDone && this.#prefetches.delete(asker);
+  }
+
   #begin({ lastIndex }: LogPosition): void {
     const { integrity, stream, peers, send } = this.#context;
     const now = stream.clock.monotonicMillis();
@@ -158,6 +182,9 @@ export class DigestComparison {
       pass.next = Math.max(pass.next, Math.min(this.#uploaded, pass.below));
     }
     const { isDeep, next: from } = pass;
+    if (isDeep && !this.#takePrefetch(null, from)) {
+      return;
+    }
     const own = takeInventory(integrity, from, pass.below, isDeep, this.#uploaded);
     const bytes = own === null ? 0 : own.readBytes + own.hashes.length * messageBytes;
     // Each peer reads as much, and asks as much of this server.

@@ -8,6 +8,8 @@ import { addRun, eachRun, type Inventory, type Runs } from "./repair-message.ts"
 const maxRuns = 2000;
 const maxHashedMessages = 2000;
 const maxHashedBytes = 512 * 1024;
+/** A deep inventory usually reads less than this, including removed records and the overhead of the others. */
+export const deepInventoryBytes: number = 3 * maxHashedBytes;
 
 /** Stands for the hash of an uploaded message, which is not compared: all replicas share one copy of it. */
 const notHashed = 0;

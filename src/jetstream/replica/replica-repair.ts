@@ -60,7 +60,10 @@ export class ReplicaRepair {
       },
     };
     this.#lost = new LostMessageRepair(this.#context);
-    this.#comparison = new DigestComparison(this.#context);
+    this.#comparison = new DigestComparison(
+      this.#context,
+      stream.guarded(() => this.#compare()),
+    );
     this.#tierPeers = new ReplicaTierPeers(
       this.#context,
       this.#lost,
@@ -85,8 +88,12 @@ export class ReplicaRepair {
     }
     this.#lost.tick();
     this.#settleTicks = Math.max(0, this.#settleTicks - 1);
+    this.#compare();
+  }
+
+  #compare(): void {
     const position = this.#position;
-    if (position !== null) {
+    if (position !== null && this.#replica.stream.isAlive) {
       this.#comparison.tick(position);
     }
   }

@@ -211,6 +211,29 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
     return true;
   }
 
+  prefetch(from: number, bytes: number, onDone: () => void): void {
+    const { list } = this.log;
+    const first = this.nextPresent(Math.max(from, this.#firstLocal));
+    const segment = bytes > 0 && Number.isFinite(first) ? list.segmentOf(first) : null;
+    let offset = -1;
+    if (segment !== null) {
+      failureOf(() => {
+        const table = list.reader.table(segment);
+        offset = table.offsetOf(table.find(first));
+      });
+    }
+    if (segment === null || offset < 0) {
+      onDone();
+      return;
+    }
+    const [next, left] = [list.sequenceAfter(segment), bytes - (segment.end - offset)];
+    this.#context.deps.disk.prefetch(segment.path, offset, bytes, () => {
+      if (!this.#isClosed) {
+        this.prefetch(Math.min(next, this.#index.state.lastSequence + 1), left, onDone);
+      }
+    });
+  }
+
   beginPeeks(): RecordPass {
     return new RecordPass((sequence) => {
       try {

@@ -14,6 +14,7 @@ const maxTimeShare = 0.01;
 /** A slow step, for example while the process was not scheduled, delays the next one by at most this. */
 const maxBackoffMillis = 1000;
 const stepBytes = 256 * 1024;
+const prefetchBytes: number = 4 * stepBytes;
 /** Each file counts as at least this many bytes, to account for the cost of opening it. */
 const minFileBytes = 32 * 1024;
 const firstPassMillis = 3000;
@@ -45,6 +46,15 @@ interface Position {
   readonly segment: number;
 }
 
+/** The place that a pass reads next. It waits until that is in the operating system's cache. */
+interface NextRead {
+  readonly path: string;
+  readonly offset: number;
+}
+
+/** Yields the bytes that it has read, or what it is about to read. */
+type Scrubbing = Generator<number | NextRead, void>;
+
 export class Scrubber {
   readonly status: ScrubStatus = { checkedBytes: 0, passes: 0, damagedSegments: 0, readErrors: 0 };
   readonly #deps: LogDeps;
@@ -52,11 +62,12 @@ export class Scrubber {
   readonly #bytesPerMilli: number;
   readonly #check: SegmentCheck;
   readonly #targets: Set<ScrubTarget> = new Set();
-  #pass: Generator<number, void> | null = null;
+  #pass: Scrubbing | null = null;
   #position: Position | null;
   #savedMillis = 0;
   #reservedUntilMillis = 0;
   #timer: Disposable | null = null;
+  #isClosed = false;
 
   constructor(deps: LogDeps, directory: string, bytesPerSecond: number) {
     this.#deps = deps;
@@ -86,6 +97,7 @@ export class Scrubber {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#timer?.[Symbol.dispose]();
     this.#savePosition();
   }
@@ -94,14 +106,24 @@ export class Scrubber {
     this.#timer = this.#deps.timers.after(Math.ceil(millis), () => this.#step());
   }
 
-  #step(): void {
-    const { clock } = this.#deps;
-    const started = clock.monotonicMillis();
+  /** The arguments are those of a step that continues after a prefetch. */
+  #step(readBytes = 0, spentMillis = 0): void {
+    const { clock, disk } = this.#deps;
+    const started = clock.monotonicMillis() - spentMillis;
     this.#pass ??= this.#passes();
-    let bytes = 0;
+    let bytes = readBytes;
     while (bytes < stepBytes) {
       const { done, value } = this.#pass.next();
       if (done) {
+        return;
+      }
+      if (typeof value !== "number") {
+        const spent = clock.monotonicMillis() - started;
+        disk.prefetch(value.path, value.offset, prefetchBytes, () => {
+          if (!this.#isClosed) {
+            this.#step(bytes, spent);
+          }
+        });
         return;
       }
       bytes += value;
@@ -114,8 +136,8 @@ export class Scrubber {
     this.#stepAfter(Math.max(bytes / this.#bytesPerMilli, Math.min(backoff, maxBackoffMillis)));
   }
 
-  /** One pass over all streams, in the order of their directories. Yields the bytes read, and schedules the next pass. */
-  *#passes(): Generator<number, void> {
+  /** One pass over all streams, in the order of their directories. It schedules the next pass. */
+  *#passes(): Scrubbing {
     const { clock } = this.#deps;
     const started = clock.monotonicMillis();
     this.#savedMillis = started;
@@ -134,7 +156,7 @@ export class Scrubber {
     this.#stepAfter(Math.min(maxPauseMillis, Math.max(minPauseMillis, pause)));
   }
 
-  *#scrub(target: ScrubTarget, from: number): Generator<number, void> {
+  *#scrub(target: ScrubTarget, from: number): Scrubbing {
     const { log } = target;
     // Segments that are created during the pass are left for the next one; otherwise a busy stream would never let it end.
     for (const segment of log.list.segments.filter(({ lastNumber }) => lastNumber >= from)) {
@@ -142,11 +164,11 @@ export class Scrubber {
       const work = this.#scrubSegment(target, segment);
       let isDone = false;
       while (!isDone && this.#isOpen(target) && log.list.segments.includes(segment)) {
-        let bytes = 0;
+        let yielded: number | NextRead = 0;
         const failure = failureOf(() => {
           const step = work.next();
           isDone = step.done === true;
-          bytes = step.value ?? 0;
+          yielded = step.value ?? 0;
         });
         if (failure !== null) {
           this.status.readErrors++;
@@ -154,19 +176,24 @@ export class Scrubber {
             `JetStream: the scrubber cannot check a segment: ${failure.message}`,
           );
         }
-        yield isDone ? minFileBytes : bytes;
+        yield isDone ? minFileBytes : yielded;
       }
     }
   }
 
   /** Throws DiskError. */
-  *#scrubSegment(target: ScrubTarget, segment: Segment): Generator<number, void> {
+  *#scrubSegment(target: ScrubTarget, segment: Segment): Scrubbing {
     const { log } = target;
     if (segment.isRepaired || segment.isExamined || !log.hasFile(segment)) {
       return;
     }
     const end = log.isUnfinished(segment) ? segment.end : Number.POSITIVE_INFINITY;
-    for (let offset = 0; offset < end; ) {
+    for (let [offset, prefetchedEnd] = [0, 0]; offset < end; ) {
+      if (offset + stepBytes > prefetchedEnd) {
+        const from = Math.max(prefetchedEnd, offset);
+        yield { path: segment.path, offset: from };
+        prefetchedEnd = from + prefetchBytes;
+      }
       const next = this.#check.step(segment, log.list.reader.salt, offset, end);
       if (next === "damaged") {
         this.status.damagedSegments++;

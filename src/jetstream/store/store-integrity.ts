@@ -43,6 +43,8 @@ export interface StoreIntegrity {
    * once.
    */
   peekStored(sequence: number, into: MessageView): boolean;
+  /** Prefetches about this many bytes of records, from a sequence on. It may call back at once, and never does after the store is closed. */
+  prefetch(from: number, bytes: number, onDone: () => void): void;
   /** Reads many present messages without a buffer for each block. It never throws; `peek` decides about a message that it lacks. */
   beginPeeks(): { describe(sequence: number, into: MessageView): boolean };
   /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */

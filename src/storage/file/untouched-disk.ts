@@ -169,6 +169,10 @@ export class UntouchedDisk implements Disk {
     return this.#changed(path, access !== "create").open(path);
   }
 
+  prefetch(path: string, position: number, length: number, onDone: () => void): void {
+    this.#disk.prefetch(path, position, length, onDone);
+  }
+
   #changed(path: string, isKept: boolean): ChangedFile {
     const found = isKept ? this.#find(path) : null;
     if (found?.kind === "file") {

@@ -158,6 +158,20 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       }
     });
 
+    test.each([
+      ["a range of a file", "fetched", 1, 600_000],
+      ["a range beyond the end of a file", "fetched", 999_999, 2 ** 40],
+      ["a missing file", "missing", 0, 1],
+    ])("a prefetch of %s calls back later", async (_what, file, position, length) => {
+      disk.writeText(at("fetched"), "x".repeat(1_000_000));
+      const hadReturned = await new Promise((resolve) => {
+        let hasReturned = false;
+        disk.prefetch(at(file), position, length, () => resolve(hasReturned));
+        hasReturned = true;
+      });
+      expect([hadReturned, disk.exists(at("missing"))]).toEqual([true, false]);
+    });
+
     test("a lock has one holder until it is released", () => {
       const held = disk.lock(at("lock"));
       expect(codeOf(() => disk.lock(at("lock")))).toBe("EWOULDBLOCK");

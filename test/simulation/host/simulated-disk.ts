@@ -252,6 +252,14 @@ export class SimulatedDisk implements Disk {
     }
   }
 
+  prefetch(_path: string, _position: number, _length: number, onDone: () => void): void {
+    this.#timers.after(0, () => {
+      if (!this.#isDead) {
+        onDone();
+      }
+    });
+  }
+
   removeInBackground(path: string, onDone: OnSynced): void {
     this.#later(path, onDone, () => this.removeDirectory(path));
   }

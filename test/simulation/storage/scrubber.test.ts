@@ -1,6 +1,6 @@
 // Checks the scrubber on a single store: what it finds and repairs, how fast it reads, and that it resumes after a restart.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
@@ -167,4 +167,19 @@ test("a pass keeps to its rate and resumes after a restart", async () => {
   await stage.time.until(() => stage.stores.status.scrub?.passes === 1);
   const total = checkedBytes + (stage.stores.status.scrub?.checkedBytes ?? 0);
   expect(total).toBeWithin(count * bodyLength, (count + 2) * bodyLength);
+});
+
+test("the scrubber reads nothing until its prefetch has ended", async () => {
+  const stage = new Stage();
+  await stage.fill();
+  const waiting: (() => void)[] = [];
+  stage.disk.prefetch = (_path, _position, _length, onDone): void => void waiting.push(onDone);
+  using opens = spyOn(stage.disk, "openFile");
+  const checked = (): string[] =>
+    opens.mock.calls.filter(([, access]) => access === "read").map(([path]) => path);
+  await stage.time.run(20_000);
+  expect([waiting.length, checked()]).toEqual([1, []]);
+  waiting.pop()?.();
+  await stage.time.run(20_000);
+  expect([waiting.length, [...new Set(checked())]]).toEqual([1, stage.segments.slice(0, 1)]);
 });
