@@ -11,6 +11,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import { ChunkedReader, type ChunkPosition } from "../../storage/file/chunked-file.ts";
 import { CheckpointWriter } from "../../storage/log/checkpoint-file.ts";
+import type { Checkpointed, CheckpointKeeper } from "../../storage/log/log-compaction.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
 import {
@@ -32,7 +33,7 @@ const bytesPerMessage = 512;
 const maxAmplification = 2;
 /** The owner's sections count this many times their size, because they are cheaper to rebuild than the index. */
 const sectionWeight = 4;
-/** A log of this multiple of `checkpointBytes` keeps the dropped segments that its checkpoint needs, up to 1/`keptShare` of its size. */
+/** A log of this multiple of `checkpointBytes` keeps the removed records that its checkpoint needs, and dropped segments up to 1/`keptShare` of its size. */
 const longLogTimes = 4;
 const keptShare = 16;
 /**
@@ -47,12 +48,20 @@ const maxStepBytes = 1 << 21;
 const minIdleMessages = 32_768;
 const idleMillis = 1000;
 
+/** A deferred compaction that frees little waits this long for a checkpoint, and longer in proportion to the checkpoint's size. */
+const minDeferredMillis = 5000;
+const deferredBytesPerMilli = 4096;
+
+/** Stands for the checkpoint from which the store was recovered. All compactions wait for the next one. */
+const unknownCheckpoint: Checkpointed = { segment: 0, liveBytes: new WeakMap(), has: always };
+
 function always(): boolean {
   return true;
 }
 
 interface Pending {
   readonly writer: CheckpointWriter;
+  readonly checkpointed: Checkpointed;
   /** The ticket that must be synced before the file is renamed. */
   readonly ticket: number;
   /** The number of kept files that this checkpoint does not need. */
@@ -60,7 +69,7 @@ interface Pending {
   readonly onSaved: (() => void) | undefined;
 }
 
-export class FileCheckpoints implements StoreCheckpoints {
+export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   /** Returns false while the tier's catalog still expects local messages that the store has given up. */
   isTierSaved: () => boolean = always;
   readonly recoveredSequence: number;
@@ -79,6 +88,9 @@ export class FileCheckpoints implements StoreCheckpoints {
   #sequence: number;
   #pending: Pending | null = null;
   #idleTimer: Disposable | null = null;
+  /** Null if there is no usable checkpoint, or the last one could not be written. */
+  #checkpointed: Checkpointed | null;
+  #deferredTimer: Disposable | null = null;
   /** Set by `stop`. */
   #abandoning: Promise<void> | null = null;
   /** The log's last ticket at the previous step of the pending checkpoint. */
@@ -97,6 +109,34 @@ export class FileCheckpoints implements StoreCheckpoints {
     this.recoveredSequence = recovered.sections?.lastSequence ?? 0;
     this.#segment = log.active.number;
     this.#end = log.active.end;
+    this.#checkpointed = recovered.resumedSequence > 0 ? unknownCheckpoint : null;
+    log.compaction.keeper = this;
+  }
+
+  get checkpointed(): Checkpointed | null {
+    // While the owner reads its sections, the next checkpoint is only delayed.
+    const mayWrite = this.#sections !== null || this.#isExact;
+    return this.#isLong && this.#log.remote === null && mayWrite ? this.#checkpointed : null;
+  }
+
+  onCompactionDeferred(bytes: number): void {
+    const { checkpointBytes, timers } = this.#context.deps;
+    const size = this.#weightedBytes;
+    if (this.#abandoning !== null) {
+      return;
+    }
+    const request = (): void => {
+      if (this.#pending === null && this.#log.failure === null) {
+        this.request();
+      }
+    };
+    this.#deferredTimer ??= timers.after(minDeferredMillis + size / deferredBytesPerMilli, () => {
+      request();
+      this.#resumeCompaction();
+    });
+    if (bytes >= Math.max(checkpointBytes, size)) {
+      request();
+    }
   }
 
   *readSection(section: number, read: SectionReader): Gradual<boolean> {
@@ -142,8 +182,7 @@ export class FileCheckpoints implements StoreCheckpoints {
   /** Deletes the file of a dropped segment, or keeps it until the next checkpoint if recovery would otherwise scan a long log. */
   onDropped(segment: Segment): void {
     this.#kept.push(segment);
-    const isLong = this.#log.liveBytes >= this.#context.deps.checkpointBytes * longLogTimes;
-    if (!isLong || this.#sequence === 0 || this.#log.isErasing) {
+    if (!this.#isLong || this.#sequence === 0 || this.#log.isErasing) {
       this.releaseFiles();
     }
   }
@@ -183,6 +222,8 @@ export class FileCheckpoints implements StoreCheckpoints {
   /** Abandons a pending checkpoint and begins no other, before the log is settled for `close`. */
   stop(): void {
     this.#idleTimer?.[Symbol.dispose]();
+    this.#deferredTimer?.[Symbol.dispose]();
+    this.#deferredTimer = null;
     this.#abandoning = this.#pending?.writer.abandon() ?? Promise.resolve();
     this.#pending = null;
     this.releaseFiles();
@@ -198,6 +239,28 @@ export class FileCheckpoints implements StoreCheckpoints {
     if (pending !== null) {
       this.#settle(pending, await pending.writer.complete());
     }
+  }
+
+  get #isLong(): boolean {
+    return this.#log.liveBytes >= this.#context.deps.checkpointBytes * longLogTimes;
+  }
+
+  #resumeCompaction(): void {
+    if (this.#deferredTimer !== null) {
+      this.#deferredTimer[Symbol.dispose]();
+      this.#deferredTimer = null;
+      this.#log.compaction.resume();
+    }
+  }
+
+  #captureCounts(): Checkpointed {
+    const { list, active } = this.#log;
+    const [gaps, first] = [this.#index.copyGaps(), this.#index.state.firstSequence];
+    return {
+      segment: active.number,
+      liveBytes: new WeakMap(list.segments.slice(0, -1).map((one) => [one, one.liveBytes])),
+      has: (sequence) => sequence >= first && !gaps.has(sequence),
+    };
   }
 
   get #weightedBytes(): number {
@@ -279,7 +342,13 @@ export class FileCheckpoints implements StoreCheckpoints {
     const writer = new CheckpointWriter(deps, path, checkpoint, joinedSnapshot(owned), sealer);
     this.#bytes = 0;
     this.#sequence = this.#index.state.lastSequence;
-    return { writer, ticket: this.#log.written, obsoleteFiles: this.#kept.length, onSaved };
+    return {
+      writer,
+      checkpointed: this.#captureCounts(),
+      ticket: this.#log.written,
+      obsoleteFiles: this.#kept.length,
+      onSaved,
+    };
   }
 
   #begin(): void {
@@ -317,7 +386,7 @@ export class FileCheckpoints implements StoreCheckpoints {
   }
 
   /** Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is scanned. */
-  #settle({ obsoleteFiles, onSaved }: Pending, writeFailure: string | null): void {
+  #settle({ checkpointed, obsoleteFiles, onSaved }: Pending, writeFailure: string | null): void {
     const { deps, directory, name } = this.#context;
     const { disk, log } = deps;
     const failure =
@@ -330,6 +399,8 @@ export class FileCheckpoints implements StoreCheckpoints {
       log.warn(`JetStream: ${name}: cannot write a checkpoint: ${failure}`);
       failureOf(() => disk.remove(`${this.#path}.tmp`));
     }
+    this.#checkpointed = failure === undefined ? checkpointed : null;
+    this.#resumeCompaction();
     if (obsoleteFiles > 0 && this.#log.failure === null) {
       this.releaseFiles(obsoleteFiles);
     }

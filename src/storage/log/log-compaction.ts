@@ -2,6 +2,7 @@
 // replaces the old ones atomically, so an unfinished or failed compaction changes nothing.
 
 import { assert, required } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { maxOf } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -9,7 +10,7 @@ import type { Sealer } from "../crypto/sealing.ts";
 import { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { SegmentRewriter } from "../segment/segment-rewriter.ts";
-import { isSparse } from "../segment/segment-size.ts";
+import { isSparse, wouldShrink } from "../segment/segment-size.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
@@ -63,7 +64,25 @@ export interface CompactedLog {
   failAfter(error: unknown): void;
 }
 
+/** What the owner's checkpoint counts. After a crash, recovery reads those of its messages that were removed since. */
+export interface Checkpointed {
+  /** The number of the segment from which recovery scans. */
+  readonly segment: number;
+  /** For the segments before that one, unless they have been rewritten since. */
+  readonly liveBytes: WeakMap<Segment, number>;
+  has(sequence: number): boolean;
+}
+
+export interface CheckpointKeeper {
+  /** The checkpoint that compaction must leave usable; null if it need not care. */
+  readonly checkpointed: Checkpointed | null;
+  /** Reports that about this much space can be freed after the next checkpoint. */
+  onCompactionDeferred(bytes: number): void;
+}
+
 interface Work {
+  /** Its messages are copied even if they have been removed. */
+  readonly checkpointed: Checkpointed | null;
   /** Finished segments that are adjacent in the list. There is at least one. */
   readonly sources: readonly Segment[];
   readonly rewriter: SegmentRewriter;
@@ -75,6 +94,8 @@ interface Work {
   next: number;
   lastTimeMicros: number;
   lastRestNanos: number;
+  /** The writing of the footer; null while records are copied. */
+  finishing: Gradual<void> | null;
   /** The ticket that must be synced before the new file replaces the old ones; 0 while copying. */
   ticket: number;
   /** True once the new file is durable. */
@@ -82,6 +103,7 @@ interface Work {
 }
 
 export class LogCompaction {
+  keeper: CheckpointKeeper | null = null;
   readonly #deps: LogDeps;
   readonly #log: CompactedLog;
   #timer: Disposable | null = null;
@@ -110,6 +132,11 @@ export class LogCompaction {
     if (this.#timer === null && (this.#isCandidate(segment) || this.#head !== null)) {
       this.#schedule(delayMillis);
     }
+  }
+
+  /** Looks for sparse segments again, because the checkpoint has changed. */
+  resume(): void {
+    this.#schedule(pauseMillis);
   }
 
   /** Requests a rewrite of a segment that holds data to erase, or that has been repaired. */
@@ -230,15 +257,16 @@ export class LogCompaction {
   }
 
   /**
-   * Starts compacting the first candidate segment, together with the candidates that directly follow it and fit into the same
+   * Starts compacting the first candidate segment, together with the sparse ones that directly follow it and fit into the same
    * file.
    */
   #begin(): Work | null {
     const { segments } = this.#log.list;
     this.#watchHead(segments[0]);
-    let start = segments.findIndex(
-      (segment) => this.#isCandidate(segment) && !this.#isSpared(segment),
-    );
+    let start = this.#firstReady();
+    // An erasure or a repair waits for no checkpoint, and leaves out all removed messages.
+    const isWanted = start >= 0 && this.#wanted.has(required(segments[start], "no such segment"));
+    const checkpointed = isWanted ? null : (this.keeper?.checkpointed ?? null);
     if (start > 0 && this.#joinsPrevious(segments[start], segments[start - 1])) {
       start--;
     }
@@ -251,12 +279,36 @@ export class LogCompaction {
     for (const segment of segments.slice(start + 1, start + maxSegments)) {
       bytes += segment.liveBytes;
       const { maxBytes } = this.#deps.segmentLimits;
-      if (!this.#isCandidate(segment) || bytes > maxBytes / 2) {
+      const isLeft =
+        checkpointed !== null &&
+        (segment.lastNumber >= checkpointed.segment || this.#wanted.has(segment));
+      if (isLeft || !this.#isMergeable(segment) || bytes > maxBytes / 2) {
         break;
       }
       sources.push(segment);
     }
-    return this.#newWork(sources, first, segments[start - 1]);
+    return this.#newWork(sources, first, segments[start - 1], checkpointed);
+  }
+
+  /** Returns the index of the first candidate that need not wait for a checkpoint, or -1. */
+  #firstReady(): number {
+    const { list, firstSequence } = this.#log;
+    const checkpointed = this.keeper?.checkpointed ?? null;
+    let deferredBytes = 0;
+    for (const [index, segment] of list.segments.entries()) {
+      if (this.#isCandidate(segment) && !this.#isSpared(segment)) {
+        const liveBytes = checkpointed?.liveBytes.get(segment);
+        const wasSparse = liveBytes !== undefined && wouldShrink(segment, liveBytes, firstSequence);
+        if (checkpointed === null || wasSparse || this.#wanted.has(segment)) {
+          return index;
+        }
+        deferredBytes += segment.end - segment.liveBytes;
+      }
+    }
+    if (deferredBytes > 0) {
+      this.keeper?.onCompactionDeferred(deferredBytes);
+    }
+    return -1;
   }
 
   #watchHead(first: Segment | undefined): void {
@@ -285,27 +337,44 @@ export class LogCompaction {
     return segment === this.#head && !this.#wanted.has(segment) && (isWaiting || isWasteSmall);
   }
 
-  /** Each erasure in a sealed log finishes the newest segment, so small ones are merged to limit the number of files. */
+  /**
+   * A sparse segment that is kept for its tombstones joins the next one, whose tombstones for it are then dropped. Each erasure in a
+   * sealed log finishes the newest segment, so small ones are merged to limit the number of files.
+   */
   #joinsPrevious(segment: Segment | undefined, previous: Segment | undefined): boolean {
+    if (segment === undefined || previous === undefined) {
+      return false;
+    }
     const { minBytes, maxBytes } = this.#deps.segmentLimits;
+    const isKept = this.#isMergeable(previous) && !this.#isCandidate(previous);
     return (
-      segment !== undefined &&
-      previous !== undefined &&
-      this.#wanted.has(segment) &&
+      (this.#wanted.has(segment) ? previous.end + segment.end <= minBytes : isKept) &&
       !(segment.isDamaged || previous.isDamaged || this.#refused.has(previous)) &&
-      previous.end + segment.end <= minBytes &&
       previous.liveBytes + segment.liveBytes <= maxBytes / 2
     );
   }
 
   #isCandidate(segment: Segment): boolean {
+    return (
+      this.#isMergeable(segment) &&
+      (this.#wanted.has(segment) ||
+        wouldShrink(segment, segment.liveBytes, this.#log.firstSequence))
+    );
+  }
+
+  #isMergeable(segment: Segment): boolean {
     // The owner deletes a segment that it has given up, once it knows that the messages are safe elsewhere.
     const isGivenUp = segment.firstSequence < (this.#log.remote?.firstLocal ?? 0);
     const isWorthIt = (isSparse(segment) && !isGivenUp) || this.#wanted.has(segment);
     return isWorthIt && !this.#log.isUnfinished(segment) && !this.#refused.has(segment);
   }
 
-  #newWork(sources: readonly Segment[], first: Segment, before: Segment | undefined): Work {
+  #newWork(
+    sources: readonly Segment[],
+    first: Segment,
+    before: Segment | undefined,
+    checkpointed: Checkpointed | null,
+  ): Work {
     const { disk, files } = this.#deps;
     const { list, sealer } = this.#log;
     files.close(first.path);
@@ -321,6 +390,7 @@ export class LogCompaction {
       previousEnd: before?.end ?? 0,
     });
     return {
+      checkpointed,
       sources,
       rewriter,
       file,
@@ -329,6 +399,7 @@ export class LogCompaction {
       next: first.firstSequence,
       lastTimeMicros: 0,
       lastRestNanos: 0,
+      finishing: null,
       ticket: 0,
       isSynced: false,
     };
@@ -379,7 +450,11 @@ export class LogCompaction {
     // A compacted block's first sequence may be that of an omitted record, whose head is still in memory.
     const isAsWritten = !(segment.isCompacted || segment.isSealed || segment.isDamaged);
     const head = isAsWritten ? reader.heads.find(sequence) : null;
-    if (head === null || this.#log.nextPresent(sequence) === sequence) {
+    if (
+      head === null ||
+      this.#log.nextPresent(sequence) === sequence ||
+      work.checkpointed?.has(sequence)
+    ) {
       return false;
     }
     // The block before the record has the same first sequence if it holds only tombstones and markers.
@@ -470,17 +545,30 @@ export class LogCompaction {
     } else if (kind !== recordKind.mark) {
       work.lastTimeMicros = operand;
       work.lastRestNanos = view.getUint16(at + fieldOffset.restNanos, true);
-      if (kind === recordKind.message && this.#log.nextPresent(work.next) === sequence) {
+      if (kind === recordKind.message && this.#isCopied(work, sequence)) {
         rewriter.message(bytes, view, at);
         work.next = sequence + 1;
       }
     }
   }
 
+  #isCopied({ next, checkpointed }: Work, sequence: number): boolean {
+    return (
+      this.#log.nextPresent(next) === sequence ||
+      (sequence >= next && checkpointed?.has(sequence) === true)
+    );
+  }
+
   #finish(work: Work): void {
-    const next = this.#successorOf(work).firstSequence;
-    work.rewriter.skip(next, work.lastTimeMicros, work.lastRestNanos);
-    work.rewriter.finish();
+    if (work.finishing === null) {
+      const next = this.#successorOf(work).firstSequence;
+      work.rewriter.skip(next, work.lastTimeMicros, work.lastRestNanos);
+      work.finishing = work.rewriter.finish();
+    }
+    if (work.finishing.next().done !== true) {
+      this.#schedule(pauseMillis);
+      return;
+    }
     // The removals of the omitted messages must be durable before their records disappear.
     work.ticket = Math.max(1, this.#log.written);
     work.file.sync((failure) => {
@@ -563,6 +651,7 @@ export class LogCompaction {
     });
     segment.lastSequence = maxOf(sources.map(({ lastSequence }) => lastSequence));
     segment.isCompacted = true;
+    segment.keptBytes = Math.max(0, rewriter.end - rewriter.messageBytes);
     segment.end = rewriter.end;
     segment.live = sources.reduce((sum, { live }) => sum + live, 0);
     segment.liveBytes = sources.reduce((sum, { liveBytes }) => sum + liveBytes, 0);

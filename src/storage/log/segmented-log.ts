@@ -2,6 +2,7 @@
 // tells the log which messages are live; the log does not interpret them.
 
 import { assert } from "../../base/assert.ts";
+import { atOnce } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { failureReasonOf } from "../contained-bug.ts";
@@ -84,7 +85,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #sync: LogSync;
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #erasing: LogErasing;
-  readonly #compaction: LogCompaction;
+  readonly compaction: LogCompaction;
   /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
   #active: Segment;
   /** True until the active segment's file is created. */
@@ -134,8 +135,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.list = list;
     this.firstSequence = context.firstSequence;
     this.segmentLimits = deps.segmentLimits;
-    this.#compaction = new LogCompaction(deps, this);
-    this.#erasing = new LogErasing(deps, this, this.#compaction);
+    this.compaction = new LogCompaction(deps, this);
+    this.#erasing = new LogErasing(deps, this, this.compaction);
     this.#begunAtMillis = deps.clock.monotonicMillis();
     deps.assets.opened();
     const { last } = list;
@@ -164,7 +165,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     });
     this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
     for (const segment of list.segments) {
-      this.#compaction.note(segment);
+      this.compaction.note(segment);
     }
   }
 
@@ -276,7 +277,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.liveBytes -= length;
       segment.live -= count;
       segment.liveBytes -= length;
-      this.#compaction.note(segment);
+      this.compaction.note(segment);
     }
   }
 
@@ -315,7 +316,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   whenErased(sequence: number, onDone: (result: ErasureResult) => void): void {
     this.#erasing.whenDone(sequence, onDone);
     if (this.isErasureAwaited) {
-      this.#compaction.expediteErasure();
+      this.compaction.expediteErasure();
     }
     if (this.#isRelaxed && this.isErasureAwaited) {
       this.syncWritten();
@@ -352,14 +353,14 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     segment.firstSequence = Math.min(segment.firstSequence, sequence);
     segment.lastSequence = Math.max(segment.lastSequence, sequence);
     this.list.forgetHint();
-    this.#compaction.restored(segment);
+    this.compaction.restored(segment);
   }
 
   /** Rewrites a damaged segment with its readable and restored records. */
   repair(segment: Segment): void {
     segment.isRepaired = true;
     this.finish(segment);
-    this.#compaction.want(segment);
+    this.compaction.want(segment);
   }
 
   /** Appends nothing more to this segment. Also causes a sync, which a rewrite waits for. */
@@ -396,7 +397,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.failure = reason;
       this.#sync.abandon();
       this.#erasing.interrupt();
-      this.#compaction.close();
+      this.compaction.close();
       this.#writer.leaveBudget();
       this.#deps.group.forget(this);
       this.#owner.onFailed(reason);
@@ -436,7 +437,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#writer.leaveBudget();
     this.#deps.group.forget(this);
     this.#deps.assets.closed(this.failure === null);
-    this.#compaction.close();
+    this.compaction.close();
     for (const segment of this.list.segments) {
       this.#forget(segment);
     }
@@ -579,7 +580,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   #isFull(): boolean {
     const age = this.#deps.clock.monotonicMillis() - this.#begunAtMillis;
-    const isFull = isSegmentFull(this.segmentLimits, this.#active.end, this.liveBytes, age);
+    const isFull = isSegmentFull(this.segmentLimits, this.#active, this.liveBytes, age);
     return !this.#isActiveNew && (isFull || this.#mustRoll);
   }
 
@@ -670,16 +671,13 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       // Derived from the next sequence, so that it is correct even if the last messages are unreadable.
       const lastSequence = this.#active.firstSequence - 1;
       const removed = finished.removed ?? new SequenceSet();
-      const footer = encodeFooter(
-        { table, removed, removedBelow, lastSequence },
-        reader.salt,
-        checksum,
-      );
+      const contents = { table, removed, removedBelow, lastSequence };
+      const footer = atOnce(encodeFooter(contents, reader.salt, checksum));
       files.file(finished.path).write(footer, 0, footer.length, finished.end);
       reader.keepTable(finished, table);
     }
     this.#finished = null;
-    this.#compaction.note(finished);
+    this.compaction.note(finished);
   }
 
   /** Throws DiskError. */
@@ -723,7 +721,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.synced = Math.max(this.synced, ticket);
     this.#owner.onSynced();
     if (failure === null) {
-      this.#compaction.onSynced();
+      this.compaction.onSynced();
     }
     if (ticket > this.durable) {
       this.durable = ticket;

@@ -8,6 +8,7 @@
 //    +----------+------------------------------------+----------------+-----------------+---------------+
 
 import { assert } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import {
   checksumBytes,
@@ -32,12 +33,14 @@ export interface SegmentFooter {
 /** The footer ends the file, and its last fields are its length and checksum, so it can be located from the end. */
 export const footerTailBytes: number = 4 + checksumBytes;
 const pairBytes = 16;
+const runsPerStep = 16_384;
 
-export function encodeFooter(
+/** The footer must not change until it is encoded. */
+export function* encodeFooter(
   footer: SegmentFooter,
   salt: bigint,
   checksum: RecordChecksum,
-): Uint8Array {
+): Gradual<Uint8Array> {
   const { table, removed } = footer;
   const lengthWith = (count: number): number =>
     recordOverhead + (table.count + count) * pairBytes + 12;
@@ -54,12 +57,19 @@ export function encodeFooter(
   }
   const runsAt = at + 4;
   at = runsAt;
-  removed.eachRun((first, last) => {
-    writeUint64(view, at, first);
-    writeUint64(view, at + 8, last);
-    at += pairBytes;
-    return true;
-  });
+  for (let from = 0, stepEnd = at; at === stepEnd; ) {
+    stepEnd += runsPerStep * pairBytes;
+    removed.eachRun((first, last) => {
+      writeUint64(view, at, first);
+      writeUint64(view, at + 8, last);
+      at += pairBytes;
+      from = last + 1;
+      return at < stepEnd;
+    }, from);
+    if (at === stepEnd) {
+      yield;
+    }
+  }
   const runs = (at - runsAt) / pairBytes;
   const length = lengthWith(runs);
   writeChange(bytes, view, 0, length, recordKind.footer, footer.lastSequence, footer.removedBelow);
@@ -69,7 +79,7 @@ export function encodeFooter(
   return bytes.subarray(0, length);
 }
 
-/** Decodes a verified record. `end` is the offset at which the preceding records end. Returns null if it is not a footer. */
+/** Decodes a verified record, whose bytes must not change while the result is used. `end` is the offset at which the preceding records end. Returns null if it is not a footer. */
 export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes[fieldOffset.kind] !== recordKind.footer) {
@@ -84,17 +94,24 @@ export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | nu
     at += pairBytes;
   }
   table.end = end;
-  const removed = new SequenceSet();
-  const runs = view.getUint32(at, true);
-  at += 4;
-  for (let run = 0; run < runs; run++) {
-    removed.addRange(readUint64(view, at), readUint64(view, at + 8));
-    at += pairBytes;
-  }
+  let removed: SequenceSet | null = null;
   return {
     table,
-    removed,
+    // Most callers need only the table.
+    get removed(): SequenceSet {
+      removed ??= decodeRuns(view, at);
+      return removed;
+    },
     removedBelow: readUint64(view, fieldOffset.timeMicros),
     lastSequence: readUint64(view, fieldOffset.sequence),
   };
+}
+
+function decodeRuns(view: DataView, start: number): SequenceSet {
+  const removed = new SequenceSet();
+  const end = start + 4 + view.getUint32(start, true) * pairBytes;
+  for (let at = start + 4; at < end; at += pairBytes) {
+    removed.addRange(readUint64(view, at), readUint64(view, at + 8));
+  }
+  return removed;
 }

@@ -2,6 +2,7 @@
 // the records.
 
 import { assert } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { blockBytes, sealedBlockBytes } from "../block/block.ts";
@@ -19,11 +20,14 @@ import { encodeFooter } from "./segment-footer.ts";
 import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.ts";
 import { SegmentTable } from "./segment-table.ts";
 
+const footerStepBytes = 512 * 1024;
+
 export class SegmentRewriter {
   readonly table: SegmentTable = new SegmentTable();
   readonly removed: SequenceSet = new SequenceSet();
   removedBelow = 0;
   lastSequence = 0;
+  messageBytes = 0;
   /** The offset at which the records written so far end. */
   end: number = headerBytes;
   readonly #deps: LogDeps;
@@ -64,6 +68,7 @@ export class SegmentRewriter {
     this.#view.setUint16(offset + fieldOffset.leftOut, leftOut, true);
     this.#next = sequence + 1;
     this.lastSequence = sequence;
+    this.messageBytes += length;
   }
 
   /** Writes a tombstone for a range of messages in earlier segments. */
@@ -85,16 +90,21 @@ export class SegmentRewriter {
   }
 
   /** Writes the remaining records and the footer. Throws DiskError. */
-  finish(): void {
+  *finish(): Gradual<void> {
     this.#flush();
     this.table.end = this.end;
     const { table, removed, removedBelow, lastSequence } = this;
-    const footer = encodeFooter(
+    const footer = yield* encodeFooter(
       { table, removed, removedBelow, lastSequence },
       this.#header.salt,
       this.#deps.checksum,
     );
-    this.#file.write(footer, 0, footer.length, this.end);
+    for (let at = 0; at < footer.length; at += footerStepBytes) {
+      if (at > 0) {
+        yield;
+      }
+      this.#file.write(footer, at, Math.min(footerStepBytes, footer.length - at), this.end + at);
+    }
   }
 
   #change(kind: number, sequence: number, operand: number): number {

@@ -20,6 +20,8 @@ export const segmentLimits: SegmentLimits = {
 
 /** Between the size limits, a segment is full when it reaches 1/`share` of the log's live bytes. */
 const share = 4;
+/** A segment with this many tombstones is full, because its footer lists them and is written in one turn. */
+const fullTombstones = 65_536;
 /** A segment is sparse when less than 1/`sparseShare` of its bytes are live. */
 const sparseShare = 2;
 /** Smaller segments are not worth compacting. */
@@ -27,16 +29,26 @@ const minSparseBytes = 4096;
 
 export function isSegmentFull(
   limits: SegmentLimits,
-  bytes: number,
+  { end: bytes, tombstones }: Pick<Segment, "end" | "tombstones">,
   liveBytes: number,
   ageMillis: number,
 ): boolean {
   return (
     bytes >= limits.maxBytes ||
+    tombstones >= fullTombstones ||
     (bytes >= limits.minBytes && bytes * share >= liveBytes && ageMillis >= limits.minMillis)
   );
 }
 
 export function isSparse(segment: Segment): boolean {
   return segment.end >= minSparseBytes && segment.liveBytes * sparseShare < segment.end;
+}
+
+/** Whether a sparse segment would shrink enough on its own. Its tombstones are needed until the log's first sequence has passed them. */
+export function wouldShrink(segment: Segment, liveBytes: number, firstSequence: number): boolean {
+  const { keptBytes, end, removed } = segment;
+  return (
+    (liveBytes + keptBytes) * sparseShare < end ||
+    (removed !== null && removed.size > 0 && removed.nextPresent(firstSequence) < 0)
+  );
 }

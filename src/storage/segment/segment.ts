@@ -38,10 +38,14 @@ export class Segment {
   /** The removals in this segment's tombstones. For a finished segment, null means unknown. */
   removed: SequenceSet | null = null;
   removedBelow = 0;
+  /** The number of tombstones written since the log was opened. */
+  tombstones = 0;
   /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
   /** True if a compaction wrote the file. */
   isCompacted = false;
+  /** What a compaction since startup had to keep besides messages, mostly tombstones for earlier segments. */
+  keptBytes = 0;
   /** True once damage in the file has been found and reported. */
   isDamaged = false;
   /** True once the scrubber has identified all messages lost to the damage. It then skips the segment until the next startup. */
@@ -58,6 +62,7 @@ export class Segment {
   }
 
   noteRemoved(first: number, last: number): void {
+    this.tombstones++;
     this.removed ??= new SequenceSet();
     this.removed.addRange(first, last);
   }

@@ -1,7 +1,7 @@
-// Checks that a compaction which is overtaken by removals leaves nothing behind.
+// Checks that compaction comes to an end, keeps the tombstones that are needed, and leaves nothing behind.
 
-import { expect, test } from "bun:test";
-import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
+import { expect, spyOn, test } from "bun:test";
+import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -9,25 +9,115 @@ import { SimulatedTime } from "../host/simulated-time.ts";
 import { location, openStores } from "./store-stage.ts";
 
 const options = { storage: "file", compression: "none", firstSequence: 1, isAsync: false } as const;
-const segmentLimits = { minBytes: 10_000, maxBytes: 10_000, minMillis: 0 };
+
+class Stage {
+  readonly time: SimulatedTime = new SimulatedTime();
+  readonly disk: SimulatedDisk;
+  readonly store: MessageStore;
+
+  constructor(segmentBytes: number, files: ReadonlyMap<string, Uint8Array> = new Map()) {
+    const random = new SimulatedRandom(1);
+    const segmentLimits = { minBytes: segmentBytes, maxBytes: segmentBytes, minMillis: 0 };
+    const wake = (): void => void this.time.after(0, () => stores.commitTurn());
+    this.disk = SimulatedDisk.holding(files, { random, timers: this.time });
+    const stores = openStores(this.disk, this.time, random, { segmentLimits, wake });
+    this.store = stores.openMessages(location, options);
+  }
+
+  async append(count: number, bodyLength: number): Promise<void> {
+    const body = { bodyBytes: new Uint8Array(bodyLength), bodyLength };
+    for (let left = count; left > 0; left--) {
+      const sequence = this.store.state.lastSequence + 1;
+      this.store.append(runOfOne(newMessage({ sequence, subject: `s.${sequence}`, ...body })));
+    }
+    await this.sync();
+  }
+
+  async remove(first: number, last: number, stride: number): Promise<void> {
+    for (let sequence = first; sequence <= last; sequence += stride) {
+      this.store.remove(sequence, false);
+    }
+    await this.sync();
+  }
+
+  async sync(): Promise<void> {
+    await this.time.until(() => this.store.durable === this.store.written);
+  }
+
+  files(suffix: string): [string, Uint8Array][] {
+    return [...this.disk.files()].filter(([path]) => path.endsWith(suffix));
+  }
+
+  get segmentBytes(): number {
+    return this.files(".log").reduce((sum, [, { length }]) => sum + length, 0);
+  }
+
+  /** Returns the number of compactions that end within this time. */
+  async rewritesIn(millis: number): Promise<number> {
+    using renames = spyOn(this.disk, "rename");
+    await this.time.run(millis);
+    return renames.mock.calls.filter(([from]) => from.endsWith(".log.tmp")).length;
+  }
+}
 
 test("the temporary file is removed when the segment is emptied during its compaction", async () => {
-  const time = new SimulatedTime();
-  const random = new SimulatedRandom(1);
-  const disk = new SimulatedDisk({ random, timers: time });
-  const wake = (): void => void time.after(0, () => stores.commitTurn());
-  const stores = openStores(disk, time, random, { segmentLimits, wake });
-  const store = stores.openMessages(location, options);
-  const temporary = (): readonly string[] =>
-    [...disk.files().keys()].filter((path) => path.endsWith(".log.tmp"));
-  const body = { bodyBytes: new Uint8Array(1000), bodyLength: 1000 };
-  for (let sequence = 1; sequence <= 15; sequence++) {
-    store.append(runOfOne(newMessage({ sequence, subject: "s", ...body })));
-    await time.until(() => store.durable === store.written);
+  const stage = new Stage(10_000);
+  for (let left = 15; left > 0; left--) {
+    await stage.append(1, 1000);
   }
-  store.removeBelow(9);
-  expect(await time.until(() => temporary().length > 0)).toBeTrue();
-  store.removeBelow(14);
-  await time.run(5000);
-  expect(temporary()).toEqual([]);
+  stage.store.removeBelow(9);
+  expect(await stage.time.until(() => stage.files(".log.tmp").length > 0)).toBeTrue();
+  stage.store.removeBelow(14);
+  await stage.time.run(5000);
+  expect(stage.files(".log.tmp")).toEqual([]);
 });
+
+test("a segment of needed tombstones is rewritten once, and later segments are still compacted", async () => {
+  const stage = new Stage(10_000);
+  await stage.append(2000, 10);
+  await stage.remove(2, 2000, 4);
+  await stage.append(10, 2000);
+  await stage.append(10, 100_000);
+  await stage.append(1, 10);
+  const before = stage.segmentBytes;
+  await stage.remove(2011, 2019, 1);
+  const rewrites = await stage.rewritesIn(10_000);
+  expect([rewrites, before - stage.segmentBytes > 800_000]).toEqual([2, true]);
+});
+
+test("kept tombstones are dropped when the log's first message has passed them", async () => {
+  const stage = new Stage(10_000);
+  await stage.append(2000, 10);
+  await stage.append(2, 10);
+  await stage.remove(2, 2000, 4);
+  await stage.append(1, 10);
+  expect(await stage.rewritesIn(10_000)).toBe(1);
+  stage.store.removeBelow(2002);
+  expect(await stage.rewritesIn(10_000)).toBe(1);
+  expect(stage.disk.size(stage.files(".log").sort().at(-2)?.[0] ?? "")).toBeLessThan(1000);
+});
+
+test("a queue behind one old message keeps few segments, and rests when it is idle", async () => {
+  const stage = new Stage(10_000);
+  await stage.append(1, 20_000);
+  for (let first = 2; first < 20_000; first += 400) {
+    await stage.append(400, 10);
+    await stage.remove(first, first + 399, 2);
+    await stage.time.run(500);
+    await stage.remove(first + 1, first + 399, 2);
+    await stage.time.run(500);
+  }
+  expect(await stage.rewritesIn(10_000)).toBe(0);
+  expect(stage.files(".log").length).toBeLessThan(6);
+});
+
+test("very many tombstones finish their segment, and survive its compaction", async () => {
+  const count = 3 * 65_536;
+  const stage = new Stage(count * 40);
+  await stage.append(count, 10);
+  await stage.remove(2, count, 3);
+  await stage.append(1, 10);
+  expect([await stage.rewritesIn(3000), stage.files(".log").length]).toEqual([1, 3]);
+  const { store } = new Stage(count * 40, new Map(stage.files(".log")));
+  expect(store.state).toMatchObject({ messages: (2 * count) / 3 + 1, deleted: count / 3 });
+}, 60_000);

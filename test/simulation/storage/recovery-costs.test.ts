@@ -3,6 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../src/base/gradual.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
+import type { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import type { Log } from "../../../src/ports/log.ts";
@@ -191,3 +192,36 @@ test("an erasure deletes the segments that were kept for the checkpoint", async 
   await rig.time.run(100);
   expect(rig.disk.exists(first)).toBe(false);
 });
+
+test.each([0, 300, 2000, 20_000])(
+  "a crash %d ms after segments became sparse is recovered from the checkpoint, and the space is freed",
+  async (millis) => {
+    const rig = new Rig();
+    const remove = async (remainders: readonly number[], pauseMillis: number): Promise<void> => {
+      for (let sequence = 2; sequence < 8000; sequence++) {
+        if (remainders.includes(sequence % 8)) {
+          rig.store.remove(sequence, false);
+        }
+      }
+      await rig.time.until(() => rig.store.durable === rig.store.written);
+      await rig.time.run(pauseMillis);
+    };
+    await rig.append(30_000);
+    await rig.time.run(2000);
+    const fullBytes = rig.segmentBytes;
+    await remove([0, 1, 2, 3, 4], 0);
+    (rig.store as FileStore).checkpoints.request();
+    await rig.time.run(0);
+    // The checkpoint counts these, and the compaction follows their removal.
+    await remove([5], millis);
+    const { messages, subjects, bytes } = rig.store.state;
+    rig.killAndRecover(2000);
+    expect(rig.store.state).toMatchObject({ messages, subjects, bytes });
+    expect(rig.notices.filter((text) => text.includes("scanning")).length).toBeLessThan(8);
+    await rig.time.run(20_000);
+    expect(rig.segmentBytes).toBeLessThan(fullBytes - mebibyte / 2);
+    rig.killAndRecover(0, () => rig.disk.remove(`${messagesDirectory}/index`));
+    expect([rig.store.state, rig.store.lost]).toMatchObject([{ messages, subjects, bytes }, null]);
+  },
+  60_000,
+);
