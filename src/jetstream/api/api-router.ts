@@ -112,6 +112,7 @@ export class ApiRouter {
   readonly #dispatch: RequestDispatch | null;
   /** Requests that wait for their account to be fetched or recovered. */
   #awaitingAccount = 0;
+  #isRefusingForRecovery = false;
 
   constructor(context: ApiContext, dispatch: RequestDispatch | null = null) {
     this.#context = context;
@@ -371,9 +372,16 @@ export class ApiRouter {
       this.#awaitingAccount++;
       void awaited.then(() => {
         this.#awaitingAccount--;
+        this.#isRefusingForRecovery = false;
         this.#withAccount(name, use, onClosed, false);
       });
       return;
+    }
+    if (awaited && !this.#isRefusingForRecovery) {
+      this.#isRefusingForRecovery = true;
+      this.#context.log.warn(
+        `JetStream API queue limit reached, dropping requests until account '${name}' is recovered`,
+      );
     }
     const account = own ?? this.#context.account(systemAccount);
     if (account === null || awaited) {

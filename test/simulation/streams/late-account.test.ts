@@ -15,7 +15,7 @@ describe.each([
   ],
 ])("on %s", (_kind, indexes, cluster) => {
   const configOf = (state: "enabled" | "disabled" | "removed"): string => `${cluster}
-    jetstream { store_dir: "/data" }, system_account: SYS
+    jetstream { store_dir: "/data", request_queue_limit: 100 }, system_account: SYS
     accounts { SYS {}, B { jetstream: enabled }
       ${state === "removed" ? "" : `A { jetstream: ${state}, users: [{ user: a, password: a }] }`}
       ${state === "enabled" ? "Z { jetstream: enabled }" : ""}
@@ -95,6 +95,23 @@ describe.each([
     expect(received).toEqual(["{}"]);
     expect(JSON.parse(info)).toMatchObject(whole);
   });
+
+  // In a cluster, requests wait on the server that accepted them.
+  if (indexes.length === 1) {
+    test("requests beyond the queue limit are dropped with one warning", async () => {
+      const servers = await disabled();
+      const client = servers.client(0, "a");
+      await servers.run(50);
+      await duringRecovery(servers, () => {
+        for (let left = 150; left > 0; left--) {
+          client.publish("$JS.API.STREAM.INFO.S", "", "info");
+        }
+      });
+      expect(
+        servers.complaints(0).filter((line) => line.includes("until account 'A' is recovered")),
+      ).toHaveLength(1);
+    });
+  }
 
   test("an account that is removed while it waits for another one's recovery is not opened", async () => {
     const servers = await disabled();
