@@ -425,20 +425,20 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = this.#core;
     const { store } = this.#deps.stream;
     // With order per key, a dropped message would free its key before the purge is durable.
-    if (!core.isFenced && this.#order === null) {
+    if (!core.isFenced && this.#order === null && core.ledger.pending.size > 0) {
       core.removedTicket = store.written;
       applyPurgeProgress(core.ledger, store, from, below);
     }
   }
 
-  onPurged(isPrefix = false): void {
+  onPurged(isPrefix = false, isReported = false): void {
     const core = this.#core;
     const { store } = this.#deps.stream;
     if (core.isFenced) {
       return;
     }
     core.removedTicket = store.written;
-    applyPurge(core.ledger, store, isPrefix);
+    applyPurge(core.ledger, store, isPrefix, isReported);
     this.#order?.onPurged();
     core.cursor.purged(isPrefix);
     this.wantPump();

@@ -164,9 +164,9 @@ export class ConsumerReplica implements StreamListener {
     }
   }
 
-  onPurged(isPrefix = false): void {
+  onPurged(isPrefix = false, isReported = false): void {
     this.#beforeChange();
-    applyPurge(this.ledger, this.#stream.store, isPrefix);
+    applyPurge(this.ledger, this.#stream.store, isPrefix, isReported);
   }
 
   needs(): boolean {

@@ -69,7 +69,7 @@ export class Apply {
       case "clear":
         return removal.clear(entry);
       case "purged":
-        removal.notifyPurged(entry.filter);
+        removal.cleared(entry.filter);
         return 0;
       case "origins":
         this.#deps.origins.applied(entry.state);

@@ -14,8 +14,9 @@ import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entr
 
 /** Up to this many removals are reported to listeners individually. More are reported as one purge. */
 export const maxIndividualNotifications = 16;
-/** A wide purge reports its progress to the listeners after this many removals. */
-const progressMessages = 8192;
+/** A wide purge reports its progress to the listeners after this many removals, or after passing this many sequences. */
+const progressMessages = 2048;
+const progressSequences = 8192;
 
 export class Removal {
   /** Null unless the configuration allows schedules. */
@@ -30,7 +31,9 @@ export class Removal {
   #isPurging = false;
   /** The messages that a wide purge has removed since it last reported its progress, and the first of their sequences. */
   #unreported = 0;
-  #unreportedFrom = 0;
+  #unreportedFrom: number = Number.POSITIVE_INFINITY;
+  /** The sequence that a wide purge has reached; 0 if no step has been applied since the last one ended. */
+  #clearedBelow = 0;
 
   constructor(
     store: MessageStore,
@@ -121,15 +124,31 @@ export class Removal {
   clear(entry: ClearEntry): Removed {
     const { messages } = this.#store.state;
     const removed = this.#clear(entry);
-    this.#unreportedFrom = this.#unreported === 0 ? entry.from : this.#unreportedFrom;
+    this.#unreportedFrom = Math.min(this.#unreportedFrom, entry.from);
     this.#unreported += messages - this.#store.state.messages;
-    if (this.#unreported >= progressMessages) {
-      this.#unreported = 0;
-      for (const listener of this.#groups.listeners()) {
-        listener.onPurging?.(this.#unreportedFrom, entry.below);
-      }
+    this.#clearedBelow = Math.max(this.#clearedBelow, entry.below);
+    const isFar = entry.below - this.#unreportedFrom >= progressSequences;
+    if (this.#unreported >= progressMessages || isFar) {
+      this.#reportProgress(entry.below);
     }
     return removed;
+  }
+
+  /** Applies the end of a wide purge. */
+  cleared(filter: string): void {
+    const below = this.#clearedBelow;
+    this.#clearedBelow = 0;
+    this.#reportProgress(below);
+    this.#notifyPurged(filter, below > 0);
+  }
+
+  #reportProgress(below: number): void {
+    const from = Math.min(this.#unreportedFrom, below);
+    this.#unreported = 0;
+    this.#unreportedFrom = Number.POSITIVE_INFINITY;
+    for (const listener of this.#groups.listeners()) {
+      listener.onPurging?.(from, below);
+    }
   }
 
   #clear({ filter, from, below }: ClearEntry): Removed {
@@ -147,12 +166,11 @@ export class Removal {
   }
 
   /** Notifies the schedules and the affected listeners of a bulk removal. */
-  notifyPurged(filter: string): void {
-    this.#unreported = 0;
+  #notifyPurged(filter: string, isReported = false): void {
     this.schedules?.purged();
     for (const group of [...this.#groups.touching(filter)]) {
       for (const listener of [...group.listeners]) {
-        listener.onPurged(isAll(filter));
+        listener.onPurged(isAll(filter), isReported);
       }
     }
   }
@@ -162,7 +180,7 @@ export class Removal {
     const result = unavailableOrRethrow(failure);
     if (this.#store.state.messages < messagesBefore) {
       this.#removedIds?.removedMany();
-      this.notifyPurged(retry.kind === "purge" ? retry.filter : "");
+      this.#notifyPurged(retry.kind === "purge" ? retry.filter : "");
     }
     this.#onUnfinished(retry);
     return result;
@@ -213,7 +231,7 @@ export class Removal {
       this.#store.skipTo(below);
     }
     if (removed > 0 || state.firstSequence !== former) {
-      this.notifyPurged("");
+      this.#notifyPurged("");
     }
     return removed;
   }
@@ -238,7 +256,7 @@ export class Removal {
       ? this.#removeSubjects(new SubjectFilter([filter]), below, isFew)
       : this.#removeSubject(filter, below, isFew);
     if (removed > 0 && !isFew) {
-      this.notifyPurged(filter);
+      this.#notifyPurged(filter);
     }
     return removed;
   }

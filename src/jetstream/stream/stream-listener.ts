@@ -12,9 +12,12 @@ export interface StreamListener {
   onStored(lastSequence: number): void;
   /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
   onRemoved(sequence: number, isPurged?: boolean): void;
-  /** Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first remaining one. */
-  onPurged(isPrefix?: boolean): void;
-  /** A long purge has removed messages in this range. `onPurged` follows, and has less to do if the listener drops them now. */
+  /**
+   * Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first
+   * remaining one, and `isReported` that `onPurging` has covered all of them.
+   */
+  onPurged(isPrefix?: boolean, isReported?: boolean): void;
+  /** A long purge has removed messages in this range, which may be empty. `onPurged` follows. */
   onPurging?(from: number, below: number): void;
   /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */
   needs(sequence: number): boolean;

@@ -277,6 +277,30 @@ test("the TTLs of removed messages are dropped in steps, and later ones still ex
   });
 }, 300_000);
 
+test.each([1, 3])(
+  "with %d replicas, a purge by subject drops its pending messages in steps",
+  async (replicas) => {
+    const [count, batch] = [80_000, 2000];
+    const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: replicas });
+    const { cluster } = stream;
+    const subjects = Array.from({ length: batch }, (_, at) => `s.${at % 2}`);
+    await cluster.play(async () => {
+      await stream.fill();
+      await stream.consumer("C", { max_ack_pending: -1, ack_wait: 3600e9 });
+      for (let first = 0; first < count; first += batch) {
+        cluster.client(0).publishAll(subjects, "x");
+        await stream.fetch("C", batch);
+      }
+      using meter = new VisitMeter(cluster.simulation.time);
+      await stream.api("STREAM.PURGE.S", { filter: "s.1" });
+      expect(await stream.api("CONSUMER.INFO.S.C")).toMatchObject({ num_ack_pending: count / 2 });
+      // A leader has two ledgers of the consumer: the running one and its replica's.
+      expect(meter.longest, meter.where).toBeLessThan(2 * maxVisits);
+    });
+  },
+  300_000,
+);
+
 test("many pending messages are saved, sent in a snapshot, recovered and taken over in steps", async () => {
   const [count, batch] = [30_000, 1000];
   const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3 });

@@ -44,6 +44,8 @@ export class ConsumerLedger {
   deliveredStream = 0;
   /** The ack floor: all messages up to these sequences are acknowledged. */
   floorConsumer = 0;
+  /** The pending messages below this sequence reflect the reported progress of all purges. It is not stored. */
+  purgeCheckedBelow = 0;
   floorStream = 0;
 
   get redelivered(): number {

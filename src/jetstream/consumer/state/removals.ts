@@ -48,9 +48,16 @@ export function applyRemoval(
 }
 
 /** See `StreamListener.onPurged`. */
-export function applyPurge(ledger: ConsumerLedger, store: MessageStore, isPrefix: boolean): void {
+export function applyPurge(
+  ledger: ConsumerLedger,
+  store: MessageStore,
+  isPrefix: boolean,
+  isReported: boolean,
+): void {
   ledger.purgeBelow(firstExisting(store));
-  dropMissingPending(ledger, store, (index) => ledger.dropPurged(index));
+  if (!isReported || ledger.order !== null) {
+    dropMissingPending(ledger, store, (index) => ledger.dropPurged(index));
+  }
   if (!isPrefix) {
     dropMissingOrdered(ledger, store);
   }
@@ -63,7 +70,10 @@ export function applyPurgeProgress(
   from: number,
   below: number,
 ): void {
-  dropMissingPending(ledger, store, (index) => ledger.dropPurged(index), from, below);
+  const first = Math.min(from, ledger.purgeCheckedBelow);
+  dropMissingPending(ledger, store, (index) => ledger.dropPurged(index), first, below);
+  // A replica may learn of a delivery after the removal of its message.
+  ledger.purgeCheckedBelow = Math.min(below, ledger.deliveredStream + 1);
 }
 
 /** The pending messages that a new leader has copied from its replica of a consumer. */
