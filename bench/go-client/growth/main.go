@@ -20,6 +20,7 @@ var shapes = map[string]func(size int){
 	"restart":    restartWithSubjects,
 	"rare":       rare,
 	"bucket":     bucket,
+	"updates":    updates,
 	"consumers":  consumers,
 	"watchers":   watchers,
 	"lagging":    lagging,
@@ -46,6 +47,10 @@ var (
 )
 
 func main() {
+	if len(os.Args) == 4 && os.Args[1] == bystanderFlag {
+		pingUntilStopped(&server{address: os.Args[2], process: must(os.FindProcess(must(strconv.Atoi(os.Args[3]))))})
+		return
+	}
 	if len(os.Args) < 4 || shapes[os.Args[2]] == nil {
 		fmt.Printf("usage: growth SERVER %s SIZE [REPLICAS]\n", strings.Join(slices.Sorted(maps.Keys(shapes)), "|"))
 		os.Exit(2)

@@ -6,8 +6,6 @@ import (
 	"os"
 	"syscall"
 	"time"
-
-	"github.com/nats-io/nats.go"
 )
 
 // timed reports the duration of some work and the servers' processor time. It returns false if the work exceeds the limit.
@@ -45,34 +43,6 @@ func phase(name string, work func()) {
 	if !inTime {
 		fail(name + " exceeded the limit")
 	}
-}
-
-// wait is the duration of a ping. Its own part omits the time for which the server's main thread was waiting for a CPU.
-type wait struct{ whole, own time.Duration }
-
-func (w *wait) include(other wait) {
-	w.whole, w.own = max(w.whole, other.whole), max(w.own, other.own)
-}
-
-// bystander pings a server every 10 ms while the context lasts, and then yields its longest wait.
-func bystander(running context.Context, s *server) <-chan wait {
-	connection := must(nats.Connect(s.address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
-	result := make(chan wait, 1)
-	go func() {
-		defer connection.Close()
-		bounded, cancel := context.WithTimeout(running, 2*phaseLimit)
-		defer cancel()
-		var longest wait
-		for ; bounded.Err() == nil; time.Sleep(10 * time.Millisecond) {
-			queued := s.runQueueDelay()
-			began := time.Now()
-			connection.FlushWithContext(bounded)
-			whole := time.Since(began)
-			longest.include(wait{whole, whole - max(0, s.runQueueDelay()-queued)})
-		}
-		result <- longest
-	}()
-	return result
 }
 
 func until(what string, holds func() bool) {

@@ -71,3 +71,14 @@ func bucket(size int) {
 	})
 	recovery("KV_users", "$KV.users.probe")
 }
+
+// updates replaces random values of a bucket without history, so that its segments are compacted all the time.
+func updates(size int) {
+	createBucket(jetstream.KeyValueConfig{Bucket: "users"})
+	put := func(n int) *nats.Msg { return message("$KV.users.user." + id(n) + ".profile") }
+	publish(size, put)
+	phase("update", func() { publish(size, func(int) *nats.Msg { return put(rand.Intn(size)) }) })
+	rest()
+	idle()
+	recovery("KV_users", "$KV.users.probe")
+}
