@@ -39,6 +39,8 @@ export const maxLinkExcessBytes: number = 192 * 1024 * 1024;
  * needs a third of its buffer free), so retrying is what distinguishes slow from stuck.
  */
 const probeMillis = 2;
+/** A probe closes receivers for this long, and leaves the others to the next one. Freeing a full outbox takes time. */
+const closingMillis = 10;
 /**
  * A receiver that accepts nothing for this long has paused or stopped reading. Its publishers continue for a while instead of
  * stalling.
@@ -513,10 +515,14 @@ export class SlowConsumers {
     const slowingCount = blocked.filter(
       ({ blockedState, linkKind }) => linkKind === null && blockedState?.isStuck === false,
     ).length;
+    const untilMillis = this.#clock.monotonicMillis() + closingMillis;
     for (const receiver of blocked) {
       const blockedState = receiver.blockedState;
       if (blockedState !== null) {
         this.#evaluate(receiver, blockedState, slowingCount);
+        if (receiver.blockedState === null && this.#clock.monotonicMillis() >= untilMillis) {
+          break;
+        }
       }
     }
     this.releaseReady();

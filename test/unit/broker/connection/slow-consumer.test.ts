@@ -108,6 +108,35 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(blockedState.isStuck).toBeTrue();
   });
 
+  test("is closed by a later probe if closing others has taken long", () => {
+    const { rig } = openScene(makeFabric, { writeDeadlineMillis: 100 });
+    const { slowConsumers } = rig.broker;
+    let [closed, sinceProbe, longest] = [0, 0, 0];
+    for (let left = 20; left > 0; left--) {
+      const receiver: Receiver = {
+        slot: 1 as SlotIndex,
+        blockedState: null,
+        linkKind: null,
+        longestPauseMillis: 0,
+        writeLimits: null,
+        flush: () => {
+          sinceProbe = 0;
+        },
+        overflowed: () => undefined,
+        missedDeadline: () => {
+          rig.time.spend(4);
+          closed++;
+          longest = Math.max(longest, ++sinceProbe);
+          slowConsumers.onUnblocked(receiver);
+        },
+        reportMissedDeadline: () => undefined,
+      };
+      slowConsumers.onShortWrite(receiver);
+    }
+    rig.time.advance(1000);
+    expect([closed, longest]).toEqual([20, 3]);
+  });
+
   test("is marked as stuck later if it is one of several", () => {
     const scene = openScene(makeFabric);
     for (const other of [scene.rig.client(), scene.rig.client(), scene.rig.client()]) {
