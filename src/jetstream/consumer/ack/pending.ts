@@ -216,9 +216,18 @@ export class Pending {
     this.remove(this.#head);
   }
 
-  /** Removes the entries up to this sequence. Returns how many of them were queued for redelivery. */
-  removeUpTo(sequence: number): number {
+  /** Removes the entries up to this sequence. Returns how many of the `allQueued` entries that await redelivery were among them. */
+  removeUpTo(sequence: number, allQueued: number): number {
     const end = this.#lowerBound(sequence + 1);
+    if (end === this.#end) {
+      this.clear();
+      return allQueued;
+    }
+    if (allQueued === 0 && this.#redelivered === 0 && this.#size === this.#end - this.#head) {
+      this.#size = this.#end - end;
+      this.#head = end;
+      return 0;
+    }
     const [flags, deliveries, turns] = [this.#flags, this.#deliveries, this.#turns];
     let queued = 0;
     for (let index = this.#head; index < end; index++) {

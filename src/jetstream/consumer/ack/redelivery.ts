@@ -284,7 +284,7 @@ class RedeliveryQueue {
   }
 
   removeUpTo(sequence: number): void {
-    this.#size -= this.#pending.removeUpTo(sequence);
+    this.#size -= this.#pending.removeUpTo(sequence, this.#size);
   }
 
   take(index: number): void {

@@ -145,3 +145,24 @@ test("the heap and queue do not grow when clients repeatedly postpone a message"
   }
   expect(redelivery.memoryBytes).toBeLessThan(200_000);
 });
+
+test.each(["nothing", "a hole", "a redelivery", "a queued entry"])(
+  "removing up to any sequence keeps the counts exact, with %s at sequence 3",
+  (kind) => {
+    for (let upTo = 0; upTo <= 6; upTo++) {
+      const pending = new Pending();
+      const queued = Number(kind === "a queued entry");
+      pending.addRange(1, 1, 5, 0);
+      pending.setTurn(2, queued);
+      if (kind === "a hole") {
+        pending.remove(2);
+      } else if (kind === "a redelivery") {
+        pending.addDelivery(2);
+      }
+      const left = sequencesOf(pending).filter((sequence) => sequence > upTo);
+      expect(pending.removeUpTo(upTo, queued)).toBe(upTo >= 3 ? queued : 0);
+      expect([sequencesOf(pending), pending.size]).toEqual([left, left.length]);
+      expect(pending.redelivered).toBe(Number(kind === "a redelivery" && upTo < 3));
+    }
+  },
+);
