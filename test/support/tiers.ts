@@ -43,6 +43,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/mqtt/queues.test.ts",
   "test/simulation/mqtt/storage.test.ts",
   "test/simulation/mqtt/version-3.test.ts",
+  "test/simulation/storage/compaction.test.ts",
   "test/simulation/storage/damage.test.ts",
   "test/simulation/storage/segment-damage.test.ts",
   "test/simulation/tier/replicas.test.ts",

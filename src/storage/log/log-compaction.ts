@@ -290,7 +290,7 @@ export class LogCompaction {
     return this.#newWork(sources, first, segments[start - 1], checkpointed);
   }
 
-  /** Returns the index of the first candidate that need not wait for a checkpoint, or -1. */
+  /** Returns the index of the first segment that would shrink, alone or with the previous one, and need not wait for a checkpoint; or -1. */
   #firstReady(): number {
     const { list, firstSequence } = this.#log;
     const checkpointed = this.keeper?.checkpointed ?? null;
@@ -303,6 +303,12 @@ export class LogCompaction {
           return index;
         }
         deferredBytes += segment.end - segment.liveBytes;
+      } else if (
+        this.#isKept(segment) &&
+        segment.lastNumber < (checkpointed?.segment ?? Number.POSITIVE_INFINITY) &&
+        this.#joinsPrevious(segment, list.segments[index - 1])
+      ) {
+        return index;
       }
     }
     if (deferredBytes > 0) {
@@ -346,12 +352,18 @@ export class LogCompaction {
       return false;
     }
     const { minBytes, maxBytes } = this.#deps.segmentLimits;
-    const isKept = this.#isMergeable(previous) && !this.#isCandidate(previous);
     return (
-      (this.#wanted.has(segment) ? previous.end + segment.end <= minBytes : isKept) &&
+      (this.#wanted.has(segment)
+        ? previous.end + segment.end <= minBytes
+        : this.#isKept(previous)) &&
       !(segment.isDamaged || previous.isDamaged || this.#refused.has(previous)) &&
       previous.liveBytes + segment.liveBytes <= maxBytes / 2
     );
+  }
+
+  /** Whether a segment is sparse, but would shrink only together with a neighbour. */
+  #isKept(segment: Segment): boolean {
+    return this.#isMergeable(segment) && !this.#isCandidate(segment);
   }
 
   #isCandidate(segment: Segment): boolean {

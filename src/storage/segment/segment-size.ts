@@ -40,13 +40,17 @@ export function isSegmentFull(
   );
 }
 
-export function isSparse(segment: Segment): boolean {
-  return segment.end >= minSparseBytes && segment.liveBytes * sparseShare < segment.end;
+/** What a compaction has left counts however small it is, so that such files are merged. */
+export function isSparse({ liveBytes, keptBytes, end }: Segment): boolean {
+  return liveBytes * sparseShare < end && (end >= minSparseBytes || keptBytes > 0);
 }
 
 /** Whether a sparse segment would shrink enough on its own. Its tombstones are needed until the log's first sequence has passed them. */
 export function wouldShrink(segment: Segment, liveBytes: number, firstSequence: number): boolean {
   const { keptBytes, end, removed } = segment;
+  if (end < minSparseBytes) {
+    return false;
+  }
   return (
     (liveBytes + keptBytes) * sparseShare < end ||
     (removed !== null && removed.size > 0 && removed.nextPresent(firstSequence) < 0)

@@ -15,12 +15,20 @@ class Stage {
   readonly disk: SimulatedDisk;
   readonly store: MessageStore;
 
-  constructor(segmentBytes: number, files: ReadonlyMap<string, Uint8Array> = new Map()) {
+  constructor(
+    segmentBytes: number,
+    files: ReadonlyMap<string, Uint8Array> = new Map(),
+    checkpointBytes = 1 << 26,
+  ) {
     const random = new SimulatedRandom(1);
     const segmentLimits = { minBytes: segmentBytes, maxBytes: segmentBytes, minMillis: 0 };
     const wake = (): void => void this.time.after(0, () => stores.commitTurn());
     this.disk = SimulatedDisk.holding(files, { random, timers: this.time });
-    const stores = openStores(this.disk, this.time, random, { segmentLimits, wake });
+    const stores = openStores(this.disk, this.time, random, {
+      segmentLimits,
+      checkpointBytes,
+      wake,
+    });
     this.store = stores.openMessages(location, options);
   }
 
@@ -110,6 +118,31 @@ test("a queue behind one old message keeps few segments, and rests when it is id
   expect(await stage.rewritesIn(10_000)).toBe(0);
   expect(stage.files(".log").length).toBeLessThan(6);
 });
+
+test.each([1 << 26, 20_000])(
+  "random replacements keep the log's size bounded, with a checkpoint every %d bytes",
+  async (checkpointBytes) => {
+    const [stage, random] = [new Stage(20_000, new Map(), checkpointBytes), new SimulatedRandom(2)];
+    await stage.append(2001, 30);
+    const liveBytes = stage.segmentBytes;
+    // The first message stays, so that no segment is simply dropped.
+    const live = Array.from({ length: 2000 }, (_, at) => at + 2);
+    const sizes: number[] = [];
+    for (let round = 0; round < 2000; round++) {
+      for (let left = 100; left > 0; left--) {
+        stage.store.remove(live.splice(random.below(live.length), 1)[0] ?? 0, false);
+      }
+      live.push(...Array.from({ length: 100 }, (_, at) => stage.store.state.lastSequence + 1 + at));
+      await stage.append(100, 30);
+      await stage.time.run(100);
+      sizes.push(stage.segmentBytes / liveBytes);
+    }
+    expect(Math.max(...sizes)).toBeLessThan(6);
+    await stage.time.run(20_000);
+    expect(await stage.rewritesIn(20_000)).toBe(0);
+  },
+  120_000,
+);
 
 test("very many tombstones finish their segment, and survive its compaction", async () => {
   const count = 3 * 65_536;
