@@ -40,6 +40,18 @@ async function live(stage: StoreStage, hasRuns: boolean): Promise<void> {
   }
 }
 
+async function churn(stage: StoreStage): Promise<void> {
+  for (let left = 10; left > 0; left--) {
+    if (stage.random.below(120) < stage.store.state.messages) {
+      stage.remove();
+    } else {
+      stage.append();
+    }
+  }
+  stage.stores.commitTurn();
+  await stage.advance(stage.random.below(120));
+}
+
 async function restart(stage: StoreStage): Promise<void> {
   const kind = stage.random.below(10);
   if (kind < 7) {
@@ -70,6 +82,8 @@ function varietyOf(random: SimulatedRandom, syncIntervalMillis: number): StoreVa
 
 interface Manner {
   readonly syncIntervalMillis: number;
+  /** Replaces messages for a long time, in a log whose compactions wait for checkpoints. */
+  readonly isChurning?: boolean;
   readonly hasRuns?: boolean;
   readonly hasLongMessages?: boolean;
   readonly secondSyncBytes?: number;
@@ -86,6 +100,7 @@ async function run(seed: number, manner: Manner): Promise<void> {
   const { syncIntervalMillis, hasRuns = false, secondSyncBytes, redoFileBytes } = manner;
   const variety = {
     ...varietyOf(random, syncIntervalMillis),
+    ...(manner.isChurning ? { segmentLimits: tiny, checkpointBytes: 1000 } : {}),
     hasLongMessages: manner.hasLongMessages === true,
     ...(secondSyncBytes === undefined ? {} : { secondSyncBytes }),
     ...(redoFileBytes === undefined ? {} : { redoFileBytes, minSharers: 1 }),
@@ -93,7 +108,7 @@ async function run(seed: number, manner: Manner): Promise<void> {
   const stage = new StoreStage(disk, { random, time, variety });
   for (let life = 0; life < 4; life++) {
     for (let steps = random.below(60); steps >= 0; steps--) {
-      await live(stage, hasRuns);
+      await (manner.isChurning ? churn(stage) : live(stage, hasRuns));
     }
     expect(stage.store.failure).toBeNull();
     stage.checkState();
@@ -126,6 +141,11 @@ const relaxed: Manner = { syncIntervalMillis: 30 };
 test("durable messages survive every power failure", async () => {
   await runAll(seeds(500), strict);
   await runAll(telling.strict, strict);
+}, 600_000);
+
+test("no power failure between checkpoints and compactions loses or brings back a message", async () => {
+  await runAll(seeds(20), { ...strict, isChurning: true });
+  await runAll(seeds(5), { ...relaxed, isChurning: true });
 }, 600_000);
 
 test("a store that syncs periodically recovers only messages that were stored", async () => {
