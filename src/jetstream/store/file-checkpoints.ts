@@ -119,7 +119,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     return this.#isLong && this.#log.remote === null && mayWrite ? this.#checkpointed : null;
   }
 
-  onCompactionDeferred(bytes: number): void {
+  wantCheckpoint(bytes: number): void {
     const { checkpointBytes, timers } = this.#context.deps;
     const size = this.#weightedBytes;
     if (this.#abandoning !== null) {

@@ -56,6 +56,8 @@ export interface CompactedLog {
   /** True if records or a footer will still be written to the segment. */
   isUnfinished(segment: Segment): boolean;
   replace(sources: readonly Segment[], by: Segment): void;
+  /** Makes a change, which leads to a sync. */
+  touch(path: null): void;
   /** True if a caller waits for an erasure, so that a requested rewrite starts without delay. */
   readonly isErasureAwaited: boolean;
   /** Called when a compaction has ended, or there was nothing to compact. `failed` are the segments that it could not rewrite. */
@@ -76,8 +78,8 @@ export interface Checkpointed {
 export interface CheckpointKeeper {
   /** The checkpoint that compaction must leave usable; null if it need not care. */
   readonly checkpointed: Checkpointed | null;
-  /** Reports that about this much space can be freed after the next checkpoint. */
-  onCompactionDeferred(bytes: number): void;
+  /** Reports that about this much space can be freed after the next checkpoint, or with 0, that the last one may be unusable. */
+  wantCheckpoint(bytes: number): void;
 }
 
 interface Work {
@@ -312,7 +314,7 @@ export class LogCompaction {
       }
     }
     if (deferredBytes > 0) {
-      this.keeper?.onCompactionDeferred(deferredBytes);
+      this.keeper?.wantCheckpoint(deferredBytes);
     }
     return -1;
   }
@@ -582,7 +584,11 @@ export class LogCompaction {
       return;
     }
     // The removals of the omitted messages must be durable before their records disappear.
-    work.ticket = Math.max(1, this.#log.written);
+    if (this.#log.written === 0) {
+      // Without a change, the log would not sync.
+      this.#log.touch(null);
+    }
+    work.ticket = this.#log.written;
     work.file.sync((failure) => {
       if (this.#work !== work) {
         return;
@@ -631,6 +637,9 @@ export class LogCompaction {
     disk.rename(work.file.path, first.path);
     const segment = this.#newSegment(work, first);
     this.#log.replace(work.sources, segment);
+    if (work.checkpointed === null && this.keeper?.checkpointed) {
+      this.keeper.wantCheckpoint(0);
+    }
     if (work.sources.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }

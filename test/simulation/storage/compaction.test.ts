@@ -93,6 +93,14 @@ test("a segment of needed tombstones is rewritten once, and later segments are s
   expect([rewrites, before - stage.segmentBytes > 800_000]).toEqual([2, true]);
 });
 
+test("a store that is idle since its start finishes its compactions", async () => {
+  const before = new Stage(10_000);
+  await before.append(100, 1000);
+  await before.remove(2, 99, 1);
+  const stage = new Stage(10_000, before.disk.files());
+  expect([await stage.rewritesIn(10_000), stage.files(".tmp")]).toEqual([1, []]);
+});
+
 test("kept tombstones are dropped when the log's first message has passed them", async () => {
   const stage = new Stage(10_000);
   await stage.append(2000, 10);
