@@ -64,6 +64,8 @@ export class ApiCall {
   isRepeatable = false;
   /** Whether this server has lost the leadership under which it began the request. */
   isSuperseded: () => boolean = () => false;
+  /** Whether a long purge should stop, and leave its remainder to the next leader. */
+  shouldYield: () => boolean = () => false;
 
   constructor(
     context: ApiContext,
@@ -273,6 +275,16 @@ export class ApiCall {
   /** Gives the request back, unexecuted, to the server that accepted it. */
   decline(): void {
     this.#end({ kind: "retry" });
+  }
+
+  /** Ends an attempt to purge. With `rest`, the accepting server sends that request to the next leader. */
+  concludePurge(error: ApiError | null, removed: number, rest: object | null): void {
+    const purged = (this.#operation.purged ?? 0) + removed;
+    if (error === null && rest !== null) {
+      this.#end({ kind: "retry", remainder: { text: JSON.stringify(rest), purged } });
+    } else {
+      this.conclude(error, { purged });
+    }
   }
 
   #end(result: ExecutionResult): void {

@@ -211,6 +211,7 @@ export class ApiRouter {
         headers: byteTextAt(message.headers, 0, message.headerLength),
         client: relayed ?? (isClientWanted ? requester(message, name) : null),
         isRelayed: relayed !== null,
+        purged: 0,
       },
     };
     const finish = (result: ExecutionResult): void => {
@@ -335,6 +336,8 @@ export class ApiRouter {
         );
         call.isRepeatable = isReadOnly;
         call.isSuperseded = (): boolean => !execution.isCurrent();
+        call.shouldYield = (): boolean =>
+          operation.purged !== undefined && execution.isAwaited?.() === true;
         let hasBegun = false;
         execution.onAbandoned = (): void =>
           hasBegun ? call.refuse(apiErrors.clusterNotAvail) : call.decline();

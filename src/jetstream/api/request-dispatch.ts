@@ -23,7 +23,12 @@ export interface ApiOperation {
   readonly client: ClientInfo | null;
   /** It came through the system account, where tools that watch the API have already seen it. */
   readonly isRelayed: boolean;
+  /** The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a `Remainder`. */
+  readonly purged?: number;
 }
+
+/** What is left of a purge that has stopped for a change of leader. It replaces these fields of the operation. */
+export type Remainder = Required<Pick<ApiOperation, "text" | "purged">>;
 
 /** What the meta leader asks of a stream's leader. */
 export type CatalogOperation =
@@ -54,8 +59,10 @@ export interface Reply {
   readonly headers: HeaderLines;
 }
 
-/** "none": executed, and there is no reply. "retry": not executed. */
-export type ExecutionResult = Reply | { readonly kind: "none" | "retry" };
+/** "none": executed, and there is no reply. "retry": not executed, or only up to its remainder. */
+export type ExecutionResult =
+  | Reply
+  | { readonly kind: "none" | "retry"; readonly remainder?: Remainder };
 
 /**
  * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of the stream is down. "legacy": the
@@ -69,6 +76,8 @@ export type DispatchResult =
 export interface Execution {
   /** False once another server has to execute the request. */
   isCurrent(): boolean;
+  /** True while a change of leader waits for this attempt to end. */
+  readonly isAwaited?: () => boolean;
   /** Only the first call counts. */
   finish(result: ExecutionResult): void;
   /** Set by the executor. Called when this server lost its leadership and the attempt will never finish. */

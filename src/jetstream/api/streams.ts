@@ -1,5 +1,6 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
+import { readableText } from "../../base/byte-text.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import {
@@ -141,8 +142,14 @@ export function purgeStream(call: ApiCall): void {
     call.refuse(apiErrors.streamPurgeFailed("stream purge not permitted"));
   } else {
     const { seq, keep, filter } = wanted;
-    stream.access.purge({ filter, sequence: seq, keep }, (error, purged) =>
-      call.conclude(error, { purged }),
+    stream.access.purge(
+      { filter, sequence: seq, keep, shouldYield: call.shouldYield },
+      (error, purged, restBelow = 0) =>
+        call.concludePurge(
+          error,
+          purged,
+          restBelow === 0 ? null : { filter: readableText(filter), seq: restBelow },
+        ),
     );
   }
 }

@@ -8,6 +8,7 @@ import type { PeerId } from "../../replication/replica-id.ts";
 import type {
   DispatchResult,
   Execution,
+  Remainder,
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
@@ -52,12 +53,18 @@ export interface ClusterDispatchDeps extends ControlDeps {
 }
 
 /** `leader` is the server to try next, if the declining server knows one. */
-type Response = DispatchResult | { readonly kind: "retry"; readonly leader?: PeerId | undefined };
+type Response =
+  | DispatchResult
+  | {
+      readonly kind: "retry";
+      readonly leader?: PeerId | undefined;
+      readonly remainder?: Remainder;
+    };
 
 interface Owned {
-  readonly request: RoutedRequest;
+  request: RoutedRequest;
   readonly onResult: (result: DispatchResult) => void;
-  readonly sinceMillis: number;
+  sinceMillis: number;
   attempts: number;
   hasBeenLate: boolean;
 }
@@ -221,6 +228,9 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   #settle(owned: Owned, response: Response): void {
     const { clock, timers } = this.#deps;
+    if (response.kind === "retry" && response.remainder !== undefined) {
+      this.#continueWith(owned, response.remainder);
+    }
     const waited = clock.monotonicMillis() - owned.sinceMillis;
     if (response.kind !== "retry") {
       this.#finish(owned, response);
@@ -231,6 +241,16 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       this.#waiting.push(owned);
       const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
       this.#retryTimer ??= timers.after(Math.max(delay, this.#pauseMillis), () => this.retryNow());
+    }
+  }
+
+  /** The remainder has as much time to find a leader as a new request. */
+  #continueWith(owned: Owned, { text, purged }: Remainder): void {
+    const { request } = owned;
+    if (request.operation.kind === "api") {
+      owned.request = { ...request, operation: { ...request.operation, text, purged } };
+      owned.sinceMillis = this.#deps.clock.monotonicMillis();
+      this.#requestBytes += sizeOf(owned.request) - sizeOf(request);
     }
   }
 
@@ -307,6 +327,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
         const now = routing.destinationOf(request, isLate);
         return now.kind === "here" && now.epoch === epoch;
       },
+      isAwaited: () => pauses?.isPaused(request) === true,
       finish: (result) => {
         if (this.#running.delete(running)) {
           pauses?.count(request, -1);
@@ -439,7 +460,11 @@ function isRequest(value: unknown): value is RoutedRequest {
   const { kind, subject, skipped, text, headers, client, index, inactiveNanos } = operation;
   if (kind === "api") {
     const hasClient = client === null || isClientInfo(client);
-    return [subject, text, headers].every(isText) && typeof skipped === "number" && hasClient;
+    return (
+      [subject, text, headers].every(isText) &&
+      [skipped, operation["purged"] ?? 0].every(Number.isFinite) &&
+      hasClient
+    );
   }
   if (kind === "checkTierUnused") {
     return true;
@@ -452,11 +477,15 @@ function isRequest(value: unknown): value is RoutedRequest {
 }
 
 function isResponse(value: unknown): value is Response {
-  const { kind, json, headers, leader }: JsonObject = isJsonObject(value) ? value : {};
+  const { kind, json, headers, leader, remainder }: JsonObject = isJsonObject(value) ? value : {};
   if (kind === "reply") {
     const isLine = (line: unknown): boolean =>
       Array.isArray(line) && line.length === 2 && line.every(isText);
     return isText(json) && Array.isArray(headers) && headers.every(isLine);
+  }
+  if (remainder !== undefined) {
+    const { text, purged }: JsonObject = isJsonObject(remainder) ? remainder : {};
+    return kind === "retry" && leader === undefined && isText(text) && Number.isFinite(purged);
   }
   const isPlain = kind === "none" || kind === "unavailable" || kind === "offline";
   return isPlain || (kind === "retry" && (leader === undefined || isText(leader)));

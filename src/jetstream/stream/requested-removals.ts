@@ -95,10 +95,10 @@ export function purgeRequested(
   request: PurgeRequest,
   onDone: OnPurged,
 ): void {
-  const finish = (removed: Removed, failure: ApiError | null): void =>
+  const finish = (removed: Removed, failure: ApiError | null, restBelow = 0): void =>
     removed === "unavailable"
       ? onDone(failure ?? apiErrors.streamPurgeFailed(unreadableNow), 0)
-      : onDone(failure, removed);
+      : onDone(failure, removed, restBelow);
   const wide = attemptRead(() => WidePurge.of(request, target.store));
   if (wide === "unavailable") {
     target.whenDurable((failure) => finish(wide, failure));
@@ -120,7 +120,7 @@ export function purgeRequested(
     if (!isUnfinished) {
       wide.cancel();
       const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
-      target.whenDurable((failure) => finish(wide.removed, failure ?? refusal));
+      target.whenDurable((failure) => finish(wide.removed, failure ?? refusal, wide.restBelow));
     }
     return isUnfinished;
   });
@@ -131,6 +131,8 @@ class WidePurge {
   /** "unavailable" once a step has failed to read a message. */
   removed: Removed = 0;
   isDone = false;
+  /** See `OnPurged`. */
+  restBelow = 0;
   readonly #store: MessageStore;
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
@@ -186,10 +188,14 @@ class WidePurge {
 
   *#plan(propose: Propose): Gradual<void> {
     const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
-    const { keep, sequence } = this.#request;
+    const { keep, sequence, shouldYield } = this.#request;
     // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
     const limit = yield* firstKept(store, wanted, keep, sequence);
     for (let next = 1; next < limit; ) {
+      if (shouldYield?.() === true) {
+        this.restBelow = limit;
+        return;
+      }
       const from = yield* store.search.seekNext(wanted, next, limit - 1);
       if (from >= limit) {
         return;

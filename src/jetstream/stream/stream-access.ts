@@ -19,6 +19,8 @@ export interface PurgeRequest {
   readonly sequence: number;
   /** The number of messages to keep. 0 if not set. */
   readonly keep: number;
+  /** A long purge ends early when this returns true. */
+  readonly shouldYield?: () => boolean;
 }
 
 export interface StreamAccess {
@@ -78,4 +80,5 @@ export interface StreamAccess {
 
 /** `failure` is null on success. */
 export type OnStreamDone = (failure: ApiError | null) => void;
-export type OnPurged = (failure: ApiError | null, removed: number) => void;
+/** If the purge has yielded, the matching messages below `restBelow` remain to be removed. Otherwise that is 0 or absent. */
+export type OnPurged = (failure: ApiError | null, removed: number, restBelow?: number) => void;

@@ -1,7 +1,11 @@
-// Tests a purge by subject that takes many steps while all messages await their acknowledgement.
+// Tests a purge by subject that takes many steps: while all messages await their acknowledgement, and while the leader changes.
 
 import { expect, test } from "bun:test";
+import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+import { LargeStream } from "./large-stream.ts";
+import { lead, succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
 
 const count = 20_000;
 const indexes = [0, 1, 2];
@@ -41,6 +45,41 @@ test.each([1, 3])(
       await servers.run(3000);
     }
     expect(await api("CONSUMER.INFO.S.c")).toMatchObject(state);
+  },
+  120_000,
+);
+
+test.each([
+  ["a step-down of the client's server", 0, 0],
+  ["a step-down of another server", 1, 100],
+  ["a stop", 1, 0],
+])(
+  "a purge continues after %s, with its boundary and its count",
+  async (event, leader, keep) => {
+    const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3 });
+    const { cluster } = stream;
+    const subjects = Array.from({ length: 2000 }, (_, at) => byteTextOf(`s.${at % 2}.é`));
+    await cluster.play(async () => {
+      await stream.fill();
+      for (let left = 3 * count; left > 0; left -= subjects.length) {
+        cluster.client(0).publishAll(subjects, "x");
+        await cluster.pause(100);
+      }
+      await lead(cluster, leader, "S");
+      for (const index of indexes) {
+        cluster.machine(index).disk.extraSyncMillis = 200;
+      }
+      const body = JSON.stringify({ filter: byteTextOf("s.0.é"), keep });
+      const reply = cluster.client(0).request("$JS.API.STREAM.PURGE.S", body, "", 60_000);
+      await cluster.pause(300);
+      await cluster.ask(0, byteTextOf("s.0.é"), "later", succeeded);
+      await (event === "a stop" ? cluster.stop(leader) : stream.api("STREAM.LEADER.STEPDOWN.S"));
+      const purged = (3 * count) / 2 - keep;
+      expect(JSON.parse((await reply)?.body ?? "")).toMatchObject({ success: true, purged });
+      expect(await stream.api("STREAM.INFO.S")).toMatchObject({
+        state: { messages: 3 * count - purged + 1 },
+      });
+    });
   },
   120_000,
 );
