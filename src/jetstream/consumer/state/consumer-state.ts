@@ -548,6 +548,8 @@ export class Replay {
   readonly #activity: ConsumerActivity;
   #time = 0;
   #lastAcknowledged = 0;
+  /** The deliveries of this many sequences after the ledger's last one have been read. They are applied as one range. */
+  #unappliedDeliveries = 0;
 
   constructor(
     ledger: ConsumerLedger,
@@ -569,6 +571,7 @@ export class Replay {
     this.#lastAcknowledged = 0;
     changeReader.open(changes);
     const isValid = this.#applyAll(changeReader, now);
+    this.#applyDeliveries();
     changeReader.open(noChanges);
     if (this.#ledger.deliveredConsumer > delivered) {
       this.#activity.lastDelivered = now;
@@ -583,8 +586,8 @@ export class Replay {
         this.#activity.lastAcknowledged = now;
       }
       const isDone =
-        code >= shortDelivery
-          ? this.#deliver(this.#ledger.deliveredStream + (code - shortDelivery))
+        code === operation.delivered || code >= shortDelivery
+          ? this.#readDelivery(code, reader)
           : this.#apply(code, reader);
       if (!isDone || reader.isBroken) {
         return false;
@@ -593,11 +596,58 @@ export class Replay {
     return true;
   }
 
+  #readDelivery(code: number, reader: VarintReader): boolean {
+    const last = this.#ledger.deliveredStream + this.#unappliedDeliveries;
+    const sequence = code >= shortDelivery ? last + (code - shortDelivery) : reader.number();
+    if (sequence === last + 1 && this.#ledger.order === null) {
+      this.#unappliedDeliveries++;
+      return true;
+    }
+    this.#applyDeliveries();
+    return !reader.isBroken && this.#deliver(sequence);
+  }
+
+  #applyDeliveries(): void {
+    const count = this.#unappliedDeliveries;
+    if (count > 0) {
+      const first = this.#ledger.deliveredStream + 1;
+      this.#unappliedDeliveries = 0;
+      this.#ledger.deliverRange(first, count, this.#time);
+      this.#stopTiming(first, count);
+    }
+  }
+
+  /** A replica times nothing. This keeps later changes of the entries out of its redelivery heap. */
+  #stopTiming(first: number, count: number): void {
+    if (this.#isReplicated) {
+      const { pending } = this.#ledger;
+      const start = pending.find(first);
+      for (let index = start; index < start + count; index++) {
+        pending.setOwnDue(index, true);
+      }
+    }
+  }
+
+  /** Applies an acknowledgement, and those of consecutive sequences after it. */
+  #acknowledge(reader: VarintReader): void {
+    const ledger = this.#ledger;
+    const start = reader.offset - 1;
+    const distance = reader.signed();
+    const first = this.#lastAcknowledged + distance;
+    const count = distance === 1 ? 1 + reader.skipRepeats(start, reader.bytesLeft) : 1;
+    this.#lastAcknowledged = first + count - 1;
+    if (!(count > 1 && ledger.order === null && ledger.acknowledgeAtFloor(first, count))) {
+      for (let offset = 0; offset < count; offset++) {
+        ledger.acknowledge(first + offset);
+      }
+    }
+  }
+
   #apply(code: number, reader: VarintReader): boolean {
     const ledger = this.#ledger;
+    this.#applyDeliveries();
     if (code === operation.acknowledged) {
-      this.#lastAcknowledged += reader.signed();
-      ledger.acknowledge(this.#lastAcknowledged);
+      this.#acknowledge(reader);
       return true;
     }
     const value = reader.number();
@@ -608,8 +658,6 @@ export class Replay {
       case operation.time:
         this.#time = this.#clock.now - Math.max(0, this.#clock.wallMillis - value);
         return true;
-      case operation.delivered:
-        return this.#deliver(value);
       case operation.acknowledgedAll:
         ledger.acknowledgeAll(value, reader.number());
         return true;
@@ -681,10 +729,7 @@ export class Replay {
       return this.#deliverRemoved();
     }
     ledger.deliver(sequence, this.#time);
-    if (this.#isReplicated) {
-      // A replica times nothing. This keeps later changes of the entry out of its redelivery heap.
-      ledger.pending.setOwnDue(ledger.pending.find(sequence), true);
-    }
+    this.#stopTiming(sequence, 1);
     return true;
   }
 
