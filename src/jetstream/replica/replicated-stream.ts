@@ -97,8 +97,8 @@ export class ReplicatedStream implements ReplicatedState {
   #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
   /**
-   * The log index of the consumers that were loaded at the start. Until the log is replayed up to it, they match no index: some are
-   * ahead, and deleted ones may exist again. They must not be saved meanwhile.
+   * The log index of the consumers that were loaded at the start, or from a snapshot whose sender was replaying its log. Until the log is
+   * replayed up to it, they are ahead, and deleted ones may exist again.
    */
   #recoveredIndex = 0;
   /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
@@ -403,8 +403,6 @@ export class ReplicatedStream implements ReplicatedState {
       };
       if (this.#file === null) {
         finish(null);
-      } else if (this.#applied < this.#recoveredIndex) {
-        finish("the log is being replayed");
       } else {
         this.#installing.complete();
         this.#encoding.run(this.#content(), (content) => {
@@ -435,8 +433,9 @@ export class ReplicatedStream implements ReplicatedState {
   *#content(): Gradual<Uint8Array> {
     const writer = new VarintWriter();
     writer.reserve(2 * this.#savedBytes);
+    const isReplaying = this.#applied < this.#recoveredIndex;
     writeProgress(writer, {
-      index: this.#applied,
+      index: isReplaying ? this.#recoveredIndex : this.#applied,
       stored: this.#stored,
       lastSequence: this.#storedSequence,
       idsIndex: this.#idsIndex,
@@ -446,7 +445,7 @@ export class ReplicatedStream implements ReplicatedState {
       configuration: this.#configuration?.entry ?? null,
       entries: [...this.#erased.entries, ...originEntries(this.stream)],
     });
-    yield* this.replica.writeConsumers(writer);
+    yield* this.replica.writeConsumers(writer, isReplaying ? this.#recoveredIndex : 0);
     this.#savedBytes = writer.length;
     this.#bytesUntilSave = writer.length - savedBytesPerSecond;
     return writer.bytes;
@@ -492,11 +491,19 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   openSnapshot(position: number, { index }: SnapshotPoint): SnapshotSource {
-    // The snapshot cannot wait for the replay, which may need the receiver for a quorum.
-    this.replica.hasSentAhead ||= index < this.#recoveredIndex;
+    const { stream, replica } = this;
     this.#installing.complete();
-    const consumers = this.replica.captureConsumers();
-    return this.#erased.prependTo(new StreamSnapshot(this.stream, consumers, position));
+    // The snapshot cannot wait for the replay, which may need the receiver for a quorum.
+    const recovered = this.#recoveredIndex;
+    replica.hasSentAhead ||= index < recovered;
+    // If the log has lost its end, other entries may take those indexes.
+    const isAhead = index < recovered && recovered <= (this.group?.log.lastIndex ?? recovered);
+    const consumers = replica.captureConsumers(new VarintWriter(), isAhead ? recovered : 0);
+    const snapshot = new StreamSnapshot(stream, consumers, position);
+    if (isAhead) {
+      snapshot.setConsumersIndex(recovered);
+    }
+    return this.#erased.prependTo(snapshot);
   }
 
   /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */
@@ -506,13 +513,14 @@ export class ReplicatedStream implements ReplicatedState {
     const receiver = new SnapshotReceiver(stream, (first, end) =>
       this.#repair?.confirmRemoval(first, end),
     );
+    const consumersIndex = (): number => Math.max(index, receiver.consumersIndex);
     const last: Uint8Array[] = [];
     const take = (entry: Uint8Array): boolean => {
       if (isOfEnd(entry)) {
         last.push(entry.slice());
         return true;
       }
-      this.#note(index, entry);
+      this.#note(isConfiguration(entry) ? consumersIndex() : index, entry);
       return receiver.take(entry);
     };
     let isWhole = true;
@@ -528,10 +536,10 @@ export class ReplicatedStream implements ReplicatedState {
           onDone(false);
           return;
         }
-        this.#installing.run(replica.take(last, index), (isTaken) => {
+        this.#installing.run(replica.take(last, consumersIndex()), (isTaken) => {
           if (isTaken === true) {
             this.#applied = index;
-            this.#recoveredIndex = 0;
+            this.#recoveredIndex = receiver.consumersIndex;
             this.#hasLostIds = false;
             this.#deps.onConfigured?.();
             this.#save(onDone);

@@ -20,6 +20,8 @@ import { recordKind, snapshotTag } from "./stream-snapshot.ts";
 const maxUnconfirmed = 65_536;
 
 export class SnapshotReceiver {
+  /** The log index that the snapshot's consumers reflect, if that is after the snapshot's index, and otherwise 0. */
+  consumersIndex = 0;
   readonly #stream: Stream;
   readonly #confirmRemoval: (first: number, last: number) => void;
   readonly #draft: MessageDraft = new MessageDraft();
@@ -115,6 +117,8 @@ export class SnapshotReceiver {
       for (let at = store.index.nextAbsent(from); at < below; at = store.index.nextAbsent(at + 1)) {
         store.integrity?.markLost(at, at);
       }
+    } else if (kind === recordKind.consumersIndex) {
+      this.consumersIndex = from;
     } else if (kind === recordKind.erased) {
       for (let sequence = from; sequence < below; sequence++) {
         attemptRead(() => store.eraseRemoved?.(sequence));

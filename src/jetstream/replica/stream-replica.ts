@@ -26,7 +26,7 @@ export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
-  /** A snapshot from this replica had consumers that were ahead of its index, so the receiver applies some changes twice. */
+  /** A snapshot from this replica had consumers that were ahead of its index, so a receiver before 1.2.4 applies some changes twice. */
   hasSentAhead = false;
   /** The consumers that the entry being applied has changed. */
   readonly #changed: ConsumerReplica[] = [];
@@ -84,13 +84,15 @@ export class StreamReplica {
     );
   }
 
-  captureConsumers(writer: VarintWriter = new VarintWriter()): ConsumerCapture {
-    return new ConsumerCapture(this.consumers.values(), this.#captures, this.clock, writer);
+  /** During a replay, `recoveredIndex` omits the consumers that exist again although they were deleted before that index. */
+  captureConsumers(writer: VarintWriter = new VarintWriter(), recoveredIndex = 0): ConsumerCapture {
+    const consumers = this.consumers.values().filter(({ index }) => index >= recoveredIndex);
+    return new ConsumerCapture(consumers, this.#captures, this.clock, writer);
   }
 
   /** Appends the entries that recreate the consumers as they are at the first step, each as a range. */
-  *writeConsumers(writer: VarintWriter): Gradual<void> {
-    using capture = this.captureConsumers(writer);
+  *writeConsumers(writer: VarintWriter, recoveredIndex = 0): Gradual<void> {
+    using capture = this.captureConsumers(writer, recoveredIndex);
     while (capture.step()) {
       yield;
     }

@@ -94,6 +94,11 @@ export class StreamSnapshot implements SnapshotSource {
     ];
   }
 
+  /** Tells the receiver not to apply the entries up to this index to the consumers again. Call it before `next`. */
+  setConsumersIndex(index: number): void {
+    this.#head = [recordOf(recordKind.consumersIndex, [index, 0]), ...this.#head];
+  }
+
   next(): Uint8Array | null {
     this.#piece.clear();
     this.#add(this.#head);
@@ -295,6 +300,8 @@ export const recordKind = {
   erased: 5,
   /** The last sequence and the id of its message, which the receiver cannot read if that is uploaded. */
   lastId: 6,
+  /** Index, 0: the consumers and the configuration reflect the log up to this index, which is after the snapshot's. */
+  consumersIndex: 7,
 } as const;
 
 function gapOf(from: number, below: number): Uint8Array {

@@ -13,6 +13,7 @@ import {
   readProgress,
 } from "../../../../src/jetstream/replica/replicated-stream.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
+import type { SnapshotPoint } from "../../../../src/replication/replicated-state.ts";
 import type { ReplacedFile } from "../../../../src/storage/file/replaced-file.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
@@ -37,47 +38,79 @@ function consumerLog(): Uint8Array[] {
   return log;
 }
 
+const log = consumerLog().map((bytes, at) => ({ index: at + 1, bytes }));
+
+/** A replica that keeps only its progress file across restarts. */
+class Member {
+  #file = progressOf({ index: 0, stored: 0, lastSequence: 0, configuration: null, entries: [] });
+  rig = new StreamRig();
+
+  restart(): ReplicatedStream {
+    const rig = new StreamRig();
+    this.rig = rig;
+    const saved = readProgress(this.#file);
+    const replicated = new ReplicatedStream({
+      makeStream: (makeCommitter) => new Stream({ ...rig.deps(rig.stream.config), makeCommitter }),
+      createdNanos: 1n,
+      clock: { now: 0, wallMillis: 0 },
+      consumers: { lead: () => undefined, stopLeading: () => undefined },
+      openFile: (content) =>
+        ({
+          replace: (onDone) => {
+            this.#file = content();
+            onDone(null);
+          },
+        }) as ReplacedFile,
+      saved,
+      onHalted: () => undefined,
+    });
+    atOnce(replicated.recoverEntries(saved));
+    return replicated;
+  }
+
+  restartAndSaveAt(index: number): ReplicatedStream {
+    const replicated = this.restart();
+    expect(replicated.apply(log.slice(0, index), index)).toBe(true);
+    replicated.makeDurable();
+    this.rig.time.turn();
+    return replicated;
+  }
+}
+
+function deliveriesOf({ replica }: ReplicatedStream): unknown {
+  return [...replica.consumers].map(([name, { ledger }]) => [name, ledger.deliveredConsumer]);
+}
+
 test.each([2, 4, 5, 6])(
   "a restart after replaying %d entries repeats no delivery and revives no consumer",
   (replayed) => {
-    const log = consumerLog().map((bytes, at) => ({ index: at + 1, bytes }));
-    let file = progressOf({
-      index: 0,
-      stored: 0,
-      lastSequence: 0,
-      configuration: null,
-      entries: [],
-    });
-    const restartAndSaveAt = (index: number): ReplicatedStream => {
-      const rig = new StreamRig();
-      const saved = readProgress(file);
-      const replicated = new ReplicatedStream({
-        makeStream: (makeCommitter) =>
-          new Stream({ ...rig.deps(rig.stream.config), makeCommitter }),
-        createdNanos: 1n,
-        clock: { now: 0, wallMillis: 0 },
-        consumers: { lead: () => undefined, stopLeading: () => undefined },
-        openFile: (content) =>
-          ({
-            replace: (onDone) => {
-              file = content();
-              onDone(null);
-            },
-          }) as ReplacedFile,
-        saved,
-        onHalted: () => undefined,
-      });
-      atOnce(replicated.recoverEntries(saved));
-      expect(replicated.apply(log.slice(0, index), index)).toBe(true);
-      replicated.makeDurable();
-      rig.time.turn();
-      return replicated;
-    };
-    expect(restartAndSaveAt(log.length).durableIndex).toBe(log.length);
-    restartAndSaveAt(replayed);
-    const { consumers } = restartAndSaveAt(log.length).replica;
-    expect([...consumers].map(([name, { ledger }]) => [name, ledger.deliveredConsumer])).toEqual([
-      ["kept", 2],
-    ]);
+    const member = new Member();
+    expect(member.restartAndSaveAt(log.length).durableIndex).toBe(log.length);
+    member.restartAndSaveAt(replayed);
+    expect(deliveriesOf(member.restartAndSaveAt(log.length))).toEqual([["kept", 2]]);
   },
 );
+
+for (const isRestarted of [false, true]) {
+  test.each([1, 2, 4, 5, 6, 7])(
+    `a snapshot after replaying %d entries repeats no delivery on a ${isRestarted ? "restarted" : "running"} receiver`,
+    (index) => {
+      const [sender, receiver] = [new Member(), new Member()];
+      sender.restartAndSaveAt(log.length);
+      const source = sender.restartAndSaveAt(index).openSnapshot(0, { index } as SnapshotPoint);
+      const receiving = receiver.restart();
+      const target = receiving.receiveSnapshot(index);
+      for (let piece = source.next(); piece !== null; piece = source.next()) {
+        target.add(piece);
+      }
+      const results: boolean[] = [];
+      target.finish((isDurable) => results.push(isDurable));
+      receiver.rig.time.turn();
+      expect(results).toEqual([true]);
+      const replicated = isRestarted ? receiver.restart() : receiving;
+      expect(replicated.durableIndex).toBe(index);
+      expect(replicated.apply(log.slice(index), log.length)).toBe(true);
+      expect(deliveriesOf(replicated)).toEqual([["kept", 2]]);
+    },
+  );
+}
