@@ -129,15 +129,10 @@ export class StreamHost {
     const storage = replicaFiles === null ? config.storage : "file";
     const openIds: OpenIds = (isWanted) =>
       stores.openIds(replicaFiles ?? location, storage, isWanted);
-    const recovered = yield* recoverStreamState({
-      store,
-      config,
-      location,
-      clock,
-      timers,
-      log,
-      openIds,
-    });
+    const recovered = yield* recoverStreamState(
+      { store, config, location, clock, timers, log, openIds },
+      replicaFiles !== null,
+    );
     return { store, recovered };
   }
 

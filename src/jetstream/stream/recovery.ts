@@ -32,6 +32,8 @@ const maxLastWriteMicros = 60_000_000;
 const stepIds = 4096;
 const stepBytes = 1 << 19;
 const minMessageBytes = 512;
+/** One step of the searches after a crash covers this many sequences. */
+const stepSequences = 16;
 
 export type RecoveryDeps = Pick<
   StreamDeps,
@@ -44,9 +46,14 @@ export interface RecoveredStream {
   readonly gone: RemovedIds | null;
   readonly lastId: string;
   readonly schedules: ScheduleTimes;
+  /** The purges that the stream must propose when it first starts. */
+  readonly unfinishedRollups: readonly PurgeEntry[];
 }
 
-export function* recoverStreamState(deps: RecoveryDeps): Gradual<RecoveredStream> {
+export function* recoverStreamState(
+  deps: RecoveryDeps,
+  isReplicated: boolean,
+): Gradual<RecoveredStream> {
   const { store, config, timers, openIds, log } = deps;
   const ages = new MessageAges({
     store,
@@ -71,6 +78,7 @@ export function* recoverStreamState(deps: RecoveryDeps): Gradual<RecoveredStream
   const schedules = config.allowSchedules
     ? yield* recoverSchedules(store, nowMicros)
     : new ScheduleTimes();
+  const unfinishedRollups = isReplicated ? [] : yield* findUnfinishedRollups(store, config);
   store.checkpoints?.attach({
     sectionBytes: () => duplicates.size * writtenIdBytes + schedules.size * scheduleEntryBytes,
     // An incomplete window is not saved, so that the next start reads the messages again.
@@ -82,14 +90,14 @@ export function* recoverStreamState(deps: RecoveryDeps): Gradual<RecoveredStream
           }
         : { sections: [], onSaved: undefined },
   });
-  return { duplicates, gone, lastId: ids.lastId, schedules };
+  return { duplicates, gone, lastId: ids.lastId, schedules, unfinishedRollups };
 }
 
 /**
  * Returns the purges that finish the rollups of an unreplicated stream. Tombstones are written after the messages of their batch, so a
  * crash can keep a rollup without them. Sourced messages are skipped: they keep the header even if it was ignored.
  */
-export function unfinishedRollups(store: MessageStore, config: StreamConfig): PurgeEntry[] {
+function* findUnfinishedRollups(store: MessageStore, config: StreamConfig): Gradual<PurgeEntry[]> {
   const { state } = store;
   const first = Math.max(
     store.firstRemovedAfterCrash ?? Number.POSITIVE_INFINITY,
@@ -102,6 +110,9 @@ export function unfinishedRollups(store: MessageStore, config: StreamConfig): Pu
   const [message, headers] = [new MessageView(), new NatsHeaders()];
   let bytesLeft = mayRollUp(config) ? maxSearchedBytes : 0;
   for (let below = state.lastSequence; below >= first && bytesLeft > 0; below--) {
+    if (below % stepSequences === 0) {
+      yield;
+    }
     const isRead = attemptRead(() => store.read(below, message));
     if (isRead === false) {
       continue;
@@ -121,11 +132,15 @@ export function unfinishedRollups(store: MessageStore, config: StreamConfig): Pu
       purges.push({ kind: "purge", filter: "", below, isFew: false });
       break;
     }
-    if (rollup === "sub") {
+    if (rollup === "sub" && mayHaveEarlier(store, message)) {
       purges.push({ kind: "purge", filter: message.subject, below, isFew: false });
     }
   }
   return purges;
+}
+
+function mayHaveEarlier(store: MessageStore, { subject, sequence }: MessageView): boolean {
+  return attemptRead(() => store.subjectTotals(subject)?.first) !== sequence;
 }
 
 /** Fills the window in sequence order from three sources: the checkpoint, the journal and the messages after the checkpoint. */
@@ -173,7 +188,7 @@ class IdRecovery {
       this.#gone?.saving(checkpoints.recoveredSequence)();
     }
     const unjournaled: Uint8Array[] = [];
-    const isSearched = attemptRead(() => this.#findUnjournaled(unjournaled)) !== "unavailable";
+    const isSearched = yield* this.#findUnjournaled(unjournaled);
     this.#journaled = this.#journaled.with(unjournaled);
     const start = attemptRead(() => store.sequenceAt(since));
     // The journal has the IDs of the messages that exist only in the object store.
@@ -290,9 +305,9 @@ class IdRecovery {
 
   /**
    * The journal is synced up to a second after a removal, so a power failure can keep the removal and lose the ID. The record of the
-   * removed message is usually still stored, and has the ID.
+   * removed message is usually still stored, and has the ID. Returns false if a disk read failed.
    */
-  #findUnjournaled(found: Uint8Array[]): void {
+  *#findUnjournaled(found: Uint8Array[]): Gradual<boolean> {
     const store = this.#store;
     const { lastSequence } = store.state;
     const first = Math.max(
@@ -303,11 +318,16 @@ class IdRecovery {
     const message = this.#message;
     let bytesLeft = maxSearchedBytes;
     for (let sequence = lastSequence; sequence >= first && bytesLeft > 0; sequence--) {
-      if (
-        store.isPresent(sequence) ||
-        this.#journaled.has(sequence) ||
-        store.readRemoved?.(sequence, message) !== true
-      ) {
+      if (sequence % stepSequences === 0) {
+        yield;
+      }
+      const isRead =
+        !(store.isPresent(sequence) || this.#journaled.has(sequence)) &&
+        attemptRead(() => store.readRemoved?.(sequence, message));
+      if (isRead === "unavailable") {
+        return false;
+      }
+      if (isRead !== true) {
         continue;
       }
       if (message.timeMicros < this.#since) {
@@ -318,6 +338,7 @@ class IdRecovery {
         found.push(encodedId(this.#hash, sequence, message.timeMicros));
       }
     }
+    return true;
   }
 
   /** Hashes the ID of the message that was just read. Returns false if it has none. */

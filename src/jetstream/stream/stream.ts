@@ -39,7 +39,7 @@ import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
-import { type RecoveredStream, recoverStreamState, unfinishedRollups } from "./recovery.ts";
+import { type RecoveredStream, recoverStreamState } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
@@ -112,10 +112,13 @@ export class Stream implements StreamCore {
   #isClosed = false;
   /** True while the gradual changes of a lost leadership are being cancelled. */
   #isAbandoning = false;
-  #hasFinishedRollups = false;
+  #unfinishedRollups: RecoveredStream["unfinishedRollups"] = [];
 
   /** Recovers the stored state. The stream accepts no messages until `start` is called. */
-  constructor(deps: StreamDeps, recovered: RecoveredStream = atOnce(recoverStreamState(deps))) {
+  constructor(
+    deps: StreamDeps,
+    recovered: RecoveredStream = atOnce(recoverStreamState(deps, deps.makeCommitter !== undefined)),
+  ) {
     const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
     const longWork = this.#guardedWork(deps.longWork);
     this.scans = new Scans(longWork);
@@ -189,7 +192,7 @@ export class Stream implements StreamCore {
     this.ingest = new Ingest(this.publishing);
     this.direct = new DirectGet(this, this.#queue);
     this.#scheduleTimes = recovered.schedules;
-    this.#recover(longWork);
+    this.#recover(longWork, recovered);
   }
 
   #guardedWork(work: TurnWork): Pick<TurnWork, "add" | "isSpent"> {
@@ -209,7 +212,8 @@ export class Stream implements StreamCore {
     };
   }
 
-  #recover(longWork: { add(step: Step): void }): void {
+  #recover(longWork: { add(step: Step): void }, recovered: RecoveredStream): void {
+    this.#unfinishedRollups = recovered.unfinishedRollups;
     const { store } = this;
     if (store.index.times.firstUnknown <= store.state.lastSequence) {
       // After a read error, each search by time continues the survey.
@@ -313,12 +317,11 @@ export class Stream implements StreamCore {
     if (this.isReplicated) {
       // Entries that were applied as a follower are committed, although the store may not have written them yet.
       this.#onDurable();
-    } else if (!this.#hasFinishedRollups) {
-      this.#hasFinishedRollups = true;
-      for (const purge of unfinishedRollups(this.store, this.config)) {
-        this.propose(purge);
-      }
     }
+    for (const purge of this.#unfinishedRollups) {
+      this.propose(purge);
+    }
+    this.#unfinishedRollups = [];
     this.#limits.enforceAll();
     this.#subscribe();
     this.batches.start();

@@ -1,9 +1,10 @@
 // No turn does work in proportion to a stream. The records and tree nodes that one turn visits are counted for every API request,
 // for recovery and for a leader change, at two sizes.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
+import { Stream } from "../../../src/jetstream/stream/stream.ts";
 import { keepNothing, tierOptions } from "../tier/tier-world.ts";
 import { LargeStream, routeRequests, streamRequests } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -132,6 +133,40 @@ test.each(["stop", "kill"] as const)(
         });
       },
     ),
+  300_000,
+);
+
+test.each([
+  ["unfinished rollups", { allow_rollup_hdrs: true }, "", 24_000],
+  ["many finished rollups", { allow_rollup_hdrs: true }, "Nats-Rollup: sub", 24_000],
+  ["the IDs of removed messages", { max_msgs_per_subject: 1 }, "", 1000],
+])(
+  "after a kill, the search for %s runs in steps",
+  async (_name, config, header, subjects) => {
+    const stream = new LargeStream(StreamCluster.standalone(1), 0, config);
+    const { cluster } = stream;
+    const publish = (at: number): Promise<unknown> =>
+      cluster.client(0).request(`s.${at}`, "x", header && `NATS/1.0\r\n${header}\r\n\r\n`);
+    using meter = new VisitMeter(cluster.simulation.time);
+    using proposals = spyOn(Stream.prototype, "propose");
+    await cluster.play(async () => {
+      await stream.fill();
+      await publish(subjects);
+      for (let first = 0; first < 24_000; first += 500) {
+        await Promise.all(Array.from({ length: 500 }, (_, at) => publish((first + at) % subjects)));
+      }
+      cluster.kill(0);
+      meter.reset();
+      proposals.mockClear();
+      cluster.start(0);
+      await untilHealthy(cluster);
+      expect((await stream.api("STREAM.INFO.S"))["state"]).toMatchObject({
+        messages: subjects + 1,
+      });
+      expect(meter.longest, meter.where).toBeLessThan(maxVisits);
+      expect(proposals.mock.calls.length).toBe(0);
+    });
+  },
   300_000,
 );
 

@@ -21,7 +21,7 @@ const visits: readonly (readonly [object, readonly string[], number?])[] = [
   [ConsumerCapture.prototype, ["beforeChange"], 10],
   [Pending.prototype, ["add", "after", "firstFrom"]],
   [FilterGroups.prototype, ["add"], 40],
-  [FileStore.prototype, ["describePresent", "read", "backLink"]],
+  [FileStore.prototype, ["describePresent", "read", "readRemoved", "backLink"]],
   [RecordPass.prototype, ["describe"]],
   [MemoryStore.prototype, ["describePresent", "backLink"]],
   [MessageIndex.prototype, ["added", "removed"]],
