@@ -16,6 +16,10 @@ const journalName = ".files";
 /** An entry starts with the lengths of its path and content (u32 each). The content length `gone` marks a deleted directory. */
 const headBytes = 8;
 const gone = 0xffff_ffff;
+/** The entries that one turn copies to a new journal, or drops afterwards. */
+const stepEntries = 1024;
+/** A small-files journal of this size is rewritten even if many of its files are not synced yet. */
+const maxPostponedBytes = 64 * 1024 * 1024;
 
 interface Entry {
   /** The path relative to the journal's directory. */
@@ -42,6 +46,8 @@ export class SmallFiles {
   /** The ticket of the journal snapshot that omits the settled entries. */
   #settledTicket = Number.POSITIVE_INFINITY;
   readonly #waiting: TicketQueue<Waiting> = new TicketQueue();
+  /** The size of the journal's changes when its rewrite was last postponed. */
+  #postponedBytes = 0;
   #isFlushDue = false;
   #settling: PromiseWithResolvers<void> | null = null;
   #isClosed = false;
@@ -165,7 +171,7 @@ export class SmallFiles {
       // A failed journal stays failed, but the disk may have recovered, so open a new one.
       void this.#journal.close();
       this.#journal = this.#open();
-      this.#journal.replace(encoded(this.#kept()));
+      this.#rewrite();
     }
     const journal = this.#journal;
     const { timers } = this.#deps;
@@ -195,21 +201,31 @@ export class SmallFiles {
     const { durable } = this.#journal;
     if (durable >= this.#settledTicket) {
       this.#settledTicket = Number.POSITIVE_INFINITY;
-      for (const entry of this.#settled) {
-        this.#drop(entry);
-      }
-      this.#settled.clear();
-      this.#settling = null;
+      this.#dropSettled();
     }
     for (const { entry, onDone } of this.#waiting.takeUpTo(durable)) {
       this.#note(entry);
       this.#write(entry);
       onDone(null);
     }
-    const isLong = this.#journal.changeBytes > this.#deps.smallFilesBytes;
+    const isLong = this.#journal.changeBytes > this.#postponedBytes + this.#deps.smallFilesBytes;
     if (isLong && this.#settling === null && !this.#isClosed) {
       this.#settling = Promise.withResolvers();
-      this.#settle([...this.#entries.values()]);
+      this.#settle(this.#unsettled());
+    }
+  }
+
+  #dropSettled(): void {
+    for (const entry of this.#settled.values().take(stepEntries)) {
+      this.#settled.delete(entry);
+      if (this.#entries.get(entry.path) === entry) {
+        this.#entries.delete(entry.path);
+      }
+    }
+    if (this.#settled.size === 0) {
+      this.#settling = null;
+    } else {
+      this.#deps.timers.after(1, () => this.#dropSettled());
     }
   }
 
@@ -225,12 +241,6 @@ export class SmallFiles {
     }
     this.#entries.deleteWithin(path);
     this.#gone.add(path);
-  }
-
-  #drop(entry: Entry): void {
-    if (this.#entries.get(entry.path) === entry) {
-      this.#entries.delete(entry.path);
-    }
   }
 
   /**
@@ -281,18 +291,41 @@ export class SmallFiles {
 
   /** Syncs the entries' files one at a time, to leave the disk available for other work, and then starts a new journal. */
   #settle(entries: Entry[]): void {
-    const settleNext = trampoline(() => this.#settleOne(entries.pop(), settleNext));
+    const settleNext = trampoline(() => {
+      const entry = entries.pop();
+      if (entry === undefined || this.#isClosed) {
+        this.#endPass();
+      } else {
+        this.#settleOne(entry, settleNext);
+      }
+    });
     settleNext();
   }
 
-  #settleOne(entry: Entry | undefined, settleNext: () => void): void {
-    if (entry === undefined || this.#isClosed) {
-      this.#settling?.resolve();
-      this.#journal.replace(encoded(this.#kept()));
-      this.#settledTicket = this.#journal.written;
-      this.#flushSoon();
+  /** If many files were replaced during the pass, copying them would take a long turn, so the journal stays until the next pass. */
+  #endPass(): void {
+    const { changeBytes } = this.#journal;
+    this.#settling?.resolve();
+    if (this.#unsettled().length > stepEntries && changeBytes < maxPostponedBytes) {
+      this.#postponedBytes = changeBytes;
+      this.#settling = null;
       return;
     }
+    this.#rewrite();
+    this.#settledTicket = this.#journal.written;
+    this.#flushSoon();
+  }
+
+  #rewrite(): void {
+    this.#postponedBytes = 0;
+    this.#journal.replace(encoded(this.#kept()));
+  }
+
+  #unsettled(): Entry[] {
+    return [...this.#entries.values()].filter((entry) => !this.#settled.has(entry));
+  }
+
+  #settleOne(entry: Entry, settleNext: () => void): void {
     const { path, content } = entry;
     const isWanted = (): boolean => this.#entries.get(path) === entry;
     if (content === null || !isWanted()) {
@@ -314,7 +347,7 @@ export class SmallFiles {
   #kept(): readonly Entry[] {
     return [
       ...[...this.#gone].map((path) => ({ path, content: null })),
-      ...[...this.#entries.values()].filter((entry) => !this.#settled.has(entry)),
+      ...this.#unsettled(),
       ...this.#waiting.items.map(({ entry }) => entry),
     ];
   }

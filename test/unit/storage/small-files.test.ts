@@ -1,6 +1,7 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { readWhole } from "../../../src/storage/file/atomic-file.ts";
 import { directoriesAbove } from "../../../src/storage/file/directories.ts";
+import { JournalFile } from "../../../src/storage/file/journal-file.ts";
 import { ByDirectory, SmallFiles } from "../../../src/storage/small-files.ts";
 import { type StorageRig, storageRig } from "./storage-rig.ts";
 
@@ -61,6 +62,32 @@ test("a long journal is rewritten once its files are synced", async () => {
   rig.disk.syncDirectoryNow("/");
   const disk = rig.disk.losePower(rig.time);
   for (const path of many) {
+    expect(readWhole({ ...rig.deps, disk }, `${directory}/${path}`)).toEqual(bytes(path));
+  }
+});
+
+test("thousands of files that arrive during the syncs are not copied or dropped in one turn", async () => {
+  const rig = storageRig(0, { smallFilesBytes: 4000 });
+  const files = filesOf(rig);
+  const later = Array.from({ length: 2500 }, (_, at) => `b/${at % 50}/${at}`);
+  const isJournaled = (path?: string): boolean => files.isJournaled(`${directory}/${path}`);
+  await replaceAll(rig, files, many);
+  using rewrites = spyOn(JournalFile.prototype, "replace");
+  await replaceAll(rig, files, later);
+  let isIdle = false;
+  rig.deps.timers.after(60_000, () => {
+    isIdle = true;
+  });
+  await rig.time.until(() => isIdle);
+  expect(rewrites.mock.calls.length).toBe(0);
+  await replaceAll(rig, files, many);
+  await rig.time.until(() => !isJournaled(later.at(-1)));
+  expect(rewrites.mock.calls.map(([snapshot]) => snapshot.length)).toEqual([0]);
+  expect(isJournaled(later[0])).toBe(true);
+  await rig.time.until(() => !later.some(isJournaled));
+  rig.disk.syncDirectoryNow("/");
+  const disk = rig.disk.losePower(rig.time);
+  for (const path of later) {
     expect(readWhole({ ...rig.deps, disk }, `${directory}/${path}`)).toEqual(bytes(path));
   }
 });
