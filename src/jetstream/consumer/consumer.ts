@@ -7,7 +7,7 @@ import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
@@ -421,6 +421,10 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
+  get backlog(): Backlog {
+    return this.#core.cursor;
+  }
+
   onPurging(from: number, below: number): void {
     const core = this.#core;
     const { store } = this.#deps.stream;
@@ -440,7 +444,7 @@ export class Consumer implements StreamListener, CoreOwner {
     core.removedTicket = store.written;
     applyPurge(core.ledger, store, isPrefix, isReported);
     this.#order?.onPurged();
-    core.cursor.purged(isPrefix);
+    core.cursor.purged();
     this.wantPump();
   }
 

@@ -3,6 +3,7 @@
 // delivered.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { countBelow } from "../../base/lists.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { unreadableNow } from "../api-error.ts";
@@ -19,7 +20,7 @@ import {
 import type { MessageView } from "../store/message-view.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 
 /** Clamps a requested start sequence to a safe integer that no stream reaches. */
@@ -36,7 +37,7 @@ export interface CursorOrder {
   take(sequence: number): void;
 }
 
-export class Cursor {
+export class Cursor implements Backlog {
   /** Null if messages are delivered in sequence. */
   order: CursorOrder | null = null;
   /** Called when a count or a search has ended in the background. */
@@ -49,8 +50,8 @@ export class Cursor {
   #basis = 0;
   /** The position is beyond the end of the stream, so messages stored before it must not be counted. */
   #isAhead = false;
-  /** Since the last count, it has read on from before the first message. A purge in steps may have removed those unannounced. */
-  #hasSkippedHead = false;
+  /** `StoreIndex.unobservedChanges` at the start of the last count. */
+  #unobservedChanges = 0;
   /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
   /** A scan has failed in the background. The next read reports that, so that it is repeated after a delay. */
@@ -162,7 +163,7 @@ export class Cursor {
     const awaitsFirst = this.#skipRemoved();
     this.#cancelScans();
     this.#hasFailed = false;
-    this.#hasSkippedHead = false;
+    this.#unobservedChanges = stream.store.index.unobservedChanges;
     this.#isUncounted = false;
     this.#isAhead = false;
     this.#resume = this.#resume >= this.#next ? this.#resume : 0;
@@ -183,18 +184,36 @@ export class Cursor {
     });
   }
 
-  /** Adjusts the count after messages were removed in bulk. `isPrefix` means that they were the oldest ones. */
-  purged(isPrefix: boolean): void {
-    const { firstSequence } = this.#stream.store.state;
-    const lasts = this.#lasts;
-    const countedFrom = lasts === null ? this.#next : this.#resume + 1;
-    const isOvertaken = this.#hasSkippedHead || firstSequence > countedFrom;
+  reachesBelow(sequence: number): boolean {
+    if (this.#next >= sequence) {
+      return false;
+    }
     // A count that is under way follows all removals by itself, but the list of last messages does not.
-    const isKept = isPrefix ? this.isCounting || !isOvertaken : this.isCounting && lasts === null;
-    if (!isKept || this.#isUncounted || this.#isAhead || this.#skipRemoved()) {
-      this.recount();
-    } else if (lasts !== null) {
+    return (
+      this.#lasts !== null ||
+      (!this.isCounting && this.#basis + this.#stream.storedFor(this.#listener) > 0)
+    );
+  }
+
+  removedMany(sequences: readonly number[]): void {
+    const lasts = this.#lasts;
+    const unlisted = countBelow(sequences, Math.max(this.#next, this.#resume + 1));
+    this.#basis -= sequences.length - unlisted;
+    if (lasts !== null) {
+      const { firstSequence } = this.#stream.store.state;
       this.#basis -= lasts.removeBelow(firstSequence);
+      for (let at = countBelow(sequences, firstSequence); at < unlisted; at++) {
+        this.removed(sequences[at] ?? 0);
+      }
+    }
+  }
+
+  /** Called at the end of a bulk removal. The count and the search continue, unless the store was emptied or is damaged. */
+  purged(): void {
+    const isExact = this.#unobservedChanges === this.#stream.store.index.unobservedChanges;
+    const awaitsFirst = this.#skipRemoved() && !this.isCounting;
+    if (!isExact || awaitsFirst || this.#isUncounted || this.#isAhead) {
+      this.recount();
     }
   }
 
@@ -296,7 +315,6 @@ export class Cursor {
     if (listed !== "absent" || this.#next > visible) {
       return listed;
     }
-    this.#hasSkippedHead ||= this.#next < stream.store.state.firstSequence;
     const { filter } = this.#listener;
     const earliest = stream.earliestFor(this.#listener, this.#next);
     const from =
@@ -321,12 +339,13 @@ export class Cursor {
   /** Moves to the next match, or past the visible messages if none of them matches. */
   #seek(from: number): void {
     const { store, scans } = this.#stream;
-    this.#seeking = scans.run(store.search.seekNext(this.#listener.filter, from), (found) => {
+    // A search without an end might never catch up with the publishers. `earliestFor` covers their messages.
+    const upTo = store.state.lastSequence;
+    this.#seeking = scans.run(store.search.seekNext(this.#listener.filter, from, upTo), (found) => {
       const wasSeeking = this.#seeking !== null;
-      const end = this.#stream.visibleSequence + 1;
+      const end = Math.min(upTo, this.#stream.visibleSequence) + 1;
       const next = found === "unavailable" ? 0 : Math.min(found, end);
       this.#seeking = null;
-      this.#hasSkippedHead ||= this.#next < store.state.firstSequence;
       this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
       this.#next = this.#hasFailed ? this.#next : Math.max(this.#next, next);
       if (wasSeeking) {

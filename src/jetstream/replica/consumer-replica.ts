@@ -23,7 +23,7 @@ import {
 } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import type { StreamListener } from "../stream/stream-listener.ts";
+import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import { consumerChange } from "./entry-layout.ts";
 
 export interface ChangeWatcher {
@@ -154,7 +154,12 @@ export class ConsumerReplica implements StreamListener {
 
   onRemoved(sequence: number, isPurged = false): void {
     this.#beforeChange();
+    this.#counting?.removed(sequence);
     applyRemoval(this.ledger, this.#stream.store, sequence, isPurged);
+  }
+
+  get backlog(): Backlog | null {
+    return this.#counting;
   }
 
   onPurging(from: number, below: number): void {

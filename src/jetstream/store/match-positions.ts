@@ -1,6 +1,7 @@
 // Caches the next matching sequences of a few filters, for readers that want a few messages from a large stream. They are found
 // once, by following a subject's back links or by the scan of a count.
 
+import { countBelow } from "../../base/lists.ts";
 /** A back link whose result is cached is worth a scan of this many messages. */
 export const hopCost = 5;
 /** The number of sequences cached per filter. The lowest ones are kept. */
@@ -33,18 +34,7 @@ export class MatchPositions {
     if (known === undefined || from < known.from) {
       return 0;
     }
-    const { sequences } = known;
-    let low = 0;
-    let high = sequences.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((sequences[middle] ?? 0) < from) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return sequences[low] ?? 0;
+    return known.sequences[countBelow(known.sequences, from)] ?? 0;
   }
 
   /**

@@ -68,6 +68,8 @@ export class MessageIndex implements StoreIndex {
   #subjects: SubjectTree = new SubjectTree();
   readonly #key: TextBytes = new TextBytes();
   observer: IndexObserver | null = null;
+  onRemoved: ((message: MessageView) => void) | null = null;
+  unobservedChanges = 0;
   /** The number of interior deletes and restored messages so far. */
   gaps = 0;
   /** The number of restored messages so far. A search that has passed their sequences must begin again. */
@@ -206,6 +208,7 @@ export class MessageIndex implements StoreIndex {
     const { state } = this;
     const { sequence } = view;
     this.observer?.changed(view.subject, sequence, sequence, -1);
+    this.onRemoved?.(view);
     this.#uncount(view, previous, next);
     if (this.recount?.isPresent(sequence)) {
       this.recount.removed(view, cost, previous, next);
@@ -219,12 +222,17 @@ export class MessageIndex implements StoreIndex {
     return this.#leaveGap(sequence);
   }
 
+  /** Whether unfinished work follows each removed message, so that `uncountBelow` must not be used. */
+  get isObserved(): boolean {
+    return this.observer !== null || this.onRemoved !== null || this.recount !== null;
+  }
+
   /** Subtracts a subject's `count` messages below `below`. `removedBelow` must follow, after all subjects that have any. */
   uncountBelow(below: number, subject: TextBytes, count: number, cost: number): void {
     const subjects = this.#subjects;
     const entry = subjects.findBytes(subject);
     assert(entry !== 0, "the subject of a message is not in the index");
-    this.observer?.changed(subject.text, this.state.firstSequence, below - 1, -count);
+    assert(!this.isObserved, "messages were removed in bulk from an observed index");
     const messages = subjects.messages(entry) - count;
     if (messages === 0) {
       subjects.removeAt(subject.bytes, subject.start, subject.length);
@@ -243,7 +251,6 @@ export class MessageIndex implements StoreIndex {
       this.#emptied(state.lastSequence + 1);
       return;
     }
-    this.recount = null;
     state.firstSequence = this.nextPresent(below);
     for (const set of [this.#deletes, ...this.#tagged]) {
       set.removeBelow(state.firstSequence);
@@ -259,6 +266,7 @@ export class MessageIndex implements StoreIndex {
   vanished(sequence: number): boolean {
     assert(this.isPresent(sequence), "the message reported as missing is not in the index");
     this.miscounted.add(sequence);
+    this.unobservedChanges++;
     this.observer?.invalidated();
     this.recount = null;
     this.#untag(sequence);
@@ -288,6 +296,7 @@ export class MessageIndex implements StoreIndex {
     this.#deletes.remove(sequence);
     this.gaps++;
     this.restorations++;
+    this.unobservedChanges++;
     this.ranges.clear();
     this.observer?.invalidated();
     state.deleted = this.#deletes.size;
@@ -306,6 +315,7 @@ export class MessageIndex implements StoreIndex {
   /** Takes the subject totals and the byte count from a recount that has seen every message. */
   adopt(recount: MessageIndex): void {
     this.#subjects = recount.#subjects;
+    this.unobservedChanges++;
     this.gaps++;
     this.observer?.invalidated();
     this.state.bytes = recount.state.bytes;
@@ -323,6 +333,7 @@ export class MessageIndex implements StoreIndex {
   /** Removes all messages. The next one has a sequence of at least `next`. */
   clear(next: number): void {
     this.state.messages = 0;
+    this.unobservedChanges++;
     this.#emptied(Math.max(next, this.state.lastSequence + 1));
   }
 

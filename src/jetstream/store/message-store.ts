@@ -121,6 +121,10 @@ export interface StoreIndex {
   readonly times: Pick<TimeSpans, "firstUnknown" | "newestFrom" | "firstAfter">;
   /** The stream maintains these, and a file store keeps them in its checkpoint. */
   readonly shifts: ClockShifts;
+  /** While it is set, it receives the sequence and the subject of each removed message. It must not use the store. */
+  onRemoved: ((message: MessageView) => void) | null;
+  /** Counts the changes that `onRemoved` misses: emptying the store at once, and losing or restoring a message. */
+  readonly unobservedChanges: number;
   /** Returns the first sequence at or after `from` that holds no message. */
   nextAbsent(from: number): number;
   /** Returns the number of messages from `first` to `last` inclusive. */

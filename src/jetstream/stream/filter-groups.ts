@@ -70,7 +70,7 @@ export class FilterGroups {
     return this.#byFilter.size;
   }
 
-  listeners(): IterableIterator<StreamListener> {
+  listeners(): MapIterator<StreamListener> {
     return this.#members.keys();
   }
 

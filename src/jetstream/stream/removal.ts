@@ -120,7 +120,7 @@ export class Removal {
     }
   }
 
-  /** Applies one step of a wide purge. Consumers count their messages again only after the last step. */
+  /** Applies one step of a wide purge. Listeners receive `onPurged` only after the last step. */
   clear(entry: ClearEntry): Removed {
     const { messages } = this.#store.state;
     const removed = this.#clear(entry);
@@ -157,11 +157,43 @@ export class Removal {
       if (isAll(filter)) {
         return this.#removeSilentlyBelow(below);
       }
-      return hasWildcard(filter)
-        ? this.#clearMatching(new SubjectFilter([filter]), from, below)
-        : this.#removeSubject(filter, below, false);
+      return this.#adjustingBacklogs(() =>
+        hasWildcard(filter)
+          ? this.#clearMatching(new SubjectFilter([filter]), from, below)
+          : this.#removeSubject(filter, below, false),
+      );
     } catch (failure) {
       return this.#interrupted(failure, { kind: "purge", filter, below, isFew: false }, messages);
+    }
+  }
+
+  /** Runs a bulk removal, and reports its sequences once per listener. A message is matched once, however many share a filter. */
+  #adjustingBacklogs(remove: () => number): number {
+    if (this.#groups.listenerCount === 0) {
+      return remove();
+    }
+    const { index } = this.#store;
+    const removed = new Map<FilterGroup, number[]>();
+    const subject = new TextBytes();
+    index.onRemoved = ({ sequence, bytes, subjectStart, subjectLength }): void => {
+      for (const group of this.#groups.matchingBytes(
+        subject.point(bytes, subjectStart, subjectLength),
+      )) {
+        if (removed.get(group)?.push(sequence) === undefined) {
+          removed.set(group, [sequence]);
+        }
+      }
+    };
+    try {
+      return remove();
+    } finally {
+      index.onRemoved = null;
+      for (const [{ listeners }, sequences] of removed) {
+        sequences.sort((one, other) => one - other);
+        for (const { backlog } of listeners) {
+          backlog?.removedMany(sequences);
+        }
+      }
     }
   }
 
@@ -252,9 +284,11 @@ export class Removal {
   }
 
   #purgeFiltered(filter: string, below: number, isFew: boolean): number {
-    const removed = hasWildcard(filter)
-      ? this.#removeSubjects(new SubjectFilter([filter]), below, isFew)
-      : this.#removeSubject(filter, below, isFew);
+    const remove = (): number =>
+      hasWildcard(filter)
+        ? this.#removeSubjects(new SubjectFilter([filter]), below, isFew)
+        : this.#removeSubject(filter, below, isFew);
+    const removed = isFew ? remove() : this.#adjustingBacklogs(remove);
     if (removed > 0 && !isFew) {
       this.#notifyPurged(filter);
     }
@@ -322,7 +356,9 @@ export class Removal {
   }
 
   #removeSilentlyBelow(below: number): number {
-    const removed = this.#store.removeBelow(below);
+    const remove = (): number => this.#store.removeBelow(below);
+    const isCounted = this.#groups.listeners().some(({ backlog }) => backlog?.reachesBelow(below));
+    const removed = isCounted ? this.#adjustingBacklogs(remove) : remove();
     if (removed > 0) {
       this.#removedIds?.removedMany();
     }

@@ -16,12 +16,22 @@ const maxScanned = 1000;
 /** With more consumers, reading a message is cheaper than asking each of them whether it needs the sequence. */
 const maxAskedListeners = 8;
 
+/** With more ranges waiting to be checked, they are merged into one that includes the sequences between them. */
+const maxWaitingRanges = 256;
+
+interface Range {
+  from: number;
+  upTo: number;
+}
+
 export interface RetentionDeps {
   readonly store: MessageStore;
   readonly groups: FilterGroups;
   readonly changes: GradualChanges;
   readonly stored: { readonly config: StreamConfig };
   readonly propose: (entry: StreamEntry) => void;
+  /** Includes the messages in flight. */
+  readonly lastSequence: () => number;
   /** False once nothing can be removed any more. */
   readonly isAlive: () => boolean;
   /** A read failed, so unneeded messages from this sequence on may remain. */
@@ -39,7 +49,10 @@ export class Retention {
     isAcknowledged: false,
   };
   readonly #message: MessageView = new MessageView();
-  #cancellations = 0;
+  /** The disjoint ranges of the sweep that is under way, and those of the next one. Other changes get their turn in between. */
+  #sweeping: Range[] = [];
+  #waiting: Range[] = [];
+  #isSweepQueued = false;
   #isSuspended = false;
   #hasSkippedRemoval = false;
 
@@ -70,13 +83,17 @@ export class Retention {
     }
   }
 
-  /** Removes the messages at or after `from` that no consumer other than `leaving` needs. Large removals take several turns. */
-  removeUnneeded(from: number, leaving: StreamListener | null): void {
+  /** Removes the messages from `from` to `upTo` that no consumer other than `leaving` needs. Large removals take several turns. */
+  removeUnneeded(
+    from: number,
+    leaving: StreamListener | null,
+    upTo: number = this.#deps.lastSequence(),
+  ): void {
     if (this.#isSuspended) {
       this.#hasSkippedRemoval = true;
       return;
     }
-    const { changes, isAlive, propose } = this.#deps;
+    const { propose } = this.#deps;
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
     if (others === 0) {
       const below = this.#store.state.lastSequence + 1;
@@ -85,17 +102,35 @@ export class Retention {
       }
       return;
     }
-    let next = this.#removeSome(from, leaving);
-    if (next > 0) {
-      const cancellations = this.#cancellations;
+    const range = { from, upTo };
+    if (this.#removeSome(range, leaving)) {
       // By the next step, the `leaving` consumer has been removed.
-      changes.add(() => {
-        const mayContinue = isAlive() && this.#cancellations === cancellations;
-        next =
-          mayContinue && this.#config.retention !== "limits" ? this.#removeSome(next, null) : 0;
-        return next > 0;
-      });
+      this.#waiting = merged(this.#waiting, range);
+      this.#queueSweep();
     }
+  }
+
+  #queueSweep(): void {
+    if (this.#isSweepQueued) {
+      return;
+    }
+    this.#isSweepQueued = true;
+    let hasBegun = false;
+    this.#deps.changes.add(() => {
+      if (!hasBegun) {
+        hasBegun = true;
+        this.#isSweepQueued = false;
+        this.#sweeping = this.#waiting.splice(0);
+      }
+      const [range] = this.#sweeping;
+      if (range === undefined || !this.#deps.isAlive() || this.#config.retention === "limits") {
+        return false;
+      }
+      if (!this.#removeSome(range, null)) {
+        this.#sweeping.shift();
+      }
+      return this.#sweeping.length > 0;
+    });
   }
 
   /** Call this while only some consumers are listening. Until `resume`, no message is removed that another one may need. */
@@ -117,35 +152,37 @@ export class Retention {
 
   /** Ends the running `removeUnneeded` calls. Stopped consumers do not listen, so their messages would appear to be unneeded. */
   cancelRemovals(): void {
-    this.#cancellations++;
+    this.#sweeping = [];
+    this.#waiting = [];
   }
 
-  /** Returns the sequence to continue from, or 0 when finished. */
-  #removeSome(from: number, leaving: StreamListener | null): number {
+  /** Checks the start of the range, and shortens it. Returns whether a rest remains. */
+  #removeSome(range: Range, leaving: StreamListener | null): boolean {
     const found: number[] = [];
-    const next = attemptRead(() => this.#unneeded(from, leaving, found));
+    const next = attemptRead(() => this.#unneeded(range, leaving, found));
     for (const sequence of found) {
       this.#removed.sequence = sequence;
       this.#deps.propose(this.#removed);
     }
     if (next === "unavailable") {
-      this.#deps.onUnreadable(from);
-      return 0;
+      this.#deps.onUnreadable(range.from);
+      return false;
     }
-    return next;
+    range.from = next;
+    return next > 0;
   }
 
   /**
-   * Appends to `found`, in order and within one turn's limits, the sequences at or after `from` that no consumer other than
+   * Appends to `found`, in order and within one turn's limits, the sequences of the range that no consumer other than
    * `leaving` needs. Returns the sequence to continue from, or 0 when finished. A work queue keeps messages that match no
    * consumer.
    */
-  #unneeded(from: number, leaving: StreamListener | null, found: number[]): number {
+  #unneeded({ from, upTo }: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
     let next = from;
     for (let scanned = 0; ; scanned++) {
       const present = this.#store.nextPresent(next);
-      if (present === Number.POSITIVE_INFINITY) {
+      if (present > upTo) {
         return 0;
       }
       if (found.length === maxRemovalsPerStep || scanned === maxScanned) {
@@ -197,6 +234,21 @@ export class Retention {
       return true;
     }
   }
+}
+
+/** Adds a range to disjoint ones, joining those that it touches. */
+function merged(ranges: readonly Range[], added: Range): Range[] {
+  const apart: Range[] = [];
+  let { from, upTo } = added;
+  for (const range of ranges) {
+    if (ranges.length < maxWaitingRanges && (range.upTo + 1 < from || range.from - 1 > upTo)) {
+      apart.push(range);
+    } else {
+      from = Math.min(from, range.from);
+      upTo = Math.max(upTo, range.upTo);
+    }
+  }
+  return [...apart, { from, upTo }];
 }
 
 function isNeededBy(

@@ -66,8 +66,8 @@ export interface StreamAccess {
    * at or after `from` that no other consumer needs.
    */
   retire(listener: StreamListener, from: number): void;
-  /** Removes the messages at or after `from` that no consumer needs under interest or work-queue retention. */
-  reconcile(from: number): void;
+  /** Removes the messages from `from` to `upTo` that no consumer needs under interest or work-queue retention. */
+  reconcile(from: number, upTo?: number): void;
   /** Returns false if the message does not exist. `onDone` is called asynchronously, once the removal is durable. */
   removeMessage(sequence: number, erases: boolean, onDone: OnStreamDone): boolean;
   /** `onDone` is called asynchronously, once all changes so far are durable. Absent if the stream is offline. */

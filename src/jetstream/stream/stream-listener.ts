@@ -3,6 +3,14 @@
 
 import type { SubjectFilter } from "../store/subject-filter.ts";
 
+/** A count of undelivered messages that follows bulk removals, so that it never has to be repeated. */
+export interface Backlog {
+  /** Whether `removedMany` must be called when all messages below this sequence are removed. */
+  reachesBelow(sequence: number): boolean;
+  /** Receives the removed messages that match the listener's filter, in ascending order. */
+  removedMany(sequences: readonly number[]): void;
+}
+
 export interface StreamListener {
   readonly filter: SubjectFilter;
   /**
@@ -12,8 +20,10 @@ export interface StreamListener {
   onStored(lastSequence: number): void;
   /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
   onRemoved(sequence: number, isPurged?: boolean): void;
+  /** Absent or null unless the listener counts its undelivered messages. */
+  readonly backlog?: Backlog | null;
   /**
-   * Many messages were removed, so the listener must recount its pending messages. `isPrefix` means that all were before the first
+   * Many messages were removed, and `backlog` has been adjusted. `isPrefix` means that all were before the first
    * remaining one, and `isReported` that `onPurging` has covered all of them.
    */
   onPurged(isPrefix?: boolean, isReported?: boolean): void;

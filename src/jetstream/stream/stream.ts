@@ -154,13 +154,13 @@ export class Stream implements StreamCore {
       deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
     this.committer = committer;
     this.#changes = new GradualChanges(longWork, committer, store.search);
-    const commit = (entry: StreamEntry, onCommitted?: OnCommitted): Removed =>
-      this.propose(entry, onCommitted);
+    const commit = this.propose.bind(this);
     const removing = { store, stored: view, changes: this.#changes, isAlive: () => this.isAlive };
     this.#retention = new Retention({
       ...removing,
       groups: this.#groups,
       propose: commit,
+      lastSequence: () => this.view.lastSequence,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
     });
     this.#limits = new LimitPlanner({
@@ -393,9 +393,9 @@ export class Stream implements StreamCore {
   }
 
   /** After recovery of the consumers: removes what interest or work-queue retention would have removed. */
-  reconcile(from = 1): void {
+  reconcile(from = 1, upTo?: number): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {
-      this.guarded(() => this.#retention.removeUnneeded(from, null))();
+      this.guarded(() => this.#retention.removeUnneeded(from, null, upTo))();
     }
   }
 

@@ -136,7 +136,11 @@ export class FakeStream implements StreamAccess {
     let count = 0;
     for (let next = 1; this.store.next(wanted, next, this.#view); next++) {
       next = this.#view.sequence;
+      const { subject } = this.#view;
       this.store.remove(next, false);
+      for (const listener of this.#listeners.keys()) {
+        listener.backlog?.removedMany(listener.filter.matches(subject) ? [next] : []);
+      }
       count++;
     }
     for (const listener of [...this.#listeners.keys()]) {

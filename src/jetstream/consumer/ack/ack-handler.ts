@@ -222,7 +222,7 @@ export class AckHandler {
     if (ledger.acknowledgeAll(sequence, consumerSequence, onAcknowledged)) {
       onAcknowledged?.(sequence);
       if (this.#removalsLeft < 0) {
-        stream.reconcile(floorStream + 1);
+        stream.reconcile(floorStream + 1, sequence);
       }
       core.owner.touch();
       if (wasFull) {

@@ -260,7 +260,7 @@ export class RemoteMessages implements RemoteSearch {
     // During recovery, the index may have messages that the object lacks, so equal counts prove nothing unless there are no gaps.
     const span = object.lastSequence - object.firstSequence + 1;
     const isWhole = present === span && object.messages === span;
-    if (!isWhole && present < minBulkMessages) {
+    if (index.isObserved || (!isWhole && present < minBulkMessages)) {
       return false;
     }
     const held = this.indexes.get(object);

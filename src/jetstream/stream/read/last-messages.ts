@@ -89,14 +89,17 @@ function* addLaterSubjects(
   subjects: Set<string>,
 ): Gradual<void> {
   const view = new MessageView();
-  for (let [next, found] = [from, 1]; subjects.size <= maxLastMessages * 2; found++) {
+  for (let [next, left] = [from, maxFoundAtOnce]; subjects.size <= maxLastMessages * 2; ) {
     if (!store.describe(yield* locateNext(store, filter, next), view)) {
       return;
     }
     subjects.add(view.subject);
     next = view.sequence + 1;
-    if (found % maxFoundAtOnce === 0) {
+    if (--left === 0) {
+      const { lastSequence } = store.state;
       yield;
+      // New messages extend the step, so that the rest shrinks at any publish rate.
+      left = maxFoundAtOnce + store.index.countBetween(lastSequence + 1, store.state.lastSequence);
     }
   }
 }

@@ -33,14 +33,15 @@ function open(messages: number): { stream: FakeStream; cursor: Cursor; steps: St
   return { stream, cursor, steps };
 }
 
-test("a cursor that passes the gap of an unfinished purge recounts at its end", () => {
+test("a cursor that passes the gap of an unfinished purge keeps an exact count", () => {
   const { stream, cursor } = open(100);
   const view = new MessageView();
   cursor.moveTo(1, 0);
   stream.store.removeBelow(51);
+  cursor.removedMany(Array.from({ length: 25 }, (_, at) => 2 * at + 1));
   expect(cursor.read(view)).toBe("found");
   cursor.take(view.sequence);
-  cursor.purged(true);
+  cursor.purged();
   expect(cursor.pending).toBe(24);
 });
 
