@@ -2,6 +2,7 @@
 // runs on a server without JetStream, whose clients use the streams of the others.
 
 import type { InternalClient } from "../broker/internal-client.ts";
+import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import type { Sender } from "../jetstream/holding/hold-notices.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
@@ -54,6 +55,10 @@ export class HoldingService implements Service {
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
         return session instanceof LeafnodeSession ? session : null;
+      },
+      acceptsNoResponders: ({ origin }) => {
+        const session = deps.broker.connections.at(origin)?.session;
+        return !(session instanceof ClientSession) || session.acceptsNoResponders;
       },
       maxRoundTripMillis: () =>
         [

@@ -96,6 +96,10 @@ export class ClientSession implements Client, AdmittedSession {
     return this.#options.echo;
   }
 
+  get acceptsNoResponders(): boolean {
+    return this.#options.noResponders;
+  }
+
   get isVerbose(): boolean {
     return this.#options.verbose;
   }

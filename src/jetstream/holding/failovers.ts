@@ -1,4 +1,4 @@
-// Makes up for what failed stream leaders have lost. Publishes without a response get an error, because they may or may not be
+// Makes up for what failed stream leaders have lost. Publishes without a response are never repeated, because they may be
 // stored. Recent acknowledgements are repeated, and waiting pull requests end so that their clients pull again.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
@@ -9,7 +9,7 @@ import { AccountWork, stepEntries } from "./account-work.ts";
 import type { ForwardedPulls } from "./forwarded-pulls.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { type LostTenure, lostRequests } from "./lost-requests.ts";
-import { refusePublish } from "./refusals.ts";
+import { failPublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
 export const graceMillis = 200;
@@ -71,7 +71,7 @@ function* makeUp(
   yield* forEachInBatches(lost, stepEntries, ({ kind, tenure, logged }) => {
     const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
-      refusePublish(client, tenure.stream, reply);
+      failPublish(client, tenure.stream, reply);
     } else if (kind === "pull") {
       unanswered.set(reply, subject);
     } else {

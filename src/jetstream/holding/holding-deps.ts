@@ -1,7 +1,7 @@
 // Declares what the holding of messages needs from the server.
 
 import type { InternalClient } from "../../broker/internal-client.ts";
-import type { PassingMessage } from "../../broker/message.ts";
+import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -25,6 +25,8 @@ export interface HoldingDeps {
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
+  /** False for a local client that has not enabled `no_responders`. It would take the status for an empty response. */
+  readonly acceptsNoResponders: (request: KeptMessage) => boolean;
   /** The longest round trip of a route, a gateway or a link to a hub. */
   readonly maxRoundTripMillis: () => number;
   /** The ids of the other servers of this cluster. */

@@ -97,7 +97,7 @@ export class KnownStreams implements Disposable {
     const { hold, outages } = known;
     if (hold?.isReopening && leader.id !== this.#deps.self().id) {
       // The new leader has its own copy of some of these messages.
-      this.#abandon(known);
+      this.#abandon(known, true);
     }
     for (const other of hasNewSubjects ? this.#holding : []) {
       if (other !== known && overlap(other.stream, stream)) {
@@ -366,10 +366,10 @@ export class KnownStreams implements Disposable {
     }
   }
 
-  #abandon(known: Known): void {
+  #abandon(known: Known, mayBeStored = false): void {
     const { hold } = known;
     this.#ended(known);
-    hold?.abandon();
+    hold?.abandon(mayBeStored);
   }
 
   #forget(known: Known): void {

@@ -6,7 +6,7 @@ import { holdRole } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
-import { refusePublish } from "./refusals.ts";
+import { failPublish } from "./refusals.ts";
 
 export function openPlaceholder(client: InternalClient, stream: HeldStream): Disposable {
   const subscriptions = new DisposableStack();
@@ -21,7 +21,7 @@ export function openPlaceholder(client: InternalClient, stream: HeldStream): Dis
   return subscriptions;
 }
 
-/** For a hub, whose servers make up for nothing: it refuses the publishes that no gate with `key` has taken. */
+/** For a hub, whose servers make up for nothing: it fails the publishes that no gate with `key` has taken. */
 export function openRefusingPlaceholder(
   client: InternalClient,
   stream: HeldStream,
@@ -29,7 +29,7 @@ export function openRefusingPlaceholder(
 ): Disposable {
   const subscriptions = new DisposableStack();
   const subscriber = {
-    deliver: ({ reply }: PassingMessage): void => refusePublish(client, stream, reply),
+    deliver: ({ reply }: PassingMessage): unknown => failPublish(client, stream, reply),
     holding: { role: holdRole.stream, key },
   };
   for (const pattern of stream.subjects) {

@@ -3,8 +3,9 @@
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { apiErrors } from "../api-error.ts";
-import { refusalBody } from "../stream/publish/publish-ack.ts";
+import { refusalBody, reportsOutageAsError } from "../stream/publish/publish-ack.ts";
 import type { HeldStream } from "./held-stream.ts";
 
 const noResponders = utf8Bytes("NATS/1.0 503\r\n\r\n");
@@ -15,13 +16,16 @@ function expectsReply(reply: string): boolean {
 }
 
 /**
- * Replies with error 10008 instead of "no responders", after which the Go client would send a buffer again that an upload has
- * reused meanwhile.
+ * For a publish that may be stored. It gets no response, as in nats-server, unless `reportsOutageAsError` or the server of an MQTT
+ * client waits for it. Returns whether it got one.
  */
-export function refusePublish(client: InternalClient, stream: HeldStream, reply: string): void {
-  if (stream.acknowledges && expectsReply(reply)) {
-    client.publish(reply, refusalBody(readableText(stream.name), apiErrors.clusterNotAvail));
+export function failPublish(client: InternalClient, stream: HeldStream, reply: string): boolean {
+  const isReported = reportsOutageAsError(stream.name) || reply.startsWith(mqttAckPrefix);
+  if (!(isReported && stream.acknowledges && expectsReply(reply))) {
+    return false;
   }
+  client.publish(reply, refusalBody(readableText(stream.name), apiErrors.clusterNotAvail));
+  return true;
 }
 
 export function sendNoResponders(client: InternalClient, reply: string): void {

@@ -18,7 +18,7 @@ import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
-import { refusePublish, sendNoResponders } from "./refusals.ts";
+import { failPublish, sendNoResponders } from "./refusals.ts";
 
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
 export const maxHoldMillis = 4000;
@@ -61,6 +61,7 @@ export interface StreamHoldDeps {
   /** Shared by all holds of the server. */
   readonly total: { bytes: number };
   readonly budgetBytes: () => number;
+  readonly acceptsNoResponders: (request: KeptMessage) => boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -236,11 +237,13 @@ export class StreamHold implements Backlog {
   }
 
   /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
-  #refuse(kind: HeldKind, message: KeptMessage): void {
-    const { client, stream, onPullRefused } = this.#deps;
-    if (kind === "publish") {
-      refusePublish(client, stream, message.reply);
-    } else if (kind !== "ack") {
+  #refuse(kind: HeldKind, message: KeptMessage, mayBeStored = false): void {
+    const { client, stream, onPullRefused, acceptsNoResponders } = this.#deps;
+    const needsStatus =
+      kind === "publish"
+        ? !failPublish(client, stream, message.reply) && stream.acknowledges && !mayBeStored
+        : kind !== "ack";
+    if (needsStatus && acceptsNoResponders(message)) {
       sendNoResponders(client, message.reply);
     }
     if (kind === "pull") {
@@ -371,11 +374,11 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Ends the hold without a leader, and refuses the held messages. */
-  abandon(): void {
+  /** Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another server had copies of them. */
+  abandon(mayBeStored = false): void {
     this.#close();
     for (const { kind, message } of this.#takeAll()) {
-      this.#refuse(kind, message);
+      this.#refuse(kind, message, mayBeStored);
     }
   }
 

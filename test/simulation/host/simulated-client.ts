@@ -36,6 +36,8 @@ export class SimulatedClient {
   reconnectMillis = 40;
   /** The `lang` of its next CONNECT. */
   language: string | undefined;
+  /** The `no_responders` of its next CONNECT. */
+  acceptsNoResponders = true;
   readonly #deps: TestClientDeps;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
   /** Pending requests, with callbacks for the reply and for a lost connection. */
@@ -225,7 +227,13 @@ export class SimulatedClient {
     this.#unsent = new Uint8Array(0);
     const { user } = this.#deps;
     const login = user === undefined ? {} : { user, pass: user };
-    const options = { verbose: false, headers: true, no_responders: true, protocol: 1, ...login };
+    const options = {
+      verbose: false,
+      headers: true,
+      no_responders: this.acceptsNoResponders,
+      protocol: 1,
+      ...login,
+    };
     this.#send(`CONNECT ${JSON.stringify({ ...options, lang: this.language })}\r\n`);
     for (const [sid, [subject]] of this.#subscriptions) {
       this.#send(`SUB ${subject} ${sid}\r\n`);

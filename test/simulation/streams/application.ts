@@ -17,7 +17,7 @@ export class Application {
   readonly acknowledged: Map<string, number> = new Map();
   /** The bodies of the deliveries to its worker. */
   readonly jobs: string[] = [];
-  /** The long waits for a response, or between two jobs. */
+  /** The long waits for a response that came, or between two jobs. */
   readonly pauses: {
     readonly what: string;
     readonly millis: number;
@@ -77,7 +77,9 @@ export class Application {
   #request(subject: string, body: string, onReply?: (reply: Received) => void): void {
     const since = this.#now;
     const conclude = (reply: Received | null): void => {
-      this.#waited(subject, since);
+      if (reply !== null) {
+        this.#waited(subject, since);
+      }
       if (
         reply === null ||
         isStatus(reply) ||

@@ -79,8 +79,8 @@ test.each(["kept", "deleted"])(
       }
       await cluster.pause(100);
       if (fate === "kept") {
-        expect((await client.request("s.a", "x", "", maxHoldMillis + 1000))?.body).toContain(
-          "10008",
+        expect((await client.request("s.a", "x", "", maxHoldMillis + 1000))?.headers).toContain(
+          "503",
         );
         await cluster.pause(100);
       }
@@ -172,6 +172,40 @@ test.each([
       expect((await Promise.all(acks)).map((reply) => reply?.headers)).toEqual(["", "", ""]);
       await cluster.pause(200);
       expect(jobs.map(({ body }) => body).join("")).toBe("abcdece");
+    });
+  },
+  120_000,
+);
+
+test.each([
+  ["S", true, "none", "503"],
+  ["S", false, "none", "none"],
+  ["OBJ_S", true, "10008", "10008"],
+])(
+  "for stream %s and no_responders %p, the response is %s if a publish may be stored, and %s if it is not",
+  async (name, acceptsNoResponders, ofUnknown, ofUnstored) => {
+    const cluster = new StreamCluster(598);
+    await cluster.play(async () => {
+      const config = { name, subjects: ["s.*"], num_replicas: 3 };
+      await cluster.ask(0, `$JS.API.STREAM.CREATE.${name}`, config, succeeded);
+      const clients = [0, 1, 2].map((at) =>
+        Object.assign(cluster.deafClient(at), { acceptsNoResponders }),
+      );
+      await cluster.pause(1500);
+      const publishAll = (): Promise<readonly string[]> =>
+        Promise.all(
+          clients.map(async (client) => {
+            const reply = await client.request("s.a", "x", "", 15_000);
+            return reply === null
+              ? "none"
+              : reply.headers.slice(9, 12) || `${JSON.parse(reply.body).error?.err_code}`;
+          }),
+        );
+      for (const at of [0, 1, 2]) {
+        cluster.cutOff(at);
+      }
+      expect(await publishAll()).toEqual(clients.map(() => ofUnknown));
+      expect(await publishAll()).toEqual(clients.map(() => ofUnstored));
     });
   },
   120_000,

@@ -149,9 +149,6 @@ export class LeadershipTransfer {
 
   #quieten(local: AccountStream, isHidden: boolean, onQuiet: () => void): void {
     const { stream } = local;
-    if (stream !== null) {
-      stream.publishing.isHeldElsewhere = isHidden;
-    }
     const endPulls = (): void =>
       isHidden ? local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet) : onQuiet();
     const onHeld = (): void => stream?.publishing.waiting.whenEmpty(endPulls);

@@ -81,9 +81,13 @@ export class AckQueue implements Disposable {
     this.#accountClient.deliver(outgoing(to, headers, this.#refusalBody(error)));
   }
 
-  /** Sends a 503 no responders status. Clients retry on their own and then reach the new leader. */
-  sendNoResponders(to: Uint8Array): void {
-    this.#accountClient.deliver(outgoing(to, noResponders, none));
+  /** Refuses a publish that is not stored because the stream stops here. After "no responders", some clients retry on their own. */
+  refuseUnavailable(to: Uint8Array): void {
+    if (reportsOutageAsError(this.#name)) {
+      this.refuseNow(to, apiErrors.clusterNotAvail);
+    } else {
+      this.#accountClient.deliver(outgoing(to, noResponders, none));
+    }
   }
 
   /** Queues an arbitrary message. It is dropped if its ticket cannot become durable. */
@@ -111,9 +115,11 @@ export class AckQueue implements Disposable {
     this.#answers.fail(this.#failure);
   }
 
-  /** The leadership has ended. The next leader may or may not commit what is queued, and the publishers are told so. */
+  /** The leadership has ended. The next leader may or may not commit what is queued, so the publishers get no response. */
   forget(): void {
-    this.#answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
+    if (reportsOutageAsError(this.#name)) {
+      this.#answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
+    }
     this.#answers[Symbol.dispose]();
     this.#answers = this.#accountClient.openAnswers();
     this.setDomain(this.#domain);
@@ -134,6 +140,15 @@ export class AckQueue implements Disposable {
   #refusalBody(error: ApiError): Uint8Array {
     return refusalBody(this.#name, error);
   }
+}
+
+/**
+ * Whether the stream's publishers get error 10008 where nats-server sends "no responders" or nothing. Applications must not get it,
+ * because the .NET client's publish call returns normally for an error. Object stores need it: after "no responders", the Go client
+ * sends a buffer again that the upload has reused. The MQTT streams are written by servers, which then retry at once.
+ */
+export function reportsOutageAsError(stream: string): boolean {
+  return stream.startsWith("OBJ_") || stream.startsWith("$MQTT_");
 }
 
 /** The response to a publish that a stream does not acknowledge. */

@@ -60,8 +60,6 @@ const maxUnheldSearchBytes = 4 * 1024 * 1024;
 export class Publishing implements Backlog {
   readonly admission: Admission;
   readonly waiting: WaitingPublishes;
-  /** Whether all servers can hold publishes during a change of leader. Otherwise publishers are left to retry. */
-  isHeldElsewhere = false;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
@@ -80,8 +78,7 @@ export class Publishing implements Backlog {
       store: stream.store,
       scans: stream.scans,
       publish: (draft) => this.#isBuffered(draft) && this.#admit(draft, null, 0),
-      reject: (draft) =>
-        this.#wantsReply(draft) && queue.refuseNow(replyOf(draft), apiErrors.clusterNotAvail),
+      reject: (draft) => this.#wantsReply(draft) && queue.refuseUnavailable(replyOf(draft)),
     });
   }
 
@@ -301,11 +298,8 @@ export class Publishing implements Backlog {
     if (!this.#wantsReply(draft)) {
       return;
     }
-    if (committer.refusal === "leaving" && this.isHeldElsewhere) {
-      // Its server was late to hold it. After "no responders", the Go client would corrupt an upload.
-      this.#queue.refuseNow(replyOf(draft), apiErrors.clusterNotAvail);
-    } else if (committer.refusal === "leaving") {
-      this.#queue.sendNoResponders(replyOf(draft));
+    if (committer.refusal === "leaving") {
+      this.#queue.refuseUnavailable(replyOf(draft));
     } else if (failure === null) {
       this.#queue.refuseNow(
         replyOf(draft),

@@ -223,7 +223,7 @@ test("a deposed leader acknowledges none of its proposals, and starts clean when
   const answers = ["1", "2", "3"].map((body) => held.ask("s.a", body));
   held.commit();
   expect(answers.flatMap(bodies)).toEqual([1, 2, 3].map((seq) => `{"stream":"S","seq":${seq}}`));
-  expect(bodies(lost)).toEqual([expect.stringContaining('"err_code":10008')]);
+  expect(bodies(lost)).toEqual([]);
   expect(held.sequences).toEqual([2, 3]);
   endFollowing(held.stream);
 });
