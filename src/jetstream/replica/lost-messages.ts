@@ -141,6 +141,7 @@ export class LostMessageRepair {
       this.#restored++;
       if (entry.hasId) {
         ids.duplicates.add(entry.id.text, sequence, timeMicros);
+        ids.gone?.unsaved(sequence);
       }
     }
   }

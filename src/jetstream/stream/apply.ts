@@ -101,10 +101,8 @@ export class Apply {
       removal.beforeFullRollup(draft.sequence);
     }
     // The IDs come first, because the run may replace its own messages.
-    const ids = draft.hasId && view.windowMicros > 0 ? draft.total : 0;
-    for (let index = 0; index < ids; index++) {
-      draft.hashId(index, this.#id);
-      view.duplicates.addHashed(this.#id, draft.sequence + index, draft.timeMicros + index);
+    if (draft.hasId && view.windowMicros > 0) {
+      this.#addIds(draft, isNew);
     }
     if (draft.isUnwanted) {
       this.#skipTo(draft.sequence + 1);
@@ -117,6 +115,20 @@ export class Apply {
     }
     if (draft.endSequence === state.lastSequence) {
       draft.copyLastId(view.lastId);
+    }
+  }
+
+  #addIds(draft: MessageDraft, isNew: boolean): void {
+    const { duplicates, gone } = this.#deps.view;
+    const known = duplicates.size;
+    for (let index = 0; index < draft.total; index++) {
+      draft.hashId(index, this.#id);
+      duplicates.addHashed(this.#id, draft.sequence + index, draft.timeMicros + index);
+    }
+    if (isNew && draft.isUnwanted) {
+      gone?.removed(draft.sequence);
+    } else if (!isNew && duplicates.size > known) {
+      gone?.unsaved(draft.sequence);
     }
   }
 

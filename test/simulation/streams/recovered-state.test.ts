@@ -1,6 +1,7 @@
 // Tests that message IDs and schedules come from the checkpoint after a restart, and that no ID of a removed message is dropped.
 
 import { expect, spyOn, test } from "bun:test";
+import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import { RecoveryProgress } from "../../../src/storage/recovery-progress.ts";
 import { createStream, filesOf, lead, succeeded } from "./stored-files.ts";
@@ -87,6 +88,67 @@ test("a replica that is rebuilt from a snapshot has the IDs of 70,000 removed me
     await restart(cluster, "kill");
     await lead(cluster, 0, "S");
     await expectDuplicates(cluster, [1, 4097, 69_980, 70_000]);
+  });
+});
+
+test.each(["interest", "limits"])(
+  "with %s retention, the IDs of unstored or just purged messages survive a crash",
+  async (retention) => {
+    const cluster = StreamCluster.standalone(1);
+    const padding = `Padding: ${"x".repeat(20_000)}\r\n`;
+    await cluster.play(async () => {
+      await createStream(cluster, "S", { duplicate_window: hourNanos, retention });
+      await pour(cluster, 1, 100, (n) => ["s", idHeader(n) + padding]);
+      await cluster.pause(1500);
+      await cluster.ask(0, "$JS.API.STREAM.PURGE.S", "", succeeded);
+      await cluster.pause(100);
+      await restart(cluster, "kill");
+      await expectDuplicates(cluster, [1, 100]);
+    });
+  },
+);
+
+test("a replica that saves its progress before it has replayed its whole log keeps the IDs of the rest", async () => {
+  const cluster = new StreamCluster(1);
+  const nth = (n: number): readonly [string, string] => ["s", idHeader(n)];
+  const killAll = async (): Promise<void> => {
+    for (const at of cluster.alive) {
+      cluster.kill(at);
+    }
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await lead(cluster, 0, "S");
+  };
+  await cluster.play(async () => {
+    const config = { duplicate_window: hourNanos, retention: "interest", num_replicas: 3 };
+    await createStream(cluster, "S", config);
+    await lead(cluster, 0, "S");
+    let isSaving = true;
+    // A long log is applied in slices, between which the group may ask for a save.
+    const { apply } = ReplicatedStream.prototype;
+    using slices = spyOn(ReplicatedStream.prototype, "apply");
+    slices.mockImplementation(function (this: ReplicatedStream, entries, index) {
+      for (const entry of entries) {
+        apply.call(this, [entry], entry.index);
+        if (isSaving) {
+          this.makeDurable();
+        }
+      }
+      return apply.call(this, [], index);
+    });
+    await pour(cluster, 1, 1, nth);
+    await cluster.pause(500);
+    isSaving = false;
+    await pour(cluster, 2, 100, nth);
+    await cluster.pause(200);
+    isSaving = true;
+    await killAll();
+    await cluster.pause(1000);
+    await pour(cluster, 101, 101, nth);
+    await cluster.pause(15_000);
+    await killAll();
+    await expectDuplicates(cluster, [1, 50, 100, 101]);
   });
 });
 

@@ -106,8 +106,10 @@ export class RemovedIds {
     };
   }
 
-  /** Reports that the store's checkpoint lacks the id of this sequence. */
+  /** Reports an id that was added after the store had passed its sequence, so that the checkpoints up to now lack it. */
   unsaved(sequence: number): void {
+    this.#checkpointedBelow = Math.min(this.#checkpointedBelow, sequence);
+    this.#journaledBelow = Math.min(this.#journaledBelow, sequence);
     this.#savedBelow = Math.min(this.#savedBelow, sequence);
     this.#saving.below = Math.min(this.#saving.below, sequence);
   }
@@ -124,7 +126,7 @@ export class RemovedIds {
     return this.#checkpointedBelow === 0 && this.#duplicates.size > 0;
   }
 
-  /** Records the ID of a removed message. */
+  /** Records the ID of a message that was removed, or that no consumer wanted. */
   removed(sequence: number): void {
     const isKept = !this.recordsEach || sequence < this.#journaledBelow;
     const entry = isKept ? 0 : this.#duplicates.entryOf(sequence);
@@ -146,9 +148,9 @@ export class RemovedIds {
 
   /** After a bulk removal, schedules a write of all ids that the journal lacks. */
   removedMany(): void {
-    if (this.recordsEach) {
+    if (this.recordsEach && !this.#isBehind) {
       this.#isBehind = true;
-      this.#settleSoon();
+      this.#timers.endOfTurn(this.#onTurnEnd);
     }
   }
 
@@ -231,6 +233,15 @@ export class RemovedIds {
   }
 
   #write(): void {
+    if (this.#isBehind) {
+      const ids = this.#idsToKeep(this.#journaledBelow, Number.POSITIVE_INFINITY, minKeptIds);
+      this.#isBehind = false;
+      this.#journaledBelow = this.#duplicates.newestSequence + 1;
+      if (ids.length > 1) {
+        this.#append(ids);
+        this.#settleSoon();
+      }
+    }
     if (this.#count === 0) {
       return;
     }
@@ -264,14 +275,6 @@ export class RemovedIds {
   #settle(): void {
     this.#write();
     const all = Number.POSITIVE_INFINITY;
-    if (this.#isBehind) {
-      const ids = this.#idsToKeep(this.#journaledBelow, all, minKeptIds);
-      this.#isBehind = false;
-      this.#journaledBelow = this.#duplicates.newestSequence + 1;
-      if (ids.length > 1) {
-        this.#append(ids);
-      }
-    }
     if (this.#isStale || this.#isOversized) {
       const uploaded = this.#idsToKeep(0, this.#uploadedBelow, minUploadedIds);
       const local = this.#idsToKeep(this.#uploadedBelow, all, minKeptIds);
