@@ -33,6 +33,10 @@ const minScale = 1 / 8;
 /** Streams reject messages once the use exceeds the first fraction of the limit, until it has fallen below the second. */
 const exhaustedShare = 0.92;
 const recoveredShare = 0.9;
+/** A stream must leave this fraction of its own size free for others, but at most a fraction of the limit and `maxReserveBytes`. */
+const reserveShare = 1 / 2;
+const maxReserveShare = 1 / 8;
+const maxReserveBytes: number = 256 * 1024 * 1024;
 /** However large the other streams' backlogs are, a stream's publishers are not held below this backlog. */
 const minHeldBacklogBytes: number = 64 * 1024;
 /** The same for rejections. It leaves space for the input that is still processed after a publisher was told to wait. */
@@ -56,6 +60,8 @@ export class MemoryBudget {
   raftLogBytes = 0;
   /** Called repeatedly while memory is tight, to free what can be read or allocated again. */
   readonly onTight: Set<() => void> = new Set();
+  /** The number of calls of `measured`. */
+  measurements = 0;
   readonly #gauges: Set<{ readonly use: MemoryUse; readonly read: () => number }> = new Set();
   #usedBytes = 0;
   #scale = 1;
@@ -75,11 +81,22 @@ export class MemoryBudget {
     return this.#isExhausted;
   }
 
+  /** The growth at which memory would be exhausted. */
+  get freeBytes(): number {
+    return this.limitBytes * exhaustedShare - this.#usedBytes;
+  }
+
+  /** The free memory below which a stream of this size must not grow. The largest streams are thus stopped first. */
+  reserveBeside(streamBytes: number): number {
+    return Math.min(streamBytes * reserveShare, this.limitBytes * maxReserveShare, maxReserveBytes);
+  }
+
   /** Records the memory that the process now uses. */
   measured(usedBytes: number): void {
     const share = usedBytes / this.limitBytes;
     const scale = (scarceShare - share) / (scarceShare - tightShare);
     this.#usedBytes = usedBytes;
+    this.measurements++;
     this.#scale = Math.max(minScale, Math.min(1, scale));
     this.#isExhausted = share > (this.#isExhausted ? recoveredShare : exhaustedShare);
   }

@@ -131,7 +131,7 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "publishes_rejected",
     "error",
     "message",
-    "the server has used up its memory budget",
+    "the server has too little of its memory budget left",
     "raise the memory limit or store less; midge_memory_used_bytes in /metrics shows what uses the memory",
   ],
   publishBacklog: [

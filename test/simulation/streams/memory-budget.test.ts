@@ -6,7 +6,7 @@ import { assert } from "../../../src/base/assert.ts";
 import { MemoryBudget } from "../../../src/base/memory-budget.ts";
 import { Election } from "../../../src/raft/election.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
-import { succeeded } from "./stored-files.ts";
+import { createStream, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const mebibyte = 2 ** 20;
@@ -128,6 +128,34 @@ test("while memory is exhausted, publishes are rejected and a mirror pauses, and
     expect(await mirrored()).toBe(2);
   });
 }, 120_000);
+
+test("a growing memory stream is stopped before it exhausts the memory of other streams", async () => {
+  const cluster = StreamCluster.standalone(1);
+  const publish = async (stream: string): Promise<number> =>
+    JSON.parse((await cluster.client(0).request(stream, body))?.body ?? "").error?.err_code ?? 0;
+  await cluster.play(async () => {
+    await createStream(cluster, "LARGE", { storage: "memory" });
+    await createStream(cluster, "SMALL", { storage: "memory" });
+    await createStream(cluster, "FILE", {});
+    const server = cluster.server(0);
+    assert(server !== null, "the server is running");
+    const { process } = server.host;
+    const baseBytes = process.memoryBytes * 0.92 - 4 * mebibyte;
+    using _resident = spyOn(process, "residentBytes").mockImplementation(
+      () => baseBytes + (server.jetStream.engine?.resources.used.memory ?? 0),
+    );
+    await cluster.pause(6000);
+    let stored = 0;
+    while (stored < 200 && (await publish("large")) === 0) {
+      stored++;
+      await cluster.pause(100);
+    }
+    expect(stored * body.length).toBeWithin(2 * mebibyte, 3.5 * mebibyte);
+    expect(await Promise.all(["large", "small", "file"].map(publish))).toEqual([10028, 0, 0]);
+    await cluster.ask(0, "$JS.API.STREAM.PURGE.LARGE", { keep: 20 }, succeeded);
+    expect(await publish("large")).toBe(0);
+  });
+});
 
 test("a stream elects a leader although every sync takes as long as an election timeout", async () => {
   const cluster = new StreamCluster(1);

@@ -19,6 +19,7 @@ import { holdOf, nameOf } from "../stream-name.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { Visibility } from "../visibility.ts";
 import { Admission, type AdmittingStream } from "./admission.ts";
+import { type GrowingStream, GrowthLimit } from "./growth-limit.ts";
 import type { MessageClock } from "./message-clock.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
@@ -36,6 +37,7 @@ export interface PublishedStream extends AdmittingStream, RepublishingStream {
   /** The stream including its entries in flight. */
   readonly view: StreamView;
   readonly store: MessageStore;
+  readonly ids: GrowingStream["ids"];
   readonly scans: Scans;
   readonly committer: Committer;
   readonly accountClient: AccountClient;
@@ -66,6 +68,7 @@ export class Publishing implements Backlog {
   readonly #visibility: Visibility;
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
+  readonly #growth: GrowthLimit;
 
   constructor({ stream, clock, visibility, queue, expiry }: PublishingDeps) {
     this.#stream = stream;
@@ -73,6 +76,7 @@ export class Publishing implements Backlog {
     this.#visibility = visibility;
     this.#queue = queue;
     this.#expiry = expiry;
+    this.#growth = new GrowthLimit(stream);
     this.admission = new Admission(stream);
     this.waiting = new WaitingPublishes({
       store: stream.store,
@@ -107,7 +111,11 @@ export class Publishing implements Backlog {
 
   get #isOverBudget(): boolean {
     const { memory } = this.#stream.settings;
-    return memory.isExhausted || this.#backlogBytes > memory.maxBacklogBytes;
+    return this.#lacksMemory || this.#backlogBytes > memory.maxBacklogBytes;
+  }
+
+  get #lacksMemory(): boolean {
+    return this.#stream.settings.memory.isExhausted || this.#growth.isExceeded;
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
@@ -290,8 +298,8 @@ export class Publishing implements Backlog {
 
   /** Replies at once, because the queue must not grow. */
   #replyBusy(draft: MessageDraft): void {
-    const { failure, committer, events, settings } = this.#stream;
-    const { isExhausted } = settings.memory;
+    const { failure, committer, events } = this.#stream;
+    const isExhausted = this.#lacksMemory;
     if (failure === null && committer.refusal !== "leaving") {
       events.onRejected?.(isExhausted ? "serverMemory" : "publishBacklog");
     }

@@ -1,0 +1,50 @@
+// Stops a large stream from growing before it exhausts the server's memory budget, which would make all streams reject messages.
+
+import type { MemoryBudget } from "../../../base/memory-budget.ts";
+import type { MessageStore } from "../../store/message-store.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import type { DuplicateWindow } from "./duplicate-window.ts";
+
+/** A stream whose messages replace older ones varies in size. Up to this fraction of its reserve does not count as growth. */
+const toleratedShare = 1 / 8;
+
+export interface GrowingStream {
+  readonly config: Pick<StreamConfig, "storage">;
+  readonly settings: { readonly memory: MemoryBudget };
+  readonly store: Pick<MessageStore, "state" | "memoryBytes">;
+  readonly ids: { readonly duplicates: DuplicateWindow };
+}
+
+export class GrowthLimit {
+  readonly #stream: GrowingStream;
+  /** The size of the stream's indexes and duplicate window. It is costly to compute, so it is as old as the budget's measurement. */
+  #indexBytes = 0;
+  #measurement = -1;
+  #maxBytes = Number.POSITIVE_INFINITY;
+
+  constructor(stream: GrowingStream) {
+    this.#stream = stream;
+  }
+
+  /** Whether the stream has grown since the free memory fell below what it must leave for others. */
+  get isExceeded(): boolean {
+    const { memory } = this.#stream.settings;
+    if (!memory.isTight) {
+      this.#maxBytes = Number.POSITIVE_INFINITY;
+      return false;
+    }
+    const { config, store, ids } = this.#stream;
+    const messageBytes = config.storage === "memory" ? store.state.bytes : 0;
+    if (this.#measurement !== memory.measurements) {
+      this.#measurement = memory.measurements;
+      this.#indexBytes = store.memoryBytes + ids.duplicates.memoryBytes;
+      const bytes = this.#indexBytes + messageBytes;
+      const reserve = memory.reserveBeside(bytes);
+      this.#maxBytes =
+        memory.freeBytes >= reserve
+          ? Number.POSITIVE_INFINITY
+          : Math.min(this.#maxBytes, bytes + reserve * toleratedShare);
+    }
+    return this.#indexBytes + messageBytes > this.#maxBytes;
+  }
+}
