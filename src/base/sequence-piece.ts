@@ -7,6 +7,8 @@ export const pieceSize: number = 1 << pieceBits;
 export const bitmapWords: number = pieceSize / 32;
 /** A longer list of runs becomes a bitmap. */
 const maxRuns = 256;
+/** A bitmap that lacks at most this many offsets becomes a list of runs again, so that a few old messages do not cost 8 KiB each. */
+const maxHolesAsRuns = maxRuns / 2;
 const lastLow = pieceSize - 1;
 /** Numbers below this limit fit in 32 bits, so bit operations work on them. */
 const smallLimit = 2 ** 32;
@@ -54,7 +56,26 @@ export function wholeRun(key: number): SequencePiece {
 }
 
 export function bitmapPiece(key: number, bits: Int32Array<ArrayBuffer>): SequencePiece {
-  return { key, spans: 1, count: countBits(bits), runs: null, runCount: 0, bits };
+  const piece = { key, spans: 1, count: countBits(bits), runs: null, runCount: 0, bits };
+  shrinkIfNearlyFull(piece, bits);
+  return piece;
+}
+
+function shrinkIfNearlyFull(piece: SequencePiece, bits: Int32Array): void {
+  if (piece.count < pieceSize - maxHolesAsRuns) {
+    return;
+  }
+  const runs = new Uint16Array(2 * (pieceSize - piece.count + 1));
+  let count = 0;
+  for (let first = nextBit(bits, 0, 0); first >= 0; count++) {
+    const end = nextBit(bits, first, -1);
+    runs[2 * count] = first;
+    runs[2 * count + 1] = end < 0 ? lastLow : end - 1;
+    first = end < 0 ? -1 : nextBit(bits, end, 0);
+  }
+  piece.runs = runs;
+  piece.runCount = count;
+  piece.bits = null;
 }
 
 export function isFull(piece: SequencePiece): boolean {
@@ -90,6 +111,7 @@ export function addTo(piece: SequencePiece, low: number): boolean {
   const { bits } = piece;
   if (bits !== null) {
     bits[low >>> 5] = (bits[low >>> 5] ?? 0) | (1 << (low & 31));
+    shrinkIfNearlyFull(piece, bits);
   }
   return true;
 }
@@ -115,17 +137,17 @@ export function addRangeTo(piece: SequencePiece, first: number, last: number): v
   }
   if (piece.bits !== null) {
     piece.count += last - at + 1 - countBitsBetween(piece.bits, at, last);
-    setBits(piece.bits, at, last);
+    fillBits(piece.bits, at, last, -1);
+    shrinkIfNearlyFull(piece, piece.bits);
   }
 }
 
 /** Removes an offset. The offset must be present and the piece must not be full. */
 export function takeFrom(piece: SequencePiece, low: number): void {
-  piece.count--;
-  if (piece.runs === null || !shortenRun(piece, piece.runs, low)) {
-    piece.bits ??= bitsOf(piece);
-    piece.runs = null;
-    piece.bits[low >>> 5] = (piece.bits[low >>> 5] ?? 0) & ~(1 << (low & 31));
+  if (piece.runs !== null && shortenRun(piece, piece.runs, low)) {
+    piece.count--;
+  } else {
+    takeRangeFrom(piece, low, low);
   }
 }
 
@@ -147,22 +169,41 @@ function shortenRun(piece: SequencePiece, runs: Uint16Array, low: number): boole
   return isFirst || isLast;
 }
 
-/** Removes all offsets below `low`. The piece must not be full. */
-export function cutBelow(piece: SequencePiece, low: number): void {
-  if (low === 0) {
-    return;
+/** Removes the offsets from `first` to `last` inclusive. The piece must not be full. */
+export function takeRangeFrom(piece: SequencePiece, first: number, last: number): void {
+  piece.count -= countIn(piece, first, last);
+  if (piece.runs === null || !takeFromRuns(piece, piece.runs, first, last)) {
+    piece.bits = bitsOf(piece);
+    piece.runs = null;
+    fillBits(piece.bits, first, last, 0);
   }
-  piece.count -= countIn(piece, 0, low - 1);
-  const { bits, runs } = piece;
-  if (bits !== null) {
-    bits.fill(0, 0, low >>> 5);
-    bits[low >>> 5] = (bits[low >>> 5] ?? 0) & (-1 << (low & 31));
-  } else if (runs !== null) {
-    const kept = runAt(piece, runs, low);
-    runs.copyWithin(0, 2 * kept, 2 * piece.runCount);
-    piece.runCount -= kept;
-    runs[0] = Math.max(runs[0] ?? 0, low);
+}
+
+/** Returns false, and changes nothing, if splitting a run would exceed `maxRuns`. */
+function takeFromRuns(
+  piece: SequencePiece,
+  runs: Uint16Array,
+  first: number,
+  last: number,
+): boolean {
+  let from = runAt(piece, runs, first);
+  const to = runAt(piece, runs, last + 1);
+  const start = from < piece.runCount ? (runs[2 * from] ?? 0) : first;
+  if (start < first && from === to) {
+    if (piece.runCount < maxRuns) {
+      runs[2 * from] = last + 1;
+    }
+    return insertRun(piece, runs, from, start, first - 1);
   }
+  if (start < first) {
+    runs[2 * from++ + 1] = first - 1;
+  }
+  if (to < piece.runCount) {
+    runs[2 * to] = Math.max(runs[2 * to] ?? 0, last + 1);
+  }
+  runs.copyWithin(2 * from, 2 * to, 2 * piece.runCount);
+  piece.runCount -= to - from;
+  return true;
 }
 
 /** Returns the first present offset at or after `low`, or -1. The piece must not be full. */
@@ -220,7 +261,8 @@ export function countIn(piece: SequencePiece, first: number, last: number): numb
     return countBitsBetween(bits, first, last);
   }
   let count = 0;
-  for (let run = 0; runs !== null && run < runCount; run++) {
+  let run = runs === null ? 0 : runAt(piece, runs, first);
+  for (; runs !== null && run < runCount && (runs[2 * run] ?? 0) <= last; run++) {
     const from = Math.max(first, runs[2 * run] ?? 0);
     const to = Math.min(last, runs[2 * run + 1] ?? 0);
     count += Math.max(0, to - from + 1);
@@ -233,7 +275,7 @@ export function bitsOf(piece: SequencePiece): Int32Array<ArrayBuffer> {
   const bits = piece.bits ?? new Int32Array(bitmapWords);
   const { runs } = piece;
   for (let run = 0; runs !== null && run < piece.runCount; run++) {
-    setBits(bits, runs[2 * run] ?? 0, runs[2 * run + 1] ?? 0);
+    fillBits(bits, runs[2 * run] ?? 0, runs[2 * run + 1] ?? 0, -1);
   }
   return bits;
 }
@@ -267,12 +309,18 @@ function addToRuns(piece: SequencePiece, runs: Uint16Array, low: number): boolea
   } else if (joinsAfter) {
     runs[2 * run] = low;
   } else {
-    return insertRun(piece, runs, run, low);
+    return insertRun(piece, runs, run, low, low);
   }
   return true;
 }
 
-function insertRun(piece: SequencePiece, runs: Uint16Array, run: number, low: number): boolean {
+function insertRun(
+  piece: SequencePiece,
+  runs: Uint16Array,
+  run: number,
+  first: number,
+  last: number,
+): boolean {
   if (piece.runCount === maxRuns) {
     return false;
   }
@@ -284,25 +332,22 @@ function insertRun(piece: SequencePiece, runs: Uint16Array, run: number, low: nu
     list = longer;
   }
   list.copyWithin(2 * run + 2, 2 * run, 2 * piece.runCount);
-  list[2 * run] = low;
-  list[2 * run + 1] = low;
+  list[2 * run] = first;
+  list[2 * run + 1] = last;
   piece.runCount++;
   return true;
 }
 
-function setBits(bits: Int32Array, first: number, last: number): void {
-  for (let at = first; at <= last; ) {
-    if ((at & 31) === 0 && at + lastOfWord <= last) {
-      bits[at >>> 5] = -1;
-      at += 32;
-    } else {
-      bits[at >>> 5] = (bits[at >>> 5] ?? 0) | (1 << (at & 31));
-      at++;
-    }
+/** Sets the bits from `first` to `last` inclusive if `value` is -1, and clears them if it is 0. */
+function fillBits(bits: Int32Array, first: number, last: number, value: number): void {
+  const from = first >>> 5;
+  const to = last >>> 5;
+  for (let word = from; word <= to; word++) {
+    const mask =
+      (word === from ? -1 << (first & 31) : -1) & (word === to ? -1 >>> (31 - (last & 31)) : -1);
+    bits[word] = ((bits[word] ?? 0) & ~mask) | (value & mask);
   }
 }
-
-const lastOfWord = 31;
 
 /** Returns the first set bit at or after `low` (the first clear bit if `flip` is -1), or -1 if there is none. */
 function nextBit(bits: Int32Array, low: number, flip: number): number {

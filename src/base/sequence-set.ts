@@ -9,7 +9,6 @@ import {
   bitmapWords,
   bitsOf,
   countIn,
-  cutBelow,
   emptyPiece,
   endOf,
   fullPiece,
@@ -24,6 +23,7 @@ import {
   type SequencePiece,
   startOf,
   takeFrom,
+  takeRangeFrom,
   wholeRun,
 } from "./sequence-piece.ts";
 
@@ -117,31 +117,27 @@ export class SequenceSet {
   /** Removes every sequence from `first` to `last` inclusive, and returns the number removed. */
   removeRange(first: number, last: number): number {
     const before = this.#size;
-    for (let at = this.nextPresent(first); at >= 0 && at <= last; at = this.nextPresent(at + 1)) {
-      this.remove(at);
+    const firstKey = keyOf(first);
+    const lastKey = keyOf(last);
+    if (first > last || before === 0) {
+      return 0;
+    }
+    // Removing both ends first splits any full piece that extends beyond the range.
+    this.#removeWithin(firstKey, lowOf(first), lowOf(Math.min(last, endOf(firstKey))));
+    if (lastKey > firstKey) {
+      this.#removeWithin(lastKey, 0, lowOf(last));
+      const from = this.#lowerBound(firstKey + 1);
+      for (const { count } of this.#pieces.splice(from, this.#lowerBound(lastKey) - from)) {
+        this.#size -= count;
+      }
     }
     return before - this.#size;
   }
 
   /** Removes every sequence below `first`, and returns the number removed. */
   removeBelow(first: number): number {
-    const before = this.#size;
-    let dropped = 0;
-    for (const piece of this.#pieces) {
-      if (endOf(piece.key + piece.spans - 1) >= first) {
-        break;
-      }
-      this.#size -= piece.count;
-      dropped++;
-    }
-    if (dropped > 0) {
-      this.#pieces.splice(0, dropped);
-    }
     const head = this.#pieces[0];
-    if (head !== undefined && startOf(head.key) < first) {
-      this.#cutHead(head, first);
-    }
-    return before - this.#size;
+    return head === undefined ? 0 : this.removeRange(startOf(head.key), first - 1);
   }
 
   clear(): void {
@@ -430,22 +426,17 @@ export class SequenceSet {
     return single;
   }
 
-  #cutHead(head: SequencePiece, first: number): void {
-    let piece = head;
-    if (isFull(head)) {
-      const key = keyOf(first);
-      this.#size -= (key - head.key) * pieceSize;
-      this.#pieces[0] = fullPiece(key, head.key + head.spans - key);
-      if (first === startOf(key)) {
-        return;
-      }
-      piece = this.#splitOut(0, key);
+  #removeWithin(key: number, first: number, last: number): void {
+    const found = this.#pieceOf(key);
+    if (found === undefined) {
+      return;
     }
+    const piece = isFull(found) ? this.#splitOut(this.#hint, key) : found;
     const before = piece.count;
-    cutBelow(piece, lowOf(first));
+    takeRangeFrom(piece, first, last);
     this.#size -= before - piece.count;
     if (piece.count === 0) {
-      this.#pieces.shift();
+      this.#pieces.splice(this.#lowerBound(key), 1);
     }
   }
 }

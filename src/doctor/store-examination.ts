@@ -228,10 +228,8 @@ function readAll(store: MessageStore): readonly number[] {
   const missing: number[] = [];
   let next = store.state.firstSequence;
   const skipTo = (end: number): void => {
-    for (; next < end; next++) {
-      if (store.isPresent(next)) {
-        missing.push(next);
-      }
+    for (next = store.nextPresent(next); next < end; next = store.nextPresent(next + 1)) {
+      missing.push(next);
     }
   };
   while (store.describeNext(SubjectFilter.all, next, view)) {

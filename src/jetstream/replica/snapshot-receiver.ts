@@ -114,8 +114,10 @@ export class SnapshotReceiver {
       this.#remove(from, below);
       this.#next = below;
     } else if (kind === recordKind.lostRemote && !reader.isBroken) {
-      for (let at = store.index.nextAbsent(from); at < below; at = store.index.nextAbsent(at + 1)) {
-        store.integrity?.markLost(at, at);
+      for (let at = store.index.nextAbsent(from); at < below; ) {
+        const end = Math.min(below, store.nextPresent(at));
+        store.integrity?.markLost(at, end - 1);
+        at = store.index.nextAbsent(end);
       }
     } else if (kind === recordKind.consumersIndex) {
       this.consumersIndex = from;

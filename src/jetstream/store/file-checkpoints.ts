@@ -139,6 +139,18 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     }
   }
 
+  onRewritten(isCheckpointUsable: boolean): void {
+    if (isCheckpointUsable || this.#abandoning !== null) {
+      return;
+    }
+    if (this.checkpointed !== null) {
+      this.wantCheckpoint(0);
+    } else if (this.#bytes >= this.#weightedBytes * sizeTimes) {
+      // The tombstones of the omitted messages are gone. If the new file is lost, only a checkpoint shows which messages it held.
+      this.request();
+    }
+  }
+
   *readSection(section: number, read: SectionReader): Gradual<boolean> {
     const { deps, sealer, name } = this.#context;
     if (this.#sections === null) {

@@ -10,7 +10,7 @@ import type { Sealer } from "../crypto/sealing.ts";
 import { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { SegmentRewriter } from "../segment/segment-rewriter.ts";
-import { isSparse, wouldShrink } from "../segment/segment-size.ts";
+import { isRemnant, isSparse, wouldShrink } from "../segment/segment-size.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
@@ -78,8 +78,10 @@ export interface Checkpointed {
 export interface CheckpointKeeper {
   /** The checkpoint that compaction must leave usable; null if it need not care. */
   readonly checkpointed: Checkpointed | null;
-  /** Reports that about this much space can be freed after the next checkpoint, or with 0, that the last one may be unusable. */
+  /** Reports that about this much space can be freed after the next checkpoint. */
   wantCheckpoint(bytes: number): void;
+  /** Reports a finished compaction, and whether it has kept the records that `checkpointed` needs. */
+  onRewritten(isCheckpointUsable: boolean): void;
 }
 
 interface Work {
@@ -132,6 +134,13 @@ export class LogCompaction {
       this.expediteErasure();
     }
     if (this.#timer === null && (this.#isCandidate(segment) || this.#head !== null)) {
+      this.#schedule(delayMillis);
+    }
+  }
+
+  /** Considers the segments that recovery has found. */
+  start(): void {
+    if (this.#log.list.segments.some((segment) => this.#isMergeable(segment))) {
       this.#schedule(delayMillis);
     }
   }
@@ -363,7 +372,7 @@ export class LogCompaction {
     );
   }
 
-  /** Whether a segment is sparse, but would shrink only together with a neighbour. */
+  /** Whether a segment is sparse or a remnant, but would shrink only together with a neighbour. */
   #isKept(segment: Segment): boolean {
     return this.#isMergeable(segment) && !this.#isCandidate(segment);
   }
@@ -379,7 +388,8 @@ export class LogCompaction {
   #isMergeable(segment: Segment): boolean {
     // The owner deletes a segment that it has given up, once it knows that the messages are safe elsewhere.
     const isGivenUp = segment.firstSequence < (this.#log.remote?.firstLocal ?? 0);
-    const isWorthIt = (isSparse(segment) && !isGivenUp) || this.#wanted.has(segment);
+    const isWasteful = isSparse(segment) || isRemnant(this.#deps.segmentLimits, segment);
+    const isWorthIt = (isWasteful && !isGivenUp) || this.#wanted.has(segment);
     return isWorthIt && !this.#log.isUnfinished(segment) && !this.#refused.has(segment);
   }
 
@@ -637,9 +647,7 @@ export class LogCompaction {
     disk.rename(work.file.path, first.path);
     const segment = this.#newSegment(work, first);
     this.#log.replace(work.sources, segment);
-    if (work.checkpointed === null && this.keeper?.checkpointed) {
-      this.keeper.wantCheckpoint(0);
-    }
+    this.keeper?.onRewritten(work.checkpointed !== null);
     if (work.sources.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }

@@ -381,7 +381,8 @@ function knownSegment(file: FoundSegment, known: readonly SegmentSummary[]): Seg
   segment.lastSequence = last?.lastSequence ?? 0;
   segment.live = known.reduce((sum, summary) => sum + summary.live, 0);
   segment.liveBytes = known.reduce((sum, summary) => sum + summary.liveBytes, 0);
-  segment.end = header?.isCompacted === true ? size : (last?.end ?? size);
+  segment.isCompacted = header?.isCompacted === true;
+  segment.end = segment.isCompacted ? size : (last?.end ?? size);
   return segment;
 }
 

@@ -34,7 +34,7 @@ export interface WalkRules {
   readonly isReplicated: boolean;
 }
 
-/** A damaged record's sequence is not trusted if it implies a gap this large. */
+/** At the end of the log, a damaged record's sequence is not trusted if it implies a gap this large. */
 const plausibleGap = 1_000_000;
 
 export class LogWalk implements RecordVisitor {
@@ -190,8 +190,8 @@ export class LogWalk implements RecordVisitor {
       return;
     }
     const sequence = this.#pendingSequence;
-    const isPlausible =
-      sequence >= this.#next && sequence < below && sequence - this.#next < plausibleGap;
+    const limit = below < Number.MAX_SAFE_INTEGER ? below : this.#next + plausibleGap;
+    const isPlausible = sequence >= this.#next && sequence < limit;
     const last = isPlausible ? sequence : Math.min(this.#next, below - 1);
     this.#account(this.#mayBeChange ? this.#next - 1 : last);
   }

@@ -164,9 +164,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       onFailed: (reason) => this.fail(reason),
     });
     this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
-    for (const segment of list.segments) {
-      this.compaction.note(segment);
-    }
+    this.compaction.start();
   }
 
   get commitsInParts(): boolean {

@@ -26,6 +26,8 @@ const fullTombstones = 65_536;
 const sparseShare = 2;
 /** Smaller segments are not worth compacting. */
 const minSparseBytes = 4096;
+/** A compacted segment is a remnant below 1/`remnantShare` of the smallest full segment. */
+const remnantShare = 8;
 
 export function isSegmentFull(
   limits: SegmentLimits,
@@ -43,6 +45,14 @@ export function isSegmentFull(
 /** What a compaction has left counts however small it is, so that such files are merged. */
 export function isSparse({ liveBytes, keptBytes, end }: Segment): boolean {
   return liveBytes * sparseShare < end && (end >= minSparseBytes || keptBytes > 0);
+}
+
+/** Remnants are merged even if all their messages are live. Otherwise every message that outlives its neighbours would keep a file. */
+export function isRemnant(
+  limits: SegmentLimits,
+  { isCompacted, end, liveBytes }: Segment,
+): boolean {
+  return isCompacted && Math.max(end, liveBytes) * remnantShare < limits.minBytes;
 }
 
 /** Whether a sparse segment would shrink enough on its own. Its tombstones are needed until the log's first sequence has passed them. */

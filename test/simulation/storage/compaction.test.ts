@@ -162,3 +162,56 @@ test("very many tombstones finish their segment, and survive its compaction", as
   const { store } = new Stage(count * 40, new Map(stage.files(".log")));
   expect(store.state).toMatchObject({ messages: (2 * count) / 3 + 1, deleted: count / 3 });
 }, 60_000);
+
+/** Writes settings that are never changed, between the updates of one busy key. Returns their sequences. */
+async function ageBucket(stage: Stage, settings: number, skipped: number): Promise<number[]> {
+  const { store } = stage;
+  const kept: number[] = [];
+  while (kept.length < settings) {
+    store.skipTo(store.state.lastSequence + 1 + skipped);
+    await stage.append(1, 1000);
+    const setting = store.state.lastSequence;
+    kept.push(setting);
+    for (let left = 3; left > 0; left--) {
+      await stage.append(30, 1200);
+      await stage.remove(setting + 1, store.state.lastSequence, 1);
+    }
+    await stage.time.run(1000);
+  }
+  return kept;
+}
+
+test("messages that outlive their neighbours share files", async () => {
+  const stage = new Stage(100_000);
+  const kept = await ageBucket(stage, 30, 0);
+  expect(stage.files(".log").length).toBeLessThanOrEqual(5);
+  const { store } = new Stage(100_000, stage.disk.files());
+  expect([store.state.messages, kept.filter((one) => store.isPresent(one))]).toEqual([30, kept]);
+});
+
+test.each([0, 1e12])(
+  "a missing compacted file costs only its live messages, with %d sequences between them",
+  async (skipped) => {
+    const stage = new Stage(100_000);
+    const kept = await ageBucket(stage, 20, skipped);
+    for (const [path] of stage.files(".log").slice(0, -1)) {
+      const files = stage.disk.files();
+      files.delete(path);
+      const { store } = new Stage(100_000, files);
+      const absent = kept.filter((one) => !store.isPresent(one));
+      expect(absent).not.toBeEmpty();
+      expect(store.lost?.sequences).toEqual(absent);
+    }
+  },
+);
+
+test("without a checkpoint, a flipped bit among old messages is reported for the message that it hit", async () => {
+  const stage = new Stage(100_000);
+  const kept = await ageBucket(stage, 5, 1e12);
+  const files = new Map(stage.files(".log"));
+  for (const bytes of files.values()) {
+    const at = Buffer.from(bytes).indexOf(`s.${kept[2]}`);
+    bytes.fill(1, at, at + 1);
+  }
+  expect(new Stage(100_000, files).store.lost?.sequences).toEqual(kept.slice(2, 3));
+});

@@ -40,6 +40,8 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("remove" as const), at: sequence }),
   fc.record({ kind: fc.constant("below" as const), at: sequence }),
   fc.record({ kind: fc.constant("range" as const), at: sequence, to: sequence }),
+  fc.record({ kind: fc.constant("cut" as const), at: sequence, to: sequence }),
+  fc.record({ kind: fc.constant("comb" as const), at: sequence }),
   fc.record({ kind: fc.constant("wide" as const), at: fc.constantFrom(0, 65_536, 65_530) }),
 );
 
@@ -56,7 +58,15 @@ function apply(set: SequenceSet, plain: Set<number>, made: Step): void {
       expect(set.remove(at)).toBe(plain.delete(at));
       return;
     case "below":
-      expect(set.removeBelow(at)).toBe(dropBelow(plain, at));
+      expect(set.removeBelow(at)).toBe(dropBetween(plain, 0, at - 1));
+      return;
+    case "cut":
+      expect(set.removeRange(at, made.to)).toBe(dropBetween(plain, at, made.to));
+      return;
+    case "comb":
+      for (let one = at; one < at + 900; one += 3) {
+        apply(set, plain, { kind: plain.has(one) ? "remove" : "add", at: one });
+      }
       return;
     default: {
       const to = kind === "wide" ? at + 70_000 : made.to;
@@ -68,8 +78,8 @@ function apply(set: SequenceSet, plain: Set<number>, made: Step): void {
   }
 }
 
-function dropBelow(plain: Set<number>, first: number): number {
-  const gone = [...plain].filter((one) => one < first);
+function dropBetween(plain: Set<number>, first: number, last: number): number {
+  const gone = [...plain].filter((one) => one >= first && one <= last);
   for (const one of gone) {
     plain.delete(one);
   }
@@ -122,6 +132,31 @@ describe("a set of sequences", () => {
     expect(loaded?.has(999_999)).toBe(true);
     expect(loaded?.has(999_998)).toBe(false);
     expect(loaded?.size).toBe(500_000);
+  });
+
+  test("removes a range of any length at once", () => {
+    const set = new SequenceSet();
+    set.addRange(10, 2 ** 52);
+    expect(set.removeRange(12, 2 ** 51)).toBe(2 ** 51 - 11);
+    set.removeRange(2 ** 51 + 2, Number.MAX_SAFE_INTEGER);
+    expect(runsOf(set)).toEqual([
+      [10, 11],
+      [2 ** 51 + 1, 2 ** 51 + 1],
+    ]);
+  });
+
+  test("releases a bitmap that has become nearly full", () => {
+    const set = new SequenceSet();
+    for (const start of [0, 3]) {
+      for (let at = start; at < 65_536; at += 2) {
+        set.add(at);
+      }
+    }
+    expect(runsOf(set)).toEqual([
+      [0, 0],
+      [2, 65_535],
+    ]);
+    expect(set.memoryBytes).toBeLessThan(1000);
   });
 
   test("stores ranges of any length in a few numbers", () => {

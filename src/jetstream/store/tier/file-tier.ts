@@ -349,27 +349,29 @@ export class FileTier {
     if (all.countBetween(firstSequence, lastSequence) === 0) {
       return 0;
     }
-    const isUnreadable =
-      remote.indexes.isMissing(object) ||
-      attemptRead(() => remote.indexes.get(object)) === "unavailable";
-    integrity.awaitsIndex ||= isUnreadable;
+    const held = remote.indexes.isMissing(object)
+      ? "unavailable"
+      : attemptRead(() => remote.indexes.get(object));
+    if (held === "unavailable") {
+      integrity.awaitsIndex = true;
+      all.eachRun((first, end) => {
+        integrity.awaited.addRange(first, Math.min(end, lastSequence));
+        return end < lastSequence;
+      }, firstSequence);
+      return 0;
+    }
     let last = 0;
-    for (
-      let at = all.nextPresent(firstSequence);
-      at >= 0 && at <= lastSequence;
-      at = all.nextPresent(at + 1)
-    ) {
-      if (isUnreadable) {
-        const end = Math.min(lastSequence, all.nextAbsent(at) - 1);
-        integrity.awaited.addRange(at, end);
-        at = end;
-      } else if (remote.restoreTo(index, at)) {
+    for (let at = all.nextPresent(firstSequence); at >= 0 && at <= lastSequence; ) {
+      if (remote.restoreTo(index, at)) {
         lost.restored(at);
         integrity.awaited.remove(at);
         last = at;
-      } else if (!context.isReplayable) {
-        integrity.awaited.remove(at);
       }
+      const next = held.findFrom(at + 1);
+      at = next < held.messages ? all.nextPresent(held.sequenceAt(next)) : -1;
+    }
+    if (!context.isReplayable) {
+      integrity.awaited.removeRange(firstSequence, lastSequence);
     }
     return last;
   }

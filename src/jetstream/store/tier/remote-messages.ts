@@ -196,9 +196,11 @@ export class RemoteMessages implements RemoteSearch {
       const last = Math.min(object.lastSequence, below - 1);
       const held = first > last ? null : attemptRead(() => this.indexes.get(object));
       if (held === "unavailable") {
-        for (let at = first; at <= last; at = removed.nextAbsent(at + 1)) {
-          missing.add(at);
-        }
+        missing.addRange(first, last);
+        removed.eachRun((gap, end) => {
+          missing.removeRange(gap, Math.min(end, last));
+          return end < last;
+        }, first);
       } else if (held !== null) {
         this.appendHeld(index, held, first, last, removed);
       }
