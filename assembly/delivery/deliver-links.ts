@@ -459,7 +459,9 @@ function isForGroup(match: Match, items: usize, start: u32, count: u32): bool {
   const isChosen =
     source.isReturned != 0 ? isOnlyAtHub(items, start, count) : isNamed(items, start);
   const member = memberAt(items, start);
-  return isStandby(member) ? isForStandby(match, member, source.kind, isChosen) : isChosen;
+  return isStandby(member) && (isChosen || source.reroutedTo == null)
+    ? isForStandby(match, member, source.kind, isChosen)
+    : isChosen;
 }
 
 function deliverFar(items: usize, start: u32, count: u32): bool {

@@ -6,7 +6,7 @@ import { findListeners, matchGroups, matchItems, releaseMatch } from "../subject
 import { isStandbyName, QueueName, queueBytes, STANDBY_LENGTH } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { SUB_LINK, Subscription } from "../subject/subscription";
-import { KIND_LEAF, KIND_ROUTE } from "./hops";
+import { KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 
 /** The length of `_midge_standby_leaf.`, which the name of the leaf cluster follows. */
@@ -40,17 +40,19 @@ function isOfSender(name: QueueName): bool {
 
 /**
  * Whether a standby group gets a message from this kind of source. The sender need not have chosen the group, because it may still have
- * known the plain subscription. If a route has chosen it, only the subscriptions that a routed message can reach count.
+ * known the plain subscription. If a route or the stopping server's hub has chosen it, only the subscriptions of this server and its leaf
+ * nodes count.
  */
 export function isForStandby(match: Match, member: Subscription, kind: u32, isChosen: bool): bool {
   const name = member.queue;
   if (kind == KIND_LEAF && name != null && isOfSender(name)) {
     return false;
   }
-  if (kind == KIND_ROUTE && !isChosen && !isOfLeaf(member)) {
+  const isHere = member.slot == null;
+  if (kind == KIND_ROUTE && !isChosen && !isHere && !isOfLeaf(member)) {
     return false;
   }
-  const countsAll = kind != KIND_ROUTE || !isChosen;
+  const countsAll = !isChosen || !(kind == KIND_ROUTE || (kind == KIND_HUB && isHere));
   for (let index: u32 = 0; index < match.plain; index++) {
     const other = itemOf(match, index);
     if (other.list == member.list && (countsAll || !(other.flags & SUB_LINK) || isOfLeaf(other))) {

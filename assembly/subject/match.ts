@@ -5,6 +5,7 @@ import { alloc, free } from "../memory/arena";
 import { DOORKEEPER_BITS, DOORKEEPER_LIMIT, doorkeeperBase } from "../memory/layout";
 import { Account } from "./account";
 import { isAcknowledgement, matchOfPrefix, rememberPrefix } from "./prefix-match";
+import { isStandbyName } from "./queue-name";
 import {
   dropMatch,
   findEntry,
@@ -230,6 +231,7 @@ function compile(): usize {
     } else if (name.compilation != compilation) {
       name.compilation = compilation;
       name.group = groups++;
+      links |= isStandbyName(name) ? SUB_LINK : 0;
     }
   }
   const bytes = offsetof<Match>() + 4 * <usize>count + 8 * <usize>groups;

@@ -39,7 +39,7 @@ export class Match {
   groups: u32;
   /** The number of subscriptions, counting plain ones and queue group members. */
   total: u32;
-  /** Which of SUB_LINK, SUB_GATE and SUB_OBSERVER the subscriptions have. Any of them requires `deliverWithLinks`. */
+  /** Which of SUB_LINK, SUB_GATE and SUB_OBSERVER the subscriptions have; a standby counts as a link. Any of them requires `deliverWithLinks`. */
   links: u32;
   // then `total` subscriptions, plain ones first; then start and count of each group
 }

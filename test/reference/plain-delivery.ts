@@ -13,6 +13,7 @@ import {
   withSource,
 } from "./plain-links.ts";
 import { packetFor } from "./plain-mqtt.ts";
+import { hasStandby } from "./plain-standby.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
@@ -42,6 +43,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   const isAcross =
     from.kind !== 0 ||
     from.heldKeys !== undefined ||
+    hasStandby(matched) ||
     matched.some(
       ({ link, hold }) => link !== undefined || (hold?.role ?? holdRole.stream) !== holdRole.stream,
     );

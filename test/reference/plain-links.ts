@@ -138,7 +138,7 @@ export class LinkDelivery {
 
   /** Returns the number of receivers and links that got the message. */
   deliver(matched: readonly PlainSubscription[], full: SlotIndex[]): number {
-    if (matched.some(({ link }) => link !== undefined)) {
+    if (matched.some((one) => one.link !== undefined || hasStandby([one]))) {
       this.#state.interest.feed.advertisePending();
     }
     this.#plain = matched.filter(({ queue }) => queue === "");
@@ -204,7 +204,7 @@ export class LinkDelivery {
     const isChosen = this.#isReturned
       ? members.every(({ source, primary }) => source === hub && primary === null)
       : (this.#from.queues?.includes(name) ?? true);
-    return hasStandby(members)
+    return hasStandby(members) && (isChosen || !this.#isRerouted)
       ? isForStandby(members, this.#plain, this.#from, isChosen)
       : isChosen;
   }

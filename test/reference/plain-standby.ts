@@ -4,7 +4,7 @@ import { linkKind, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
 import type { PlainSubscription } from "./plain-interest.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 
-const { route, leaf } = linkKind;
+const { route, leaf, hub } = linkKind;
 /** Members of this group, and of those with a longer name, are for subjects without a plain subscription. */
 const standbyGroup = "_midge_standby";
 
@@ -15,14 +15,15 @@ export function isForStandby(
   isChosen: boolean,
 ): boolean {
   const same = plain.filter(({ subject }) => subject === member?.subject);
-  if (kind !== route) {
+  const isHere = member?.slot === noSlot;
+  if (kind !== route && !(kind === hub && isHere && isChosen)) {
     const home = member?.queue.slice(`${standbyGroup}_leaf.`.length);
     const isElsewhere = home !== "" && cluster !== "" && home !== cluster;
     return same.length === 0 && (kind !== leaf || member?.queue === standbyGroup || isElsewhere);
   }
   return isChosen
     ? !same.some(({ link, source }) => link === undefined || source === leaf)
-    : same.length === 0 && member?.source === leaf;
+    : same.length === 0 && (isHere || member?.source === leaf);
 }
 
 /** A wrapped response for a kept inbox may return on its route. */

@@ -6,6 +6,7 @@
 // exit code is 1.
 
 import { runCluster } from "./cluster/cluster-run.ts";
+import { DrainRun } from "./cluster/drain-run.ts";
 import { MetaRun } from "./meta/meta-run.ts";
 import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
@@ -38,6 +39,7 @@ const kinds: readonly Kind[] = [
   { name: "tier", share: 5, make: (seed) => playable(new TierRun(seed)) },
   { name: "mqtt", share: 3, make: (seed) => new MqttRun(seed) },
   { name: "topology", share: 3, make: (seed) => new TopologyRun(seed) },
+  { name: "drain", share: 2, make: (seed) => playable(new DrainRun(seed)) },
   { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
 ];
 

@@ -5,7 +5,7 @@ import type { Host } from "../../ports/host.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
-import { KeptInboxes } from "./kept-inboxes.ts";
+import { KeptInboxes, type Phase } from "./kept-inboxes.ts";
 
 const tickMillis = 5;
 /** A connection without messages for this long is idle, and leaves at once. */
@@ -26,14 +26,6 @@ const maxCloseWaitMillis = 1000;
 const idleCloseWaitMillis = 50;
 /** Connections that are half-closed in one turn, which takes a system call for each. */
 const maxStepsPerTurn = 500;
-
-/**
- * - `finishing`: it is served as usual, except by queue groups.
- * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its consumers continue.
- * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
- * - `reading`: it is half-closed.
- */
-type Phase = "finishing" | "blocking" | "settling" | "reading";
 
 interface Departure {
   readonly opened: OpenConnection;
@@ -126,7 +118,7 @@ export class Departures implements Disposable {
     } else if (departure.phase === "blocking") {
       if (
         !(
-          this.#inboxes.hasMessagesFor(departure.opened) ||
+          this.#inboxes.hasMissedMessage(departure.opened) ||
           hasWaited(maxRequestWaitMillis, waited, silence)
         )
       ) {
@@ -190,7 +182,6 @@ export class Departures implements Disposable {
     }
     departure.phase = "reading";
     departure.subscriptions = -1;
-    this.#inboxes.restartTimes(departure.opened);
     this.#takeSubscriptions(departure);
     return true;
   }
@@ -204,11 +195,7 @@ export class Departures implements Disposable {
       return;
     }
     if ((session.kind === "client" || session.kind === "leafnode") && isSupportedByPeers()) {
-      this.#inboxes.takeFrom(
-        departure.opened,
-        closeWaitOf(departure),
-        departure.phase === "blocking",
-      );
+      this.#inboxes.takeFrom(departure.opened, closeWaitOf(departure), departure.phase);
     }
     if (departure.phase === "reading") {
       session.onPeerClosed?.();

@@ -1,16 +1,19 @@
 // Keeps the messages for the inboxes of a connection that this server is closing, and publishes them when the same inbox appears on
-// another server. Requests and pull requests in flight then complete after the client has reconnected.
+// another server. Requests and pull requests in flight then complete after the client has reconnected. A message that any other
+// subscription matches is dropped instead, because that subscription has received the original.
 
 import type { Account } from "../../accounts/account.ts";
+import { assert } from "../../base/assert.ts";
+import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import {
   type AccountIndex,
   type InterestChange,
-  interestSource,
   noSlot,
   type SlotIndex,
+  type SubscriptionDetail,
 } from "../../wasm/fabric.ts";
 import type { AccountListener, Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
@@ -37,42 +40,57 @@ const inboxSubject = /^_INBOX|^_R_\.|\.[0-9A-Za-z]{22}\.\*$/;
 const domainApi = /^\$JS\.[^.*]+\.API\./;
 
 /**
- * A stopping server subscribes in this queue group to the inboxes of its former clients. A member behind a link gets a message only
+ * A stopping server subscribes in this queue group to the inboxes of its former clients. The group gets a message only
  * while there is no plain subscription with the same subject.
  */
 export const standbyGroup = "_midge_standby";
 /** The same for the inboxes behind a leaf node link. A dot and the leaf cluster follow. It gets no message from that cluster, which may have delivered it itself. */
 export const standbyGroupOfLeaf = "_midge_standby_leaf";
 
+/**
+ * The phases of a closing connection.
+ * - `finishing`: it is served as usual, except by queue groups.
+ * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its consumers continue.
+ * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
+ * - `reading`: it is half-closed.
+ */
+export type Phase = "finishing" | "blocking" | "settling" | "reading";
+
 interface Inbox {
   readonly account: AccountIndex;
   readonly subject: string;
-  /** Set for the direct gets of a leaf node's stream. The catcher is then a member of this group until the release. */
+  /** Set for the direct gets of a leaf node's stream. The standby is then a member of this group. */
   readonly queue: string;
-  /** The connection that had it. */
-  readonly owner: OpenConnection;
-  /** Receives the messages. It is not advertised. */
-  readonly catcher: Disposable;
-  /** Makes the other servers send them, until they know the new subscription. */
-  readonly standby: Disposable | null;
+  readonly owner: Owner;
+  readonly standby: Disposable;
   /** The inbox has appeared elsewhere. */
   isReleased: boolean;
-  /** When it was taken, and later when its connection was half-closed. */
-  sinceMillis: number;
-  /** For this long the inbox delays a shutdown even without messages. */
-  readonly awaitMillis: number;
-  messages: OutgoingMessage[];
+  readonly messages: OutgoingMessage[];
 }
 
-type Interest = Pick<Inbox, "account" | "subject" | "queue">;
+/** A connection whose inboxes are kept. */
+interface Owner {
+  readonly opened: OpenConnection;
+  readonly inboxes: Set<Inbox>;
+  phase: Phase;
+  /** When `takeFrom` was last called for it. */
+  sinceMillis: number;
+  /** For this long its inboxes delay a shutdown even without messages. */
+  readonly awaitMillis: number;
+  hasMissedMessage: boolean;
+}
+
+/** The subscriptions that a message would reach, apart from standbys. The successor is the same inbox on another server. */
+type Receivers = "none" | "successor" | "others";
 
 export class KeptInboxes implements AccountListener, Disposable {
   readonly #broker: Broker;
   readonly #clock: Clock;
-  /** By account and subject, oldest first. */
+  /** By account and subject. */
   readonly #inboxes: Map<string, Inbox> = new Map();
   readonly #watches: Map<AccountIndex, Disposable> = new Map();
-  readonly #byOwner: WeakMap<OpenConnection, Inbox[]> = new WeakMap();
+  /** Ordered by `sinceMillis`. */
+  readonly #owners: Map<OpenConnection, Owner> = new Map();
   #keptBytes = 0;
   /** By then, other clusters know the new subscriptions of the released inboxes. */
   #spreadMillis = 0;
@@ -91,134 +109,142 @@ export class KeptInboxes implements AccountListener, Disposable {
   }
 
   get isEmpty(): boolean {
-    return this.#inboxes.size === 0;
+    return this.#owners.size === 0;
   }
 
   /** Whether a client is still expected to subscribe again on another server, or other clusters may not know yet that it has. */
   get isAwaitingClient(): boolean {
     const now = this.#clock.monotonicMillis();
-    return (
-      now < this.#spreadMillis ||
-      this.#inboxes
-        .values()
-        .some(
-          (one) =>
-            !one.isReleased && (one.messages.length > 0 || now < one.sinceMillis + one.awaitMillis),
-        )
-    );
+    const isAwaited = ({ isReleased, messages, owner }: Inbox): boolean =>
+      !isReleased && (messages.length > 0 || now < owner.sinceMillis + owner.awaitMillis);
+    return now < this.#spreadMillis || this.#inboxes.values().some(isAwaited);
   }
 
-  hasMessagesFor(owner: OpenConnection): boolean {
-    return this.#byOwner.get(owner)?.some(({ messages }) => messages.length > 0) === true;
+  hasMissedMessage(opened: OpenConnection): boolean {
+    return this.#owners.get(opened)?.hasMissedMessage === true;
   }
 
   /**
-   * Replaces the connection's inbox subscriptions, or only those with a wildcard, on which nats.js receives replies. `awaitMillis` is
-   * how long its client may need to reconnect.
+   * Replaces the connection's inbox subscriptions, or while `blocking` only those with a wildcard, on which nats.js receives replies. `awaitMillis` is
+   * how long its client may need to reconnect from now on.
    */
-  takeFrom(owner: OpenConnection, awaitMillis: number, isForReplies: boolean): void {
+  takeFrom(opened: OpenConnection, awaitMillis: number, phase: Phase): void {
     const { fabric } = this.#broker;
-    const max =
-      owner.session.kind === "leafnode" ? maxSearchedLeafSubscriptions : maxSearchedSubscriptions;
-    const page = { after: null, listed: 0, max };
-    for (const found of fabric.subscriptionsOf(owner.connection.slot, page)) {
-      const { ref, subject, queue } = found;
-      const isOfApi =
-        owner.session.kind === "leafnode" &&
-        owner.session.movesStreams === true &&
-        domainApi.test(subject);
+    const { session, connection } = opened;
+    const owner = this.#owners.get(opened) ?? {
+      opened,
+      inboxes: new Set(),
+      phase,
+      sinceMillis: 0,
+      awaitMillis,
+      hasMissedMessage: false,
+    };
+    owner.sinceMillis = this.#clock.monotonicMillis();
+    owner.phase = phase;
+    this.#owners.delete(opened);
+    this.#owners.set(opened, owner);
+    const isLeaf = session.kind === "leafnode";
+    const max = isLeaf ? maxSearchedLeafSubscriptions : maxSearchedSubscriptions;
+    for (const found of fabric.subscriptionsOf(connection.slot, { after: null, listed: 0, max })) {
+      const { ref, account, subject, queue } = found;
+      const isOfApi = isLeaf && session.movesStreams === true && domainApi.test(subject);
       const isKept =
         (queue === ""
           ? isOfApi || inboxSubject.test(subject)
           : isOfApi && queue === reservedQueue) &&
-        (!isForReplies || subject.endsWith("*") || subject.endsWith(">")) &&
+        (phase !== "blocking" || subject.endsWith("*") || subject.endsWith(">")) &&
         this.#inboxes.size < maxKeptInboxes &&
-        this.#subscribersOf(found).length === 1;
+        fabric
+          .match(account, subject)
+          .every((one) => one.ref === ref || isStandbyFor(subject, one));
       if (isKept) {
-        this.#keep(owner, found, awaitMillis);
+        this.#keep(owner, found);
         fabric.unsubscribe(ref);
       }
     }
   }
 
-  /** The connection is half-closed, so the time for its client to reconnect begins. */
-  restartTimes(owner: OpenConnection): void {
-    for (const inbox of this.#byOwner.get(owner) ?? []) {
-      const key = keyOf(inbox.account, inbox.subject);
-      if (this.#inboxes.get(key) === inbox) {
-        inbox.sinceMillis = this.#clock.monotonicMillis();
-        this.#inboxes.delete(key);
-        this.#inboxes.set(key, inbox);
-      }
-    }
-  }
-
-  #keep(owner: OpenConnection, { account, subject, queue }: Interest, awaitMillis: number): void {
+  #keep(owner: Owner, { account, subject, queue }: SubscriptionDetail): void {
     const key = keyOf(account, subject);
     this.#end(this.#inboxes.get(key));
     const client = this.#broker.internals.of(account);
     if (!this.#watches.has(account)) {
-      this.#watches.set(
-        account,
-        client.watchInterest((change) => this.#onInterest(change)),
-      );
+      this.#watches.set(account, client.watchInterest(this.#onInterest.bind(this)));
     }
-    const catching = { deliver: (message: PassingMessage): void => this.#catch(inbox, message) };
+    const { session } = owner.opened;
     const group =
-      owner.session.kind === "leafnode"
-        ? `${standbyGroupOfLeaf}.${owner.session.leafCluster}`
-        : standbyGroup;
-    const sinceMillis = this.#clock.monotonicMillis();
+      session.kind === "leafnode" ? `${standbyGroupOfLeaf}.${session.leafCluster}` : standbyGroup;
+    const deliver = (message: PassingMessage): void => this.#catch(inbox, message);
+    const standby = client.subscribe(subject, { deliver }, queue || group);
     const inbox: Inbox = {
       account,
       subject,
       queue,
       owner,
-      catcher: client.subscribe(
-        subject,
-        catching,
-        queue,
-        queue === "" ? interestSource.unshared : interestSource.local,
-      ),
-      standby: queue === "" ? client.subscribe(subject, { deliver: () => undefined }, group) : null,
+      standby,
       isReleased: false,
-      sinceMillis,
-      awaitMillis,
       messages: [],
     };
     this.#inboxes.set(key, inbox);
-    const owned = this.#byOwner.get(owner) ?? [];
-    owned.push(inbox);
-    this.#byOwner.set(owner, owned);
+    owner.inboxes.add(inbox);
     this.#broker.flushList.want();
   }
 
-  /** The connections with a subscription to exactly this subject and queue group. */
-  #subscribersOf({ account, subject, queue }: Interest): readonly SlotIndex[] {
-    return this.#broker.fabric
-      .match(account, subject)
-      .filter((one) => one.subject === subject && one.queue === queue && one.slot !== noSlot)
-      .map(({ slot }) => slot);
+  /** `pattern` is the inbox's subject in this account, which differs from its own in an account that exports it. */
+  #receiversOf(inbox: Inbox, matched: readonly SubscriptionDetail[], pattern: string): Receivers {
+    const isSame = (one: SubscriptionDetail): boolean =>
+      one.subject === pattern && one.queue === inbox.queue;
+    const isOwn = (one: SubscriptionDetail): boolean =>
+      inbox.queue !== "" && one.slot === noSlot && isSame(one);
+    const receivers = matched.filter((one) => !isStandbyFor(pattern, one) && !isOwn(one));
+    if (receivers.length === 0) {
+      return "none";
+    }
+    const isSuccessor = (one: SubscriptionDetail): boolean =>
+      isSame(one) &&
+      this.#isCoordinated(one.slot) &&
+      mayBeAt(inbox.owner, this.#broker.fabric.links.clusterOf(one.ref));
+    return receivers.every(isSuccessor) ? "successor" : "others";
+  }
+
+  /** Whether the server behind this slot sends a message either to an inbox or to its standby, and never to both. */
+  #isCoordinated(slot: SlotIndex): boolean {
+    const session = this.#broker.connections.at(slot)?.session;
+    return (
+      session?.kind === "route" || (session?.kind === "leafnode" && session.isMidgeHub === true)
+    );
   }
 
   #catch(inbox: Inbox, message: PassingMessage): void {
-    if (
-      this.#isIsolatedFrom(inbox, message) ||
-      (inbox.queue === "" && this.#hasReachedOwner(inbox, message.origin))
-    ) {
+    inbox.owner.hasMissedMessage = true;
+    const matched = this.#broker.fabric.match(message.account, message.subjectAt(message.row));
+    const pattern = matched.find(({ ref }) => ref === message.subscription)?.subject ?? "";
+    const receivers = this.#receiversOf(inbox, matched, pattern);
+    if (receivers === "others") {
+      this.#end(inbox);
       return;
     }
     const copy = copyOf(message);
-    if (inbox.isReleased) {
-      this.#broker.internals.of(inbox.account).deliver(copy);
-    } else if (this.#keptBytes + sizeOf(copy) <= maxKeptBytes) {
+    const mayHaveArrived =
+      receivers === "successor" &&
+      message.origin !== noSlot &&
+      !this.#isCoordinated(message.origin);
+    if (
+      !mayHaveArrived &&
+      !this.#isIsolatedFrom(inbox, message) &&
+      this.#keptBytes + sizeOf(copy) <= maxKeptBytes
+    ) {
       this.#keptBytes += sizeOf(copy);
       inbox.messages.push(copy);
+    }
+    if (receivers === "successor") {
+      this.#release(inbox);
     }
   }
 
   /** The kept copy no longer shows that it came from another leaf node. */
-  #isIsolatedFrom({ owner: { session } }: Inbox, { rows, row, origin }: PassingMessage): boolean {
+  #isIsolatedFrom({ owner }: Inbox, { rows, row, origin }: PassingMessage): boolean {
+    const { session } = owner.opened;
     if (session.kind !== "leafnode" || session.leafCluster !== "") {
       return false;
     }
@@ -226,79 +252,64 @@ export class KeptInboxes implements AccountListener, Disposable {
     return rows.isOfFarLeaf(row) || (sender?.kind === "leafnode" && sender.isMidgeHub !== true);
   }
 
-  /**
-   * Another server of the cluster, or a Midge hub, sends a message here only if it knows no subscriber. Any other message has been delivered to the
-   * subscribers that this server knows, or that are behind the link that it came from.
-   */
-  #hasReachedOwner(inbox: Inbox, origin: SlotIndex): boolean {
-    const {
-      owner: { session: owner },
-      isReleased,
-    } = inbox;
-    const session = this.#broker.connections.at(origin)?.session;
-    const kind = session?.kind;
-    if (kind === "route" || (session?.kind === "leafnode" && session.isMidgeHub === true)) {
-      return false;
-    }
-    return (
-      isReleased ||
-      (session?.kind === "leafnode" &&
-        owner.kind === "leafnode" &&
-        session.leafCluster === owner.leafCluster) ||
-      this.#subscribersOf(inbox).some((slot) => slot !== origin)
-    );
-  }
-
   #onInterest({ account, subject, isIncomplete }: InterestChange): void {
     const changed = isIncomplete
       ? [...this.#inboxes.values()]
       : [this.#inboxes.get(keyOf(account, subject))];
-    for (const inbox of changed) {
-      if (inbox?.isReleased === false && this.#subscribersOf(inbox).length > 0) {
-        this.#release(inbox);
+    for (const inbox of changed.filter((one) => one !== undefined)) {
+      this.#release(inbox);
+    }
+  }
+
+  /** Publishes the messages if there is a successor. The standby stays, for the servers that have not learned of that yet. */
+  #release(inbox: Inbox): void {
+    const { fabric, internals } = this.#broker;
+    const receiversOf = (subject: string): Receivers =>
+      this.#receiversOf(inbox, fabric.match(inbox.account, subject), inbox.subject);
+    const receivers = receiversOf(inbox.subject);
+    if (receivers === "none") {
+      return;
+    }
+    if (!inbox.isReleased) {
+      inbox.isReleased = true;
+      this.#spreadMillis = this.#clock.monotonicMillis() + this.#farMillis;
+    }
+    const messages = this.#takeMessages(inbox);
+    if (inbox.queue !== "" || receivers === "others") {
+      this.#end(inbox);
+    }
+    for (const message of messages) {
+      if (receiversOf(byteTextAt(message.toBytes, 0, message.toLength)) === "successor") {
+        internals.of(inbox.account).deliver(message);
       }
     }
   }
 
-  /** The subscriptions stay, for the messages of servers that have not learned of the new subscription yet. */
-  #release(inbox: Inbox): void {
-    this.#spreadMillis = this.#clock.monotonicMillis() + this.#farMillis;
-    const client = this.#broker.internals.of(inbox.account);
-    const messages = this.#stopKeeping(inbox);
-    if (inbox.queue !== "") {
-      this.#end(inbox);
-    }
-    for (const message of messages) {
-      client.deliver(message);
-      this.#broker.router.route();
-    }
-  }
-
-  #stopKeeping(inbox: Inbox): readonly OutgoingMessage[] {
-    const { messages } = inbox;
-    inbox.isReleased = true;
-    inbox.messages = [];
+  #takeMessages({ messages }: Inbox): readonly OutgoingMessage[] {
     this.#keptBytes -= messages.reduce((sum, message) => sum + sizeOf(message), 0);
-    this.#broker.flushList.want();
-    return messages;
+    assert(this.#keptBytes >= 0, "a kept message was taken twice");
+    return messages.splice(0);
   }
 
   /** Call this regularly. */
   expire(nowMillis: number): void {
-    for (const inbox of this.#inboxes.values()) {
-      if (nowMillis - inbox.sinceMillis < maxKeepMillis) {
+    for (const { opened, inboxes, sinceMillis } of this.#owners.values()) {
+      if (nowMillis - sinceMillis < maxKeepMillis) {
         return;
       }
-      this.#end(inbox);
+      this.#owners.delete(opened);
+      for (const inbox of inboxes) {
+        this.#end(inbox);
+      }
     }
   }
 
   #end(inbox: Inbox | undefined): void {
-    if (inbox !== undefined) {
-      this.#stopKeeping(inbox);
-      inbox.standby?.[Symbol.dispose]();
-      inbox.catcher[Symbol.dispose]();
+    if (inbox?.owner.inboxes.delete(inbox) === true) {
+      this.#takeMessages(inbox);
+      inbox.standby[Symbol.dispose]();
       this.#inboxes.delete(keyOf(inbox.account, inbox.subject));
+      this.#broker.flushList.want();
     }
   }
 
@@ -317,15 +328,24 @@ export class KeptInboxes implements AccountListener, Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const inbox of this.#inboxes.values()) {
-      this.#end(inbox);
-    }
+    this.expire(Number.POSITIVE_INFINITY);
     for (const watch of this.#watches.values()) {
       watch[Symbol.dispose]();
     }
     this.#watches.clear();
     this.#broker.accountListeners.delete(this);
   }
+}
+
+function isStandbyFor(pattern: string, { subject, queue }: SubscriptionDetail): boolean {
+  return subject === pattern && queue.startsWith(standbyGroup);
+}
+
+/** Whether the peer of this connection can have reconnected in this leaf cluster, or with "" outside any. */
+function mayBeAt({ opened: { connection, session }, phase }: Owner, leafCluster: string): boolean {
+  const isSameLeaf =
+    session.kind === "leafnode" && ["", leafCluster].includes(session.leafCluster ?? "");
+  return (phase === "reading" || connection.isClosed) && (leafCluster === "" || isSameLeaf);
 }
 
 function keyOf(account: AccountIndex, subject: string): string {
@@ -339,19 +359,15 @@ function sizeOf({ headerLength, bodyLength }: OutgoingMessage): number {
 function copyOf(message: PassingMessage): OutgoingMessage {
   const copy = new OutgoingMessage();
   const hasDisplaySubject = message.rows.displayLength(message.row) > 0;
-  copy.toBytes = bytesOfText(message.subject);
+  copy.toBytes = byteTextBytes(message.subject);
   copy.toLength = copy.toBytes.length;
-  copy.subjectBytes = bytesOfText(hasDisplaySubject ? message.displaySubject : "");
+  copy.subjectBytes = byteTextBytes(hasDisplaySubject ? message.displaySubject : "");
   copy.subjectLength = copy.subjectBytes.length;
-  copy.replyBytes = bytesOfText(message.reply);
+  copy.replyBytes = byteTextBytes(message.reply);
   copy.replyLength = copy.replyBytes.length;
   copy.headerBytes = message.headers.slice();
   copy.headerLength = message.headerLength;
   copy.bodyBytes = message.body.slice();
   copy.bodyLength = message.bodyLength;
   return copy;
-}
-
-function bytesOfText(byteText: string): Uint8Array {
-  return Uint8Array.from(byteText, (letter) => letter.charCodeAt(0));
 }

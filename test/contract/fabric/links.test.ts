@@ -335,6 +335,21 @@ describeFabrics("links", ({ create }) => {
     },
   );
 
+  test.each([route, hub])(
+    "a local standby needs to be named by link kind %d only once the inbox is elsewhere",
+    (kind) => {
+      const [from, other] = [link(kind), link(route)];
+      const ref = here.fabric.subscribeInternal(here.account, "in", standbyGroup, 1);
+      const countAfter = (queues: string[]): number => {
+        arrive(from, "in", "x", { queues });
+        return here.fabric.describe(ref).delivered;
+      };
+      expect(countAfter([])).toBe(1);
+      want(other, "in");
+      expect([countAfter([]), countAfter([standbyGroup])]).toEqual([1, 2]);
+    },
+  );
+
   test("the standby for a leaf node's inbox gets no message from a leaf node", () => {
     const [stopping, from] = [link(route), link(leaf, { cluster: "L" })];
     want(stopping, "in", standbyGroupOfLeaf);

@@ -225,6 +225,51 @@ describe.each([
   });
 });
 
+const till = "till.Zk3TqW8mBv1LpX5cRn7HdA";
+
+test.each([
+  [">", 1],
+  ["till.*.sale", 1],
+  ["till.*.sale", 2],
+  [`${till}.*`, 2],
+  [`${till}.* q`, 2],
+])(
+  "a subscriber to %s on server %d gets each message for a leaving client once",
+  async (subject, at) => {
+    const servers = await cluster();
+    collect(roamingClient(servers, 200), `${till}.*`);
+    const received = collect(servers.client(at), subject);
+    const sender = servers.client(2);
+    const sent = await duringStop(
+      servers,
+      () => void servers.at(0).stop(),
+      (number) => {
+        sender.publish(`${till}.sale`, `${number}`);
+        return true;
+      },
+    );
+    expect(received()).toEqual(sent);
+  },
+);
+
+test.each([
+  ["unrelated", [7]],
+  ["till.*.sale", []],
+])("a subscriber to %s that joins later gets no kept message", async (subject, forwarded) => {
+  const servers = await cluster();
+  const [client, other] = [roamingClient(servers, 200), servers.client(1)];
+  const received = collect(client, `${till}.*`);
+  await servers.run(50);
+  const stopped = servers.at(0).stop();
+  await servers.millisUntil(() => !client.isConnected);
+  other.publish(`${till}.sale`, "7");
+  await servers.run(50);
+  const observed = collect(other, subject);
+  await servers.finish(stopped);
+  await servers.run(50);
+  expect([received(), observed()]).toEqual([[...forwarded], []]);
+});
+
 test("the consumers of nats.js continue while its server waits for a request", async () => {
   const servers = await cluster();
   const client = Object.assign(roamingClient(servers), { language: "nats.js" });
