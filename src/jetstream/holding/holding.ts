@@ -81,13 +81,6 @@ export class Holding implements NoticeListener, Disposable {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
   }
 
-  /** Call before `handOver`. Calls back at most once, possibly at once, with whether no client will notice the handover. */
-  holdAcrossLinks(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
-    this.#moves.hold(stream, (isHeld) =>
-      isHeld ? onDone(true) : this.#holdAtHubs(stream, onDone),
-    );
-  }
-
   #holdAtHubs(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
     const { isFedByHub, exists } = this.#deps;
     if (isFedByHub(stream.account) && this.#leaves.isSupported && exists(stream) !== false) {
@@ -118,13 +111,22 @@ export class Holding implements NoticeListener, Disposable {
     this.#moves.stopped(stream);
   }
 
-  /** See `LedStreams.handOver`. */
-  handOver(stream: StreamName, onHeld: () => void): boolean {
-    if (this.#moves.isHeld(stream)) {
-      this.#deps.timers.after(0, () => this.#moves.isHeld(stream) && onHeld());
-      return true;
-    }
-    return this.#led.handOver(stream, onHeld);
+  /** Calls back at most once, possibly at once. With `isLate`, a server has not confirmed in time. */
+  handOver(
+    stream: HeldStream,
+    onDone: (result: { isHeld: boolean; isHidden: boolean; isLate: boolean }) => void,
+  ): void {
+    const inMesh = (isHidden: boolean): unknown =>
+      this.#led.handOver(stream, (isLate) => onDone({ isHeld: true, isHidden, isLate })) ||
+      onDone({ isHeld: false, isHidden: false, isLate: false });
+    this.#moves.hold(stream, (isHeld) =>
+      isHeld
+        ? this.#deps.timers.after(
+            0,
+            () => this.#moves.isHeld(stream) && onDone({ isHeld, isHidden: true, isLate: false }),
+          )
+        : this.#holdAtHubs(stream, inMesh),
+    );
   }
 
   resume(stream: StreamName): void {

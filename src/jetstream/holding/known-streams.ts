@@ -119,6 +119,7 @@ export class KnownStreams implements Disposable {
     const known = this.#known.get(idOf(stream)) ?? this.#note(leader, stream, number);
     if (known.tenure.leader.id === leader.id) {
       this.#hold(known, false);
+      known.hold?.renew();
     }
   }
 
@@ -131,7 +132,7 @@ export class KnownStreams implements Disposable {
       tenure.isSettled = true;
       if (tenure === known.tenure) {
         known.pulls = null;
-        known.hold?.hold();
+        known.hold?.renew();
       }
     }
   }
@@ -350,7 +351,7 @@ export class KnownStreams implements Disposable {
         this.#forget(known);
         continue;
       }
-      hold.tick();
+      hold.tick(tickMillis);
       if (isAsking && hold.ageMillis >= askTicks * tickMillis) {
         this.#notices.broadcast({ kind: "wanted", id });
       }

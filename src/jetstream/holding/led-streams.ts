@@ -23,7 +23,7 @@ interface Handover {
   /** Whether a confirmation came from another cluster. */
   isFar: boolean;
   /** Null once it has been called. */
-  onHeld: (() => void) | null;
+  onHeld: ((isLate: boolean) => void) | null;
   readonly timer: Disposable;
 }
 
@@ -77,7 +77,7 @@ export class LedStreams {
    * Calls `onHeld` in a later turn, when the stream has received the last message that was not held, and never if the stream stops
    * first. Returns false, without a later call, if the messages cannot be held.
    */
-  handOver(stream: StreamName, onHeld: () => void): boolean {
+  handOver(stream: StreamName, onHeld: (isLate: boolean) => void): boolean {
     const led = this.#led.get(idOf(stream));
     this.review();
     if (led === undefined || !this.#isSupported) {
@@ -89,7 +89,7 @@ export class LedStreams {
     return true;
   }
 
-  #begin(onHeld: () => void): Handover {
+  #begin(onHeld: (isLate: boolean) => void): Handover {
     const { timers, isSilent, self } = this.#deps;
     const handover: Handover = {
       round: ++this.#lastNumber,
@@ -187,7 +187,7 @@ export class LedStreams {
 
   onWanted(server: string, id: string): void {
     const led = this.#led.get(id);
-    if (led?.handover === null) {
+    if (led !== undefined) {
       this.#notices.send(server, this.#noticeOf(led));
     }
   }
@@ -213,6 +213,6 @@ export class LedStreams {
     const { onHeld, timer } = handover;
     timer[Symbol.dispose]();
     handover.onHeld = null;
-    onHeld?.();
+    onHeld?.(handover.awaited.size > 0);
   }
 }

@@ -84,7 +84,8 @@ export class StreamHold implements Backlog {
   #bytes = 0;
   #state: "holding" | "refusing" | "forwarding" | "ended" = "holding";
   #sinceMillis: number;
-  #serverJoinedMillis = Number.NEGATIVE_INFINITY;
+  /** Counted in ticks, so that a stalled server reads the notices that have arrived before it gives up. */
+  #waitedMillis = 0;
   #hasLeaderFailed = false;
   #hasNewRepeats = false;
   #nextSlice: Disposable | null = null;
@@ -131,6 +132,7 @@ export class StreamHold implements Backlog {
   hold(): void {
     if (this.#state === "forwarding") {
       this.#state = "holding";
+      this.#waitedMillis = 0;
       this.#sinceMillis = this.#deps.clock.monotonicMillis();
     }
     if (this.#state === "holding") {
@@ -142,10 +144,15 @@ export class StreamHold implements Backlog {
   /** The server may have the stream's only replica, or complete its quorum, so messages are held again. */
   serverJoined(): void {
     if (this.#state === "refusing") {
-      this.#state = "holding";
-      this.#serverJoinedMillis = this.#deps.clock.monotonicMillis();
-      this.hold();
+      this.renew();
     }
+  }
+
+  /** Like `hold`, and the time limit starts again, because the change of leader is advancing. */
+  renew(): void {
+    this.#state = this.#state === "refusing" ? "holding" : this.#state;
+    this.#waitedMillis = 0;
+    this.hold();
   }
 
   /** The leader may have lost messages that were sent before the held ones. */
@@ -252,12 +259,12 @@ export class StreamHold implements Backlog {
   }
 
   /** Call several times a second, unless the stream is being reopened. */
-  tick(): void {
-    const { stream, log, clock } = this.#deps;
-    const waited = Math.min(this.ageMillis, clock.monotonicMillis() - this.#serverJoinedMillis);
+  tick(millis: number): void {
+    const { stream, log } = this.#deps;
+    this.#waitedMillis += millis;
     if (this.#state === "refusing") {
       this.#work();
-    } else if (this.#state === "holding" && waited < maxHoldMillis) {
+    } else if (this.#state === "holding" && this.#waitedMillis < maxHoldMillis) {
       this.#coverGets();
     } else if (this.#state === "holding") {
       const count = this.#queue.length - this.#first;

@@ -19,55 +19,22 @@ import { Server } from "../../../src/server/server.ts";
 import { seeds } from "../../support/seeds.ts";
 import { shortTurns } from "../host/short-turns.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
-import { Application } from "./application.ts";
+import {
+  clientsAt,
+  consumer,
+  leaderOf,
+  prepare,
+  runDuring,
+  storedBodies,
+  stream,
+} from "./maintained-stream.ts";
 import { PlannedRun, plannedEvents } from "./planned-run.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import { runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-const stream = {
-  name: "S",
-  subjects: ["s.*"],
-  allow_direct: true,
-  num_replicas: 3,
-  placement: { cluster: "C" },
-};
-const consumer = {
-  durable_name: "w",
-  ack_policy: "explicit",
-  ack_wait: 3e9,
-  deliver_policy: "new",
-};
-
 const fromSecond = { deliver_policy: "by_start_sequence", opt_start_seq: 2 };
-
-async function prepare(
-  cluster: StreamCluster,
-  config: object = {},
-  consumerConfig: object = {},
-  client = cluster.client(0),
-): Promise<void> {
-  await cluster.ask(client, "$JS.API.STREAM.CREATE.S", { ...stream, ...config }, succeeded);
-  await cluster.ask(client, "s.fixed", "fixed", succeeded);
-  await cluster.ask(
-    client,
-    "$JS.API.CONSUMER.CREATE.S.w",
-    { stream_name: "S", config: { ...consumer, ...consumerConfig } },
-    succeeded,
-  );
-  await untilHealthy(cluster);
-  await cluster.pause(1500);
-}
-
-async function leaderOf(
-  cluster: StreamCluster,
-  client = cluster.client(cluster.alive[0] ?? 0),
-): Promise<number> {
-  return cluster.at(
-    JSON.parse(await cluster.ask(client, "$JS.API.STREAM.INFO.S", "", succeeded)).cluster.leader,
-  );
-}
 
 async function stepDown(cluster: StreamCluster, client = cluster.client(0)): Promise<void> {
   const before = await leaderOf(cluster, client);
@@ -79,34 +46,6 @@ async function stepDown(cluster: StreamCluster, client = cluster.client(0)): Pro
 async function update(cluster: StreamCluster, change: object): Promise<void> {
   await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...stream, ...change }, succeeded);
   await cluster.pause(4000);
-}
-
-async function runDuring(
-  cluster: StreamCluster,
-  clients: readonly SimulatedClient[],
-  event: () => Promise<void>,
-): Promise<readonly Application[]> {
-  await cluster.pause(200);
-  const applications = clients.map((client) => new Application(cluster, client));
-  await cluster.pause(300);
-  await event();
-  await cluster.pause(300);
-  await Promise.all(applications.map((one) => one.stop()));
-  // A lost acknowledgement shows when its job comes again.
-  await cluster.pause(4000);
-  return applications;
-}
-
-async function storedBodies(
-  cluster: StreamCluster,
-  client: SimulatedClient,
-): Promise<readonly string[]> {
-  const bodies: string[] = [];
-  using _subscription = client.subscribe("stored", ({ body }) => bodies.push(body));
-  const config = { deliver_subject: "stored", ack_policy: "none" };
-  await cluster.ask(client, "$JS.API.CONSUMER.CREATE.S", { stream_name: "S", config }, succeeded);
-  await cluster.pause(2000);
-  return bodies;
 }
 
 /** A plain subscriber of the stream's subjects on the first client must not be affected either. */
@@ -129,9 +68,6 @@ async function expectUnnoticed(
   }
   expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
 }
-
-const clientsAt = (cluster: StreamCluster, servers: readonly number[]): SimulatedClient[] =>
-  servers.map((at) => cluster.client(at));
 
 test.each([...plannedEvents])(
   "no batch, watch or API request fails or pauses during a planned %s",

@@ -1,6 +1,7 @@
 // Gives up the leadership of local streams in a way that clients do not notice: all servers first hold the stream's messages
 // (holding/), so that the leader has nothing left to do.
 
+import { assert } from "../../../base/assert.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
@@ -15,6 +16,11 @@ import type { CarriedBatches } from "./carried-batches.ts";
 
 /** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
+/** A handover is abandoned if the stream's messages have been held for this long and eight round trips, and it is not quiet. */
+const maxQuietMillis = 2000;
+/** The last attempt at a handover is not abandoned, so that a slow server cannot prevent a step-down or a move. */
+const maxAttempts = 3;
+const retryMillis = 1000;
 /** A transfer that has not completed after this long and four round trips has failed. */
 const transferMillis = 1500;
 /** How long a stopping server waits for its streams to have other leaders. */
@@ -29,10 +35,14 @@ const pullsMillis = 250;
 /** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
 const keepMillis = 30_000;
 
+/** One attempt. It has `failed` if this server still leads `transferMillis` after the stream became quiet. */
 interface Handover {
   readonly term: number;
-  /** Null once the stream is quiet. */
-  onQuiet: (() => void) | null;
+  readonly attempt: number;
+  stage: "preparing" | "quiet" | "failed";
+  onQuiet: () => void;
+  /** It is not repeated if it is abandoned. */
+  isOptional: boolean;
 }
 
 export interface LeadershipTransferDeps {
@@ -52,6 +62,8 @@ export class LeadershipTransfer {
   readonly #keptUntil: WeakMap<object, number> = new WeakMap();
   readonly #handovers: WeakMap<AccountStream, Handover> = new WeakMap();
 
+  /** This server is about to stop, so it abandons no handover. */
+  #isLeaving = false;
   /** The remaining streams stop with this server, which forwards nothing afterwards. */
   #isStopping = false;
 
@@ -64,7 +76,7 @@ export class LeadershipTransfer {
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
-  begin(replica: LocalReplica, to?: ReplicaId): boolean {
+  begin(replica: LocalReplica, to?: ReplicaId, isOptional = false): boolean {
     const { group } = replica.replicated;
     const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
     if (
@@ -77,6 +89,7 @@ export class LeadershipTransfer {
     this.whenQuiet(
       replica,
       () => group.transferLeadership(transferee) || group.transferLeadership(),
+      isOptional,
     );
     return true;
   }
@@ -87,7 +100,7 @@ export class LeadershipTransfer {
     return (
       isHidden &&
       replica.replicated.group?.canTransferLeadership(to) === true &&
-      this.begin(replica, to)
+      this.begin(replica, to, true)
     );
   }
 
@@ -108,53 +121,105 @@ export class LeadershipTransfer {
    * Calls `onQuiet` when the stream has finished its API requests and gets no more messages, or at once if that is so already. It replaces an earlier callback
    * that still waits. The stream resumes if this server still leads it `transferMillis` later.
    */
-  whenQuiet({ local, replicated }: LocalReplica, onQuiet: () => void): void {
-    const term = replicated.group?.term ?? 0;
-    const running = this.#handovers.get(local);
-    if (running?.term === term) {
-      running.onQuiet === null ? onQuiet() : Object.assign(running, { onQuiet });
-      return;
+  whenQuiet(replica: LocalReplica, onQuiet: () => void, isOptional = false): void {
+    const term = replica.replicated.group?.term ?? 0;
+    const running = this.#handovers.get(replica.local);
+    if (running?.term !== term) {
+      const handover: Handover = { term, attempt: 1, stage: "preparing", onQuiet, isOptional };
+      this.#handovers.set(replica.local, handover);
+      this.#prepare(replica, handover);
+    } else if (running.stage === "quiet") {
+      onQuiet();
+    } else if (!isOptional) {
+      Object.assign(running, { onQuiet, isOptional });
     }
-    const handover: Handover = { term, onQuiet };
-    const isCurrent = (): boolean =>
-      this.#handovers.get(local) === handover && replicated.group?.term === term;
-    this.#handovers.set(local, handover);
-    const { stream, group } = replicated;
-    const proceed = (): void => {
-      const action = handover.onQuiet;
-      handover.onQuiet = null;
-      if (isCurrent()) {
-        this.#batches.send(stream, group?.peers ?? []);
-        action?.();
-        const millis = transferMillis + 4 * (replicated.group?.paths.maxDelayMillis ?? 0);
-        this.#timers.after(millis, () => isCurrent() && this.#resume(local));
-      }
-    };
-    const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
-    const quieten = (isHidden: boolean): unknown =>
-      isCurrent() && this.#quieten(local, isHidden, proceed);
-    const begin = (waitedMillis: number): void => {
-      if (stream.ingest.isListening) {
-        this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, () =>
-          this.#holding.holdAcrossLinks(heldStreamOf(stream), quieten),
-        );
-      } else if (group?.isLeading && waitedMillis < maxStartMillis) {
-        this.#timers.after(pollMillis, () => isCurrent() && begin(waitedMillis + pollMillis));
-      } else {
-        quieten(this.#holding.hidesHandovers(stream.account));
-      }
-    };
-    begin(0);
   }
 
-  #quieten(local: AccountStream, isHidden: boolean, onQuiet: () => void): void {
+  #isCurrent({ local, replicated }: LocalReplica, handover: Handover): boolean {
+    return this.#handovers.get(local) === handover && replicated.group?.term === handover.term;
+  }
+
+  #prepare(replica: LocalReplica, handover: Handover, waitedMillis = 0): void {
+    const { stream, group } = replica.replicated;
+    const isCurrent = (): boolean => this.#isCurrent(replica, handover);
+    const hold = (): void => {
+      const millis = maxQuietMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
+      this.#timers.after(millis, () => this.#abandon(replica, handover));
+      const onLate = (): void => this.#abandon(replica, handover);
+      this.#quieten(replica.local, () => this.#proceed(replica, handover), isCurrent, onLate);
+    };
+    if (!isCurrent()) {
+      return;
+    }
+    if (stream.ingest.isListening) {
+      const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
+      this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, hold);
+    } else if (group?.isLeading && waitedMillis < maxStartMillis) {
+      this.#timers.after(pollMillis, () =>
+        this.#prepare(replica, handover, waitedMillis + pollMillis),
+      );
+    } else {
+      hold();
+    }
+  }
+
+  #quieten(
+    local: AccountStream,
+    onQuiet: () => void,
+    isCurrent = (): boolean => true,
+    onLate?: () => void,
+  ): void {
     const { stream } = local;
-    const endPulls = (): void =>
-      isHidden ? local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet) : onQuiet();
-    const onHeld = (): void => stream?.publishing.waiting.whenEmpty(endPulls);
-    if (stream === null || !this.#holding.handOver(nameOf(stream), onHeld)) {
-      stream?.ingest.listenHere(stream.accountClient);
-      this.#timers.after(drainMillis, onQuiet);
+    if (stream === null) {
+      onQuiet();
+      return;
+    }
+    this.#holding.handOver(heldStreamOf(stream), ({ isHeld, isHidden, isLate }) => {
+      const endPulls = (): void =>
+        isHidden ? local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet) : onQuiet();
+      if (!isHeld) {
+        stream.ingest.listenHere(stream.accountClient);
+        this.#timers.after(drainMillis, onQuiet);
+        return;
+      }
+      if (isLate) {
+        onLate?.();
+      }
+      stream.publishing.waiting.whenEmpty(() => isCurrent() && endPulls());
+    });
+  }
+
+  #proceed(replica: LocalReplica, handover: Handover): void {
+    const { stream, group } = replica.replicated;
+    // Raft counts its timeout in ticks, which a busy server skips. Until then, the stream would refuse the held messages.
+    const fail = (): void => {
+      handover.stage = "failed";
+      if (this.#isCurrent(replica, handover)) {
+        replica.replicated.group?.refusal === "transferring" && stream.ingest.isListening
+          ? this.#timers.after(pollMillis, fail)
+          : this.#resume(replica.local);
+      }
+    };
+    if (this.#isCurrent(replica, handover)) {
+      assert(handover.stage === "preparing", "a stream becomes quiet once in a handover");
+      handover.stage = "quiet";
+      this.#batches.send(stream, group?.peers ?? []);
+      handover.onQuiet();
+      this.#timers.after(transferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
+    }
+  }
+
+  /** Lets this server serve the held messages before their clients time out, and tries again later. */
+  #abandon(replica: LocalReplica, handover: Handover): void {
+    const mustFinish = this.#isLeaving || handover.attempt === maxAttempts;
+    if (mustFinish || handover.stage !== "preparing" || !this.#isCurrent(replica, handover)) {
+      return;
+    }
+    this.#resume(replica.local);
+    if (!handover.isOptional) {
+      const next = { ...handover, attempt: handover.attempt + 1 };
+      this.#handovers.set(replica.local, next);
+      this.#timers.after(retryMillis, () => this.#prepare(replica, next));
     }
   }
 
@@ -176,6 +241,7 @@ export class LeadershipTransfer {
     meta: ReplicaGroup | null,
     isBusy: () => boolean = () => false,
   ): Promise<void> {
+    this.#isLeaving = true;
     const attempts: Map<AccountStream, number> = new Map();
     const isLeaving = (replica: LocalReplica): boolean => {
       const { local, replicated } = replica;
@@ -212,7 +278,7 @@ export class LeadershipTransfer {
     for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
         running.add(local);
-        this.#quieten(local, true, () => running.delete(local));
+        this.#quieten(local, () => running.delete(local));
       }
     }
     return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));

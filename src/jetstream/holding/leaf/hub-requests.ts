@@ -28,8 +28,10 @@ export class HubRequests {
   /** Calls `onDone` once, with true if no more messages will arrive from any hub. */
   hold(stream: HeldStream, onDone: (isHeld: boolean) => void): void {
     const links = this.#deps.hubLinksOf(stream.account);
-    const round = this.#rounds.begin(links, maxHubConfirmMillis, (outcome) =>
-      onDone(outcome === "agreed"),
+    const round = this.#rounds.begin(
+      links,
+      maxHubConfirmMillis,
+      (outcome) => this.#leaving.has(idOf(stream)) && onDone(outcome === "agreed"),
     );
     const notice = encode(linkNoticeCodec, { kind: "leaving", stream, round });
     this.#leaving.add(idOf(stream));
