@@ -1,8 +1,5 @@
 // Runs long work that is written as a generator and yields between short steps. The caller chooses whether it runs to completion
-// at once or is spread over several turns of the event loop.
-
-import type { TurnClock } from "./turn-budget.ts";
-import type { TurnWork } from "./turn-work.ts";
+// at once or is spread over several turns by the scheduler.
 
 /** A computation that yields at each point where it may be paused. */
 export type Gradual<T> = Generator<undefined, T, undefined>;
@@ -17,15 +14,13 @@ export function atOnce<T>(work: Gradual<T>): T {
   }
 }
 
-/** Runs at least one step of the work, and further ones until it ends or this time has passed. */
-export function runFor<T>(
+/** Runs at least one step of the work, and further ones until it ends or the time is spent. */
+export function runWithin<T>(
   work: Gradual<T>,
-  clock: TurnClock,
-  millis: number,
+  time: { readonly isSpent: boolean },
 ): IteratorResult<undefined, T> {
-  const until = clock.monotonicMillis() + millis;
   let part = work.next();
-  while (part.done !== true && clock.monotonicMillis() < until) {
+  while (part.done !== true && !time.isSpent) {
     part = work.next();
   }
   return part;
@@ -57,40 +52,5 @@ export function* forEachInBatches<Item>(
     if (visited % batchSize === 0) {
       yield;
     }
-  }
-}
-
-/** Runs the work for as long as each turn's time budget allows, starting in the current turn. It is dropped when it is no longer wanted. */
-export function inTurns(work: Gradual<void>, turns: TurnWork, isWanted?: () => boolean): void {
-  turns.begin(() => {
-    do {
-      if (isWanted?.() === false || work.next().done === true) {
-        return false;
-      }
-    } while (!turns.isSpent);
-    return true;
-  });
-}
-
-/** Like `inTurns`, but returns a promise that settles with the work's result or exception. That of dropped work never settles. */
-export function overTurns<T>(
-  work: Gradual<T>,
-  turns: TurnWork,
-  isWanted?: () => boolean,
-): Promise<T> {
-  const { promise, resolve, reject } = Promise.withResolvers<T>();
-  inTurns(settling(work, resolve, reject), turns, isWanted);
-  return promise;
-}
-
-function* settling<T>(
-  work: Gradual<T>,
-  resolve: (value: T) => void,
-  reject: (failure: unknown) => void,
-): Gradual<void> {
-  try {
-    resolve(yield* work);
-  } catch (failure) {
-    reject(failure);
   }
 }

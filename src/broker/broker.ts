@@ -9,7 +9,7 @@ import { assert } from "../base/assert.ts";
 import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { RecentRejections } from "../base/recent-rejections.ts";
-import { TurnWork } from "../base/turn-work.ts";
+import type { JobQueue } from "../base/scheduler.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -46,11 +46,6 @@ import type { BrokerLimits } from "./session/session-deps.ts";
 import { MessageTraces } from "./trace/message-trace.ts";
 import { connectionKind } from "./trace/trace-record.ts";
 
-/**
- * The time that publishers may use in one turn. One socket read normally takes less, unless its messages cause more work than
- * earlier ones, and holding a connection costs a copy of its remaining input.
- */
-export const publishingBudgetMillis = 8;
 /** The resolution of connection deadlines. */
 const wheelTickMillis = 25;
 
@@ -114,7 +109,7 @@ export class Broker {
   readonly #deps: BrokerDeps;
   /** Shared by reference, so that every holder sees a change of the cluster name. */
   readonly #names: { readonly server: string; cluster: string; alternates: readonly string[] };
-  readonly #publishing: TurnWork;
+  readonly #publishing: JobQueue;
   readonly #lingering: Lingering;
   readonly #wheel: DeadlineWheel<Connection>;
   readonly #opener: ConnectionOpener;
@@ -136,7 +131,7 @@ export class Broker {
     this.rejections = new RecentRejections(clock);
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
-    this.#publishing = new TurnWork(clock, (run) => timers.endOfTurn(run), publishingBudgetMillis);
+    this.#publishing = timers.scheduler.publishing;
     this.inputPauses = new InputPauses(
       (slot) => this.connections.at(slot)?.session,
       this.#publishing,
@@ -144,7 +139,7 @@ export class Broker {
     this.rates = this.#openRateLimiter();
     this.admissions = this.#openAdmissions();
     this.#lingering = new Lingering(clock, timers);
-    const longWork = new TurnWork(clock, (run) => timers.endOfTurn(run));
+    const longWork = timers.scheduler.connections;
     this.closingSlots = new ClosingSlots(fabric, longWork);
     this.#wheel = new DeadlineWheel(clock, timers, wheelTickMillis, longWork, (connection, now) =>
       connection.onDue(now),
@@ -166,7 +161,12 @@ export class Broker {
     });
     const wantFlush = (): void => this.flushList.wantFlush();
     const whenWritable = writableWatch(this.connections, this.slowConsumers, timers);
-    const interests = new InterestFeed(fabric, () => this.flushList.want(), whenWritable, clock);
+    const interests = new InterestFeed(
+      fabric,
+      () => this.flushList.want(),
+      whenWritable,
+      timers.scheduler,
+    );
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };

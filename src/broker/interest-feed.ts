@@ -1,7 +1,7 @@
 // Notifies the watchers of an account about changes in its subscription interest, at the end of each turn. Accounts without
 // watchers cost nothing. The fabric tracks the interest and, when called from here, advertises it to links itself.
 
-import { TurnBudget, type TurnClock } from "../base/turn-budget.ts";
+import { type Scheduler, TimeSlice } from "../base/scheduler.ts";
 import type {
   AccountIndex,
   AccountShare,
@@ -24,7 +24,7 @@ export class InterestFeed {
   readonly #fabric: Fabric;
   readonly #wantTurnEnd: () => void;
   readonly #whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
-  readonly #budget: TurnBudget;
+  readonly #slice: TimeSlice | null;
   readonly #watchers: Map<AccountIndex, Set<OnInterestChange>> = new Map();
   /** The links to which interest is advertised. */
   readonly #links: Set<SlotIndex> = new Set();
@@ -36,9 +36,9 @@ export class InterestFeed {
     wantTurnEnd: () => void,
     whenWritable: (slot: SlotIndex, onWritable: () => void) => void = (_slot, onWritable) =>
       onWritable(),
-    clock: TurnClock = { monotonicMillis: () => 0 },
+    scheduler: Scheduler | null = null,
   ) {
-    this.#budget = new TurnBudget(clock);
+    this.#slice = scheduler && new TimeSlice(scheduler, "connections");
     this.#fabric = fabric;
     this.#wantTurnEnd = wantTurnEnd;
     this.#whenWritable = whenWritable;
@@ -104,7 +104,7 @@ export class InterestFeed {
     if (this.#watchers.size === 0 && this.#links.size === 0) {
       return;
     }
-    this.#budget.renew();
+    this.#slice?.renew();
     for (let left = maxChangesPerTurn; left > 0; left--) {
       const change = this.#fabric.takeInterestChange();
       if (change === null) {
@@ -112,7 +112,7 @@ export class InterestFeed {
         return;
       }
       // Most turns have no change, and then need not read the clock.
-      const isSpent = left % changesPerClockCheck === 0 && this.#budget.isSpent;
+      const isSpent = left % changesPerClockCheck === 0 && this.#slice?.isSpent;
       this.#sendChange(change);
       if (isSpent) {
         break;

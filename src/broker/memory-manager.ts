@@ -4,9 +4,8 @@
 // Under load, outbox memory is pre-faulted instead: a stalled subscriber soon accumulates max_pending bytes, and other
 // subscribers should not wait while the kernel allocates that many pages.
 
-import { type Gradual, inTurns } from "../base/gradual.ts";
+import type { Gradual } from "../base/gradual.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
-import { TurnWork } from "../base/turn-work.ts";
 import type { Host } from "../ports/host.ts";
 import type { OutboxMemory } from "../wasm/fabric.ts";
 
@@ -86,13 +85,13 @@ export class MemoryManager implements Disposable {
     this.#smallestYoung = this.#smallest;
     this.#startBytes = this.#smallest;
     this.#collectedMillis = host.clock.monotonicMillis() - collectingMillis;
-    const turns = new TurnWork(host.clock, (run) => timers.endOfTurn(run));
+    const turns = timers.scheduler.background;
     const releaseIdle = (): void => {
       const steps = outboxMemory.releaseIdle((bytes, offset, length) =>
         memory.release(bytes, offset, length),
       );
       this.#releasing = steps;
-      inTurns(steps, turns, () => this.#releasing === steps);
+      turns.run("memory release", steps, () => this.#releasing === steps);
     };
     this.#timers.use(timers.every(idleMillis, releaseIdle));
     budget.onTight.add(releaseIdle);

@@ -1,10 +1,9 @@
 // Implements the clock and timer ports on Bun's event loop.
 
-import type { TurnWork } from "../base/turn-work.ts";
+import { type JobQueue, Scheduler } from "../base/scheduler.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { exitingOnError } from "./fatal-errors.ts";
-import { timerTurns } from "./loop-turns.ts";
 
 /** The rounding error by which the combined time may run ahead of the wall clock. */
 const roundingMillis = 0.1;
@@ -38,9 +37,16 @@ export class BunClock implements Clock {
 /** Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately. */
 const longestMillis = 2 ** 31 - 1;
 
+/** All servers in a process share it, because they share one event loop. */
+export const loopScheduler: Scheduler = new Scheduler(new BunClock(), {
+  endOfTurn: (action) => setImmediate(exitingOnError, action),
+});
+
 export class BunTimers implements Timers {
+  readonly scheduler: Scheduler = loopScheduler;
+
   after(millis: number, action: () => void): Disposable {
-    const due = new DueAction(timerTurns.work, action);
+    const due = new DueAction(loopScheduler.timers, action);
     due.timer = setTimeout(exitingOnError, timerMillis(millis), () => due.be());
     return due;
   }
@@ -60,12 +66,12 @@ export class BunTimers implements Timers {
  * those that exceed the budget run in later turns, in order. Disposing cancels the callback, even if it is already queued.
  */
 export class DueAction implements Disposable {
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
   readonly #action: () => void;
   #timer: ReturnType<typeof setTimeout> | null = null;
   #isCancelled = false;
 
-  constructor(work: TurnWork, action: () => void) {
+  constructor(work: JobQueue, action: () => void) {
     this.#work = work;
     this.#action = action;
   }
@@ -80,7 +86,7 @@ export class DueAction implements Disposable {
     if (work.isEmpty && !work.isSpent) {
       this.#action();
     } else {
-      work.add(() => {
+      work.add("timer", () => {
         if (!this.#isCancelled) {
           this.#action();
         }

@@ -1,11 +1,11 @@
 // Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's writes together, and shuts down
 // in order. Streams, consumers and the API are implemented elsewhere.
 
-import { atOnce, type Gradual, overTurns, runFor } from "../base/gradual.ts";
+import { atOnce, type Gradual, runWithin } from "../base/gradual.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
 import { haltReason } from "../base/input-guard.ts";
-import { TurnWork } from "../base/turn-work.ts";
+import type { JobQueue } from "../base/scheduler.ts";
 import type { ClientInfo } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Random } from "../ports/random.ts";
@@ -20,9 +20,9 @@ import { recoverStream } from "./assets/account-recovery.ts";
 import type { AccountStream } from "./assets/account-stream.ts";
 import type { NatsHashOf } from "./backup/message-block.ts";
 import { Advisories } from "./client/advisories.ts";
+import { delayedWrites } from "./consumer/delayed-writes.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { SharedWindows } from "./consumer/receive/shared-window.ts";
-import { TurnQueue } from "./consumer/turn-queue.ts";
 import type { ClusteredEngineDeps } from "./control/cluster-deps.ts";
 import { EngineCluster } from "./control/engine-cluster.ts";
 import { LocalCatalog } from "./control/local-catalog.ts";
@@ -35,9 +35,6 @@ import type { TieredStorage } from "./store/tier/tiered-storage.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import type { RecorderOf } from "./stream/stream-deps.ts";
 import { uploadBeforeStop } from "./stream/tier/final-uploads.ts";
-
-/** Recovery yields to other work after this long, so that monitoring requests are still served. */
-const recoverySliceMillis = 5;
 
 /** Hooks into the end of a turn, when the broker flushes its output. */
 interface TurnEnd {
@@ -89,7 +86,7 @@ export class Engine {
   readonly #deps: EngineDeps;
   readonly #accounts: Map<string, AccountAssets> = new Map();
   readonly #accountDeps: AccountDeps;
-  readonly #turns: TurnQueue;
+  readonly #turns: JobQueue;
   readonly #interests: InterestWatch = new InterestWatch();
   readonly #windows: SharedWindows = new SharedWindows();
   readonly #turnHook: Disposable;
@@ -121,7 +118,7 @@ export class Engine {
     this.resources = new ServerResources(max, log, clock, deps.diskSpace);
     const wake = (): void => turnEnd.want();
     this.stores = deps.openStores(wake);
-    this.#turns = new TurnQueue(clock, wake, deps.timers);
+    this.#turns = deps.timers.scheduler.attach("delivery", wake);
     this.#accountDeps = this.#makeAccountDeps();
     const { serverName, serverId, systemClient } = deps;
     this.#systemAdvisories = new Advisories({
@@ -160,7 +157,7 @@ export class Engine {
 
   #beforeFlush(isEnd: boolean): void {
     if (isEnd) {
-      this.#turns.run();
+      this.#turns.runTurn();
       this.#cluster?.turnEnded();
       this.stores.commitTurn();
     } else {
@@ -289,7 +286,8 @@ export class Engine {
       await this.#cluster.stop();
     }
     const closing = [...this.#accounts.values()].map((account) => account.close());
-    this.#turns.runAll();
+    this.#turns.runTurn(true);
+    this.#deps.timers.scheduler.detach(this.#turns);
     this.stores.commitTurn();
     await Promise.all(closing);
     await this.stores.close();
@@ -378,7 +376,7 @@ export class Engine {
     const streams: AccountStream[] = [];
     try {
       this.#recovery = this.#recoverAll(found, streams);
-      await overTurns(this.#recovery, this.#accountDeps.longWork);
+      await this.#accountDeps.longWork.resultOf("account recovery", this.#recovery);
       if (!this.#isStopped) {
         await new Promise<void>((done) => this.stores.syncFound(done));
       }
@@ -443,11 +441,20 @@ export class Engine {
   }
 
   #recover(onReady: () => void): void {
-    const { clock, timers } = this.#deps;
-    if (this.#recovery !== null && !runFor(this.#recovery, clock, recoverySliceMillis).done) {
-      timers.endOfTurn(() => this.#isStopped || this.#recover(onReady));
-      return;
-    }
+    const { recovery: jobs } = this.#deps.timers.scheduler;
+    jobs.begin("stream recovery", () => {
+      if (this.#isStopped) {
+        return false;
+      }
+      const isDone = this.#recovery === null || runWithin(this.#recovery, jobs).done === true;
+      if (isDone) {
+        this.#syncRecovered(onReady);
+      }
+      return !isDone;
+    });
+  }
+
+  #syncRecovered(onReady: () => void): void {
     this.#recovery = null;
     this.stores.syncFound(() => {
       if (!this.#isStopped) {
@@ -508,13 +515,14 @@ export class Engine {
   // --- dependencies of the engine's components
 
   #makeAccountDeps(): AccountDeps {
-    const { clock, timers } = this.#deps;
+    const { timers } = this.#deps;
     const settings = (): EngineSettings => this.#settings;
     return {
       ...this.#deps,
       stores: this.stores,
       turns: this.#turns,
-      longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
+      writeLater: delayedWrites(timers, this.#turns),
+      longWork: timers.scheduler.background,
       interests: this.#interests,
       windows: this.#windows,
       batchTotals: { atomic: 0, fast: 0 },
@@ -539,7 +547,7 @@ export class Engine {
   }
 
   #apiContext(): ApiContext {
-    const { clock, timers, systemClient, hasWatchers, tieredStorage } = this.#deps;
+    const { timers, systemClient, hasWatchers, tieredStorage } = this.#deps;
     const deletions = this.stores.archiveDeletions;
     const settings = (): EngineSettings => this.#settings;
     return {
@@ -552,7 +560,7 @@ export class Engine {
       get settings(): EngineSettings {
         return settings();
       },
-      work: new TurnWork(clock, (run) => timers.endOfTurn(run)),
+      work: timers.scheduler.requests,
       counts: this.counts,
       systemAccount: this.#deps.tenants.find(({ isSystem }) => isSystem)?.name ?? "",
       systemAdvisories: this.#systemAdvisories,

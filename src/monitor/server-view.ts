@@ -5,6 +5,7 @@ import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
+import type { SchedulerStatus } from "../base/scheduler.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -136,6 +137,7 @@ export interface ServerView extends SystemView {
   options(): Options;
   readonly software: BuildInfo;
   nowNanos(): bigint;
+  jobs(): SchedulerStatus;
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */

@@ -1,6 +1,10 @@
 // Defines the interface for timers. Disposing a timer cancels it.
 
+import type { Scheduler } from "../base/scheduler.ts";
+
 export interface Timers {
+  /** Runs long work in steps. An event loop has one scheduler, which the servers of a process share. */
+  readonly scheduler: Scheduler;
   /** One call after at least `millis`. */
   after(millis: number, action: () => void): Disposable;
   /** A call every `millis` until disposed. */

@@ -1,14 +1,13 @@
 // Limits the time that a leader or a current follower spends in one turn on applying committed entries. A burst of publishes commits
 // all at once, and is applied in steps until the time is up. Unlike in apply-slices.ts, the state is complete after each step.
 
+import type { TimeSlice } from "../base/scheduler.ts";
 import { endOfSlice } from "./apply-slices.ts";
 import type { RaftLog } from "./log.ts";
 
 /** A step ends with the entry that reaches either limit. */
 export const maxStepEntries = 64;
 const maxStepBytes = 32 * 1024;
-/** No further step begins after this long. */
-export const maxApplyMillis = 3;
 /** No more than this is left for the next turn. A member that applies too slowly then also reads more slowly. */
 export const maxPostponedEntries = 8192;
 const maxPostponedBytes = 4 * 1024 * 1024;
@@ -16,16 +15,15 @@ const maxPostponedBytes = 4 * 1024 * 1024;
 export class ApplyPace {
   /** The number of entries that the last step has left. */
   postponed = 0;
-  readonly #clock: { readonly monotonicMillis: number };
+  readonly #time: Pick<TimeSlice, "open" | "isSpent">;
   readonly #onPaused: (resume: () => void) => void;
   #isPaused = false;
   /** Set by a step that has left entries, until `continues` is called. */
   #isUnfinished = false;
-  #deadlineMillis: number | null = null;
 
   /** `onPaused` must call `resume` in a later turn, and then take the member's actions. */
-  constructor(clock: { readonly monotonicMillis: number }, onPaused: (resume: () => void) => void) {
-    this.#clock = clock;
+  constructor(time: Pick<TimeSlice, "open" | "isSpent">, onPaused: (resume: () => void) => void) {
+    this.#time = time;
     this.#onPaused = onPaused;
   }
 
@@ -37,7 +35,7 @@ export class ApplyPace {
     this.postponed = end - index;
     this.#isUnfinished = index < end && !this.#isPaused;
     if (this.#isUnfinished) {
-      this.#deadlineMillis ??= this.#clock.monotonicMillis + maxApplyMillis;
+      this.#time.open();
     }
     return index;
   }
@@ -48,7 +46,7 @@ export class ApplyPace {
       this.#isUnfinished = false;
       const end = applied + this.postponed;
       if (
-        this.#clock.monotonicMillis < (this.#deadlineMillis ?? 0) ||
+        !this.#time.isSpent ||
         endOfSlice(log, applied, end, maxPostponedEntries, maxPostponedBytes) < end
       ) {
         return true;
@@ -57,7 +55,6 @@ export class ApplyPace {
     } else if (!this.#isPaused) {
       this.postponed = 0;
     }
-    this.#deadlineMillis = null;
     return false;
   }
 

@@ -2,12 +2,10 @@
 // has entries to send and to apply at once.
 
 import { required } from "../base/assert.ts";
-import { TurnBudget, type TurnClock } from "../base/turn-budget.ts";
+import { type Scheduler, TimeSlice } from "../base/scheduler.ts";
 
 /** Work for one group can cause more work. At most this many rounds run in one turn, and the rest in the next. */
 const maxRounds = 8;
-/** After this long, the remaining groups wait for the next turn. It applies before the journal's write, and again after it. */
-export const maxGroupsMillis = 6;
 
 interface QueuedGroup {
   isTouched: boolean;
@@ -15,7 +13,8 @@ interface QueuedGroup {
 }
 
 export class GroupTurns<Group extends QueuedGroup> {
-  readonly #budget: TurnBudget;
+  /** When it is spent, the remaining groups wait for the next turn. It is renewed before the journal's write, and after it. */
+  readonly slice: TimeSlice;
   readonly #work: (group: Group, storesFirst: boolean) => void;
   readonly #touched: Group[] = [];
   /** Followers that apply committed entries while the disk syncs their new ones, for which the leader is waiting. */
@@ -23,8 +22,8 @@ export class GroupTurns<Group extends QueuedGroup> {
   /** How many of the first groups in `#touched` were already waiting when the journal became free. */
   #awaited = 0;
 
-  constructor(clock: TurnClock, work: (group: Group, storesFirst: boolean) => void) {
-    this.#budget = new TurnBudget(clock, maxGroupsMillis);
+  constructor(scheduler: Scheduler, work: (group: Group, storesFirst: boolean) => void) {
+    this.slice = new TimeSlice(scheduler, "replication");
     this.#work = work;
   }
 
@@ -47,11 +46,11 @@ export class GroupTurns<Group extends QueuedGroup> {
   beforeWrite(isJournalFree: boolean): void {
     const touched = this.#touched;
     this.#awaited ||= isJournalFree ? touched.length : 0;
-    this.#budget.renew();
+    this.slice.renew();
     for (let round = 0; touched.length > 0 && round < maxRounds; round++) {
       for (let left = touched.length; left > 0; left--) {
         // A single group does not need the clock.
-        if (touched.length > 1 && this.#budget.isSpent) {
+        if (touched.length > 1 && this.slice.isSpent) {
           return;
         }
         const group = required(touched.shift(), "the list of touched groups has shrunk");
@@ -67,9 +66,9 @@ export class GroupTurns<Group extends QueuedGroup> {
 
   afterWrite(): void {
     const unapplied = this.#unapplied;
-    this.#budget.renew();
+    this.slice.renew();
     for (let group = unapplied.shift(); group !== undefined; group = unapplied.shift()) {
-      if (unapplied.length > 0 && this.#budget.isSpent) {
+      if (unapplied.length > 0 && this.slice.isSpent) {
         this.add(group);
       } else {
         this.#work(group, false);

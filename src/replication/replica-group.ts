@@ -3,6 +3,7 @@
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { clearList } from "../base/lists.ts";
+import type { TimeSlice } from "../base/scheduler.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { ApplyPace } from "../raft/apply-pace.ts";
 import { ApplySlices } from "../raft/apply-slices.ts";
@@ -37,7 +38,8 @@ export interface GroupOwner extends PeerLevels, MemberPaths {
   /** Schedules the group's pending work for the end of the turn. */
   touch(group: ReplicaGroup): void;
   nextTurn(work: () => void): void;
-  endOfTurn(work: () => void): void;
+  /** The time of all groups in this turn. */
+  readonly slice: TimeSlice;
   change(group: ReplicaGroup, changes: Changes): void;
   /** The message is valid only during the call. */
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
@@ -124,12 +126,9 @@ export class ReplicaGroup {
     this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.snapshotPoint.index : 0;
-    this.#slices = state.appliesInSlices
-      ? new ApplySlices((resume) => owner.nextTurn(() => this.withNode(resume)))
-      : null;
-    this.#pace = state.appliesInSlices
-      ? new ApplyPace(owner, (resume) => owner.endOfTurn(() => this.withNode(resume)))
-      : null;
+    const onPaused = (resume: () => void): void => owner.nextTurn(() => this.withNode(resume));
+    this.#slices = state.appliesInSlices ? new ApplySlices(onPaused) : null;
+    this.#pace = state.appliesInSlices ? new ApplyPace(owner.slice, onPaused) : null;
     this.#node = this.#createNode(saved, this.#stateIndex);
   }
 

@@ -4,6 +4,7 @@
 import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
+import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
 import { failureOf } from "../base/server-error.ts";
 import { entryKind } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -97,7 +98,7 @@ export class Replicator {
   constructor(options: ReplicatorOptions) {
     const { storage, transport } = options;
     this.#options = options;
-    this.#turns = new GroupTurns(storage.clock, this.#work.bind(this));
+    this.#turns = new GroupTurns(storage.timers.scheduler, this.#work.bind(this));
     this.#memory = new LogMemory(storage.budget);
     this.#journal = this.#open();
     this.peer = this.#journal.owner as PeerId;
@@ -347,12 +348,16 @@ export class Replicator {
     }
   }
 
-  nextTurn(work: () => void): void {
-    this.#options.storage.timers.after(0, () => this.#isStopped || work());
+  get scheduler(): Scheduler {
+    return this.#options.storage.timers.scheduler;
   }
 
-  endOfTurn(work: () => void): void {
-    this.#options.storage.timers.endOfTurn(() => this.#isStopped || work());
+  get slice(): TimeSlice {
+    return this.#turns.slice;
+  }
+
+  nextTurn(work: () => void): void {
+    this.scheduler.replication.add("committed entries", () => void (this.#isStopped || work()));
   }
 
   change(group: ReplicaGroup, changes: Changes): void {

@@ -2,7 +2,6 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
-import { TurnWork } from "../base/turn-work.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import type { NatsHashOf } from "../jetstream/backup/message-block.ts";
 import type { Pages } from "../jetstream/store/block-slabs.ts";
@@ -97,11 +96,12 @@ export function sealingOf(
 }
 
 /** A memory store never uses released pages again, so the gigabytes of a purge can be released over several turns. */
-function slabPages({ memory, clock, timers }: StoresDeps["host"]): Pages {
-  const turns = new TurnWork(clock, (run) => timers.endOfTurn(run));
+function slabPages({ memory, timers }: StoresDeps["host"]): Pages {
+  const turns = timers.scheduler.background;
   return {
     preferLargePages: (bytes) => memory.preferLargePages(bytes),
-    release: (bytes, offset, length) => turns.doInTime(() => memory.release(bytes, offset, length)),
+    release: (bytes, offset, length) =>
+      turns.begin("memory release", () => memory.release(bytes, offset, length)),
   };
 }
 

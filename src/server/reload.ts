@@ -4,10 +4,10 @@
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
-import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
+import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
+import type { JobQueue } from "../base/scheduler.ts";
 import { ServerError } from "../base/server-error.ts";
-import { TurnWork } from "../base/turn-work.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { authorizationDifferences } from "../config/diff/authorization-differences.ts";
@@ -22,9 +22,6 @@ import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service, Services } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
-
-/** Time per turn spent on a reload. It can be small because only the operator waits for the result. */
-export const reloadBudgetMillis = 2;
 
 /** The new configuration was rejected; the old one remains in effect. */
 export class ReloadRefused extends ServerError {}
@@ -201,16 +198,16 @@ function applyChange(server: ReloadTarget, change: ConfigChange): void {
 /** Runs configuration reloads one at a time, either spread over turns while the server keeps serving, or synchronously. */
 export class ReloadQueue implements Service {
   readonly #reload: () => Gradual<void>;
-  readonly #turns: TurnWork;
+  readonly #turns: JobQueue;
   /** The reload that is running or about to run. */
   #running: Promise<void> | null = null;
   /** The reload queued after the running one. */
   #next: Promise<void> | null = null;
   #isStopped = false;
 
-  constructor({ clock, timers }: Host, reloadSteps: () => Gradual<void>) {
+  constructor({ timers }: Host, reloadSteps: () => Gradual<void>) {
     this.#reload = reloadSteps;
-    this.#turns = new TurnWork(clock, (run) => timers.endOfTurn(run), reloadBudgetMillis);
+    this.#turns = timers.scheduler.background;
   }
 
   /**
@@ -238,7 +235,7 @@ export class ReloadQueue implements Service {
   }
 
   #run(): Promise<void> {
-    const done = overTurns(this.#unlessStopped(), this.#turns).finally(() => {
+    const done = this.#turns.resultOf("reload", this.#unlessStopped()).finally(() => {
       this.#running = this.#next;
     });
     this.#running = done;

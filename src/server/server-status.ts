@@ -6,6 +6,7 @@ import type { Authenticator } from "../auth/authenticator.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
+import type { SchedulerStatus } from "../base/scheduler.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
@@ -129,6 +130,10 @@ export class ServerStatus implements ServerView {
 
   options(): Options {
     return this.#from.options;
+  }
+
+  jobs(): SchedulerStatus {
+    return this.#from.host.timers.scheduler.status;
   }
 
   nowNanos(): bigint {

@@ -6,7 +6,6 @@ import { globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
-import { TurnWork } from "../base/turn-work.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
@@ -114,7 +113,7 @@ export class SystemService implements Service {
     this.#deps = deps;
     const stamps = new Stamps(view, clock);
     const ids = new EventIds(host.random);
-    const work = new TurnWork(clock, (run) => timers.endOfTurn(run));
+    const work = timers.scheduler.requests;
     const replies = new Replies(channel, stamps, host.compression, work);
     const parts = { channel, stamps, replies, ids, view, clock, timers };
     const counts = new AccountCounts(parts);

@@ -2,7 +2,7 @@
 // accepts only other encodings gets a reply marked as `identity`.
 
 import { utf8Bytes } from "../base/bytes.ts";
-import type { TurnWork } from "../base/turn-work.ts";
+import type { JobQueue } from "../base/scheduler.ts";
 import type { InternalPublishOptions } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
@@ -59,13 +59,13 @@ export class Replies {
   readonly #channel: SystemChannel;
   readonly #stamps: Stamps;
   readonly #compression: Pick<Compression, "gzip"> | null;
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
 
   constructor(
     channel: SystemChannel,
     stamps: Stamps,
     compression: Pick<Compression, "gzip"> | null,
-    work: TurnWork,
+    work: JobQueue,
   ) {
     this.#channel = channel;
     this.#stamps = stamps;
@@ -94,7 +94,7 @@ export class Replies {
   ): void {
     const work = this.#work;
     let data = "";
-    work.begin(() => {
+    work.begin("system reply", () => {
       for (let piece = pieces.next(); piece.done !== true; piece = pieces.next()) {
         data += piece.value;
         if (work.isSpent) {

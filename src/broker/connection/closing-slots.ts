@@ -1,18 +1,18 @@
 // Releases the slots of closed connections. Removing very many subscriptions takes several turns, during which nothing is
 // delivered to the slot.
 
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 
 export class ClosingSlots {
   readonly #fabric: Pick<Fabric, "closeSlot" | "silenceSlot">;
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
   /** The slots that still have subscriptions. */
   readonly #slots: Set<SlotIndex> = new Set();
   /** The slots whose subscriptions must outlast their connection. */
   readonly #kept: Map<SlotIndex, Disposable> = new Map();
 
-  constructor(fabric: Pick<Fabric, "closeSlot" | "silenceSlot">, work: TurnWork) {
+  constructor(fabric: Pick<Fabric, "closeSlot" | "silenceSlot">, work: JobQueue) {
     this.#fabric = fabric;
     this.#work = work;
   }
@@ -40,7 +40,7 @@ export class ClosingSlots {
       this.#slots.add(slot);
     } else if (!this.#fabric.closeSlot(slot)) {
       this.#slots.add(slot);
-      this.#work.add(() => this.#releaseMore(slot));
+      this.#work.add("unsubscribe", () => this.#releaseMore(slot));
     }
   }
 

@@ -3,7 +3,7 @@
 
 import { containedError } from "../../base/input-guard.ts";
 import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -70,7 +70,7 @@ export interface ConnectionDeps {
   readonly closingSlots: ClosingSlots;
   readonly wheel: DeadlineWheel<Connection>;
   /** Shares the time of a turn among publishers whose messages cause much work. */
-  readonly publishing: TurnWork;
+  readonly publishing: JobQueue;
   readonly rejections: RecentRejections;
   connectionOf(slot: SlotIndex): Connection | undefined;
   /**
@@ -491,7 +491,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (isOver) {
       this.hold();
       this.#isDeferred = true;
-      publishing.add(() => this.#isDeferred && this.resumeInput());
+      publishing.add("publisher", () => this.#isDeferred && this.resumeInput());
     }
     return isOver;
   }

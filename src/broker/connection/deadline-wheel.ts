@@ -2,8 +2,8 @@
 // so an idle connection costs one field and no timer. Connections opened together are due together, so due items are spread over
 // several turns if necessary.
 
-import type { TurnClock } from "../../base/turn-budget.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
 /** The maximum number of items handled in one turn. Each may cause a write at the end of the turn. */
@@ -15,11 +15,11 @@ export interface WheelItem {
 }
 
 export class DeadlineWheel<Item extends WheelItem> {
-  readonly #clock: TurnClock;
+  readonly #clock: Pick<Clock, "monotonicMillis">;
   readonly #timers: Pick<Timers, "after">;
   readonly #tickMillis: number;
   readonly #onDue: (item: Item, nowMillis: number) => void;
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
   readonly #buckets: Map<number, Set<Item>> = new Map();
   /** Expired buckets whose remaining items wait for a later turn. */
   #due: Set<Item>[] = [];
@@ -27,10 +27,10 @@ export class DeadlineWheel<Item extends WheelItem> {
   #timer: Disposable | null = null;
 
   constructor(
-    clock: TurnClock,
+    clock: Pick<Clock, "monotonicMillis">,
     timers: Pick<Timers, "after">,
     tickMillis: number,
-    work: TurnWork,
+    work: JobQueue,
     onDue: (item: Item, nowMillis: number) => void,
   ) {
     this.#clock = clock;
@@ -97,7 +97,7 @@ export class DeadlineWheel<Item extends WheelItem> {
       }
     }
     if (!isAtWork) {
-      this.#work.begin(() => this.#doDue());
+      this.#work.begin("connection deadlines", () => this.#doDue());
     }
     // A callback may have set a deadline and armed an earlier tick.
     if (next > 0 && (this.#armedTick === 0 || next < this.#armedTick)) {

@@ -2,7 +2,7 @@
 // stops being read when it first sends something, so idle ones cost nothing.
 
 import type { Account } from "../../accounts/account.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 
 interface Pausable {
@@ -19,11 +19,11 @@ type SenderAt = (slot: SlotIndex) => Sender | undefined;
 
 export class InputPauses {
   readonly #senderAt: SenderAt;
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
   readonly #pauses: Set<{ readonly linked: Account | null }> = new Set();
   readonly #waiting: Set<Pausable> = new Set();
 
-  constructor(senderAt: SenderAt, work: TurnWork) {
+  constructor(senderAt: SenderAt, work: JobQueue) {
     this.#senderAt = senderAt;
     this.#work = work;
   }
@@ -36,7 +36,10 @@ export class InputPauses {
       [Symbol.dispose]: (): void => {
         this.#pauses.delete(pause);
         for (const connection of this.#waiting) {
-          this.#work.add(() => this.#waiting.delete(connection) && connection.resumeInput());
+          this.#work.add(
+            "publisher",
+            () => this.#waiting.delete(connection) && connection.resumeInput(),
+          );
         }
       },
     };

@@ -307,7 +307,7 @@ export class LimitedInput implements Decoder, LimitedClient {
   /** The caller may be in the middle of a reload, or of another connection's input. */
   #continueLater(): void {
     if (this.#state !== "closed") {
-      this.#deps.publishing.add(() => this.#continue());
+      this.#deps.publishing.add("publisher", () => this.#continue());
     }
   }
 

@@ -1,8 +1,8 @@
 // Implements one rate limit: a token bucket for messages, one for bytes, and the queue of the connections that wait for them. The
 // queue is fair: the connection that has used the least since the budget became scarce goes first (start-time fair queueing).
 
+import type { JobQueue } from "../../base/scheduler.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { RateLimit, RateScope } from "../../config/options/rate-limit-options.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -22,7 +22,7 @@ export interface RateBudgetDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Spreads the resumed connections over turns. */
-  readonly publishing: TurnWork;
+  readonly publishing: JobQueue;
 }
 
 /** One connection's use of one budget. */
@@ -278,7 +278,7 @@ export class RateBudget {
       this.#timer = this.#deps.timers.after(millis, () => {
         this.#timer = null;
         this.#isServing = true;
-        this.#deps.publishing.begin(() => this.#serve());
+        this.#deps.publishing.begin("rate limit", () => this.#serve());
       });
     }
   }

@@ -1,9 +1,9 @@
 // Records the last hour of the rate and lag of this server's streams and consumers. Followers record too, so the history survives a
 // leader change.
 
-import { type Gradual, inTurns } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { Ring } from "../../base/ring.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import type { JetStreamView, ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
@@ -62,7 +62,7 @@ export class AssetHistory implements Disposable {
   readonly #timer: Disposable | null;
 
   /** A server without a monitoring port records nothing. */
-  constructor(view: ServerView, { clock, timers }: Pick<Host, "clock" | "timers">, work: TurnWork) {
+  constructor(view: ServerView, { clock, timers }: Pick<Host, "clock" | "timers">, work: JobQueue) {
     this.#clock = clock;
     const { http, https } = view.options();
     this.#timer =
@@ -70,7 +70,7 @@ export class AssetHistory implements Disposable {
       timers.every(sampleMillis, () => {
         const jetStream = view.jetStream();
         if (jetStream?.isRecovered === true) {
-          inTurns(this.#record(jetStream), work);
+          work.run("dashboard", this.#record(jetStream));
         }
       });
   }

@@ -2,11 +2,11 @@
 // in the system account.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import { type Gradual, overTurns } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
-import { TurnWork } from "../../base/turn-work.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -53,7 +53,7 @@ const maxFindingsPerCheck = 100;
 export class ClusterQueries implements Disposable {
   readonly roster: ClusterRoster;
   readonly #deps: ClusterQueriesDeps;
-  readonly #work: TurnWork;
+  readonly #work: JobQueue;
   readonly #history: AssetHistory;
   readonly #subscription: Disposable | undefined;
   #report: Promise<string> | null = null;
@@ -65,7 +65,7 @@ export class ClusterQueries implements Disposable {
     const { host, client, view, diagnosis } = deps;
     this.#deps = deps;
     this.roster = diagnosis.roster;
-    this.#work = new TurnWork(host.clock, (run) => host.timers.endOfTurn(run));
+    this.#work = host.timers.scheduler.background;
     this.#history = new AssetHistory(view, host, this.#work);
     const isClustered = view.options().cluster !== null || view.options().jetStream.isEnabled;
     this.#subscription = isClustered
@@ -100,7 +100,7 @@ export class ClusterQueries implements Disposable {
 
   /** Runs long work on the replies, within the time budget of the queries. */
   inTurns<T>(work: Gradual<T>): Promise<T> {
-    return overTurns(work, this.#work);
+    return this.#work.resultOf("dashboard", work);
   }
 
   [Symbol.dispose](): void {
@@ -177,8 +177,8 @@ export class ClusterQueries implements Disposable {
     this.#running += 1;
     try {
       // Start in a later turn, so that the work never runs inside the delivery of a message.
-      await new Promise<void>((resolve) => this.#work.add(resolve));
-      return goJson(await overTurns(work, this.#work));
+      await new Promise<void>((resolve) => this.#work.add("dashboard", resolve));
+      return goJson(await this.#work.resultOf("dashboard", work));
     } catch (error) {
       this.#deps.host.log.error(`Dashboard query: ${containedError(error)}`);
       return errorBody("it had an internal error");

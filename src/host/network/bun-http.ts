@@ -11,9 +11,9 @@ import type {
   HttpResponse,
 } from "../../ports/http.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
+import { loopScheduler } from "../bun-clock.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
-import { loopTurns } from "../loop-turns.ts";
 import { tlsVersions } from "../tls/bun-tls-context.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
@@ -23,7 +23,7 @@ type RequestHandler = (request: HttpRequest) => HttpReply;
 /** The number of characters collected before they are sent as one chunk. */
 const partLength = 64 * 1024;
 
-const { work } = loopTurns;
+const work = loopScheduler.requests;
 
 interface RequestTarget {
   /** Not percent-decoded. */
@@ -210,7 +210,7 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
   return new ReadableStream<Uint8Array>({
     pull: (controller): Promise<void> =>
       new Promise((resolve) => {
-        work.add(() => {
+        work.add("HTTP response", () => {
           const needsMore = sendPart(controller);
           if (!needsMore) {
             resolve();

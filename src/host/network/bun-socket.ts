@@ -2,9 +2,9 @@
 
 import { NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
+import { loopScheduler } from "../bun-clock.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
-import { loopTurns } from "../loop-turns.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
 import { plainAddress } from "./network-failure.ts";
 
@@ -125,7 +125,7 @@ export class BunSocket implements Socket {
 
   /** Like `answer`, but deferred if the turn's budget is spent, as thousands may connect at once. Early data is buffered. */
   answerInTime(accept: Accept): void {
-    const { work } = loopTurns;
+    const work = loopScheduler.connections;
     if (!work.isSpent) {
       this.answer(accept);
       return;
@@ -136,7 +136,7 @@ export class BunSocket implements Socket {
       this.pauseReading();
     };
     this.#handlers = { ...placeholderHandlers, data: keep };
-    work.add(() => {
+    work.add("connect", () => {
       this.#handlers = placeholderHandlers;
       this.answer(accept, early);
     });
@@ -184,12 +184,13 @@ export class BunSocket implements Socket {
   /** Handles the peer's FIN. The close is queued because it takes time, and thousands of peers may disconnect in one turn. */
   peerEnded(): void {
     this.#hasPeerEnded = true;
-    // Closing later also lets the replies to the peer's last requests go out at the end of this turn.
-    loopTurns.work.add(() => {
+    const end = (): void => {
       if (!this.#closed && (this.#reading?.isBehind || this.#handlers.peerEnded?.() !== true)) {
         this.#socket.end();
       }
-    });
+    };
+    // The replies to the peer's last requests must go out first, and the scheduler may run before this turn's flush.
+    setImmediate(exitingOnError, () => loopScheduler.connections.begin("disconnect", end));
   }
 
   close(failure: Error | undefined): void {
@@ -205,7 +206,7 @@ export class BunSocket implements Socket {
       this.#notifyClosed(error);
     } else {
       // Thousands of peers may disconnect in the same turn, and each can need a lot of cleanup.
-      loopTurns.work.doInTime(() => this.#notifyClosed(error));
+      loopScheduler.connections.begin("disconnect", () => this.#notifyClosed(error));
     }
   }
 

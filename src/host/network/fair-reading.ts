@@ -2,7 +2,8 @@
 // the next. Busy sockets therefore share a time budget per turn; once it is spent, they are not read and their data is not
 // delivered until the next turn.
 
-import { type LoopTurns, readingTurns, steadyTurns } from "../loop-turns.ts";
+import type { JobQueue, Scheduler } from "../../base/scheduler.ts";
+import { loopScheduler } from "../bun-clock.ts";
 
 /**
  * The largest threshold below which a chunk is delivered whole while the turn has time; only a continuous sender exceeds it. A
@@ -32,10 +33,8 @@ export interface ReadSocket {
 }
 
 export class FairReading {
-  /** The budget in use: `#usualTurns` or `#steadyTurns`. */
-  #turns: LoopTurns;
-  readonly #usualTurns: LoopTurns;
-  readonly #steadyTurns: LoopTurns;
+  readonly #scheduler: Scheduler;
+  #jobs: JobQueue;
   readonly #socket: ReadSocket;
   readonly #waiting: Uint8Array[] = [];
   readonly #step: () => boolean;
@@ -46,15 +45,10 @@ export class FairReading {
   #isQueued = false;
   #onEmpty: (() => void) | null = null;
 
-  constructor(
-    socket: ReadSocket,
-    turns: LoopTurns = readingTurns,
-    steady: LoopTurns = steadyTurns,
-  ) {
-    this.#usualTurns = turns;
-    this.#steadyTurns = steady;
+  constructor(socket: ReadSocket, scheduler: Scheduler = loopScheduler) {
+    this.#scheduler = scheduler;
     this.#socket = socket;
-    this.#turns = turns;
+    this.#jobs = scheduler.reading;
     this.#step = (): boolean => this.#deliverPiece();
   }
 
@@ -64,14 +58,14 @@ export class FairReading {
   }
 
   /**
-   * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets have a separate budget,
+   * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets have a higher priority,
    * because they would otherwise wait for seconds after a thousand busy ones.
    */
   take(chunk: Uint8Array, isSteady = false): void {
     if (!this.#isQueued) {
-      this.#turns = isSteady ? this.#steadyTurns : this.#usualTurns;
+      this.#jobs = isSteady ? this.#scheduler.steady : this.#scheduler.reading;
     }
-    const { work } = this.#turns;
+    const work = this.#jobs;
     if (chunk.length < this.#wholeBytes && !this.isBehind && !work.isSpent) {
       this.#wholeBytes = this.#digest(chunk, this.#wholeBytes, smallChunkBytes);
       return;
@@ -121,7 +115,7 @@ export class FairReading {
   #queue(): void {
     if (!this.#isQueued) {
       this.#isQueued = true;
-      this.#turns.work.add(this.#step);
+      this.#jobs.add("socket input", this.#step);
     }
   }
 
@@ -158,7 +152,7 @@ export class FairReading {
 
   /** Delivers a chunk, and returns the size limit `bytes` adjusted for the time that processing took. */
   #digest(chunk: Uint8Array, bytes: number, max: number): number {
-    const { clock } = this.#turns;
+    const { clock } = this.#scheduler;
     const start = clock.monotonicMillis();
     this.#socket.data(chunk);
     const took = clock.monotonicMillis() - start;

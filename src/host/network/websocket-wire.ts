@@ -4,7 +4,7 @@
 import { NetworkError } from "../../base/server-error.ts";
 import type { Socket } from "../../ports/network.ts";
 import type { Wire, WireHandlers } from "../../ports/websocket.ts";
-import { loopTurns } from "../loop-turns.ts";
+import { loopScheduler } from "../bun-clock.ts";
 import {
   type FrameHandlers,
   FrameReader,
@@ -119,7 +119,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     if (this.#unread.length === 0) {
       this.#socket.resume();
     } else {
-      loopTurns.work.add(() => this.#readUnread());
+      loopScheduler.connections.add("WebSocket input", () => this.#readUnread());
     }
   }
 
@@ -182,7 +182,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     if (this.#unread.length > 0) {
       this.#unread.length = 0;
       this.#reader.stop();
-      loopTurns.work.add(() => this.#readUnread());
+      loopScheduler.connections.add("WebSocket input", () => this.#readUnread());
     }
   }
 

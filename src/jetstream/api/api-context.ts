@@ -6,7 +6,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { GradualList } from "../../formats/gradual-json.ts";
@@ -46,7 +46,7 @@ export interface ApiContext {
   readonly clock: Clock;
   readonly timers: Timers;
   /** The time budget per turn that all requests share. */
-  readonly work: TurnWork;
+  readonly work: JobQueue;
   readonly log: Log;
   readonly catalog: StreamCatalog;
   /** Null or omitted on a server without `tiered_storage`. */

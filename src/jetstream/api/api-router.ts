@@ -424,7 +424,7 @@ export class ApiRouter {
     const { settings, work, log, systemAdvisories, serverName } = this.#context;
     const queue = isInfo ? this.#waitingInfos : this.#waiting;
     if (!this.#hasBacklog) {
-      work.add(() => this.#serveQueued());
+      work.add("API requests", () => this.#serveQueued());
     }
     queue.push(waiting);
     const dropped = queue.length;

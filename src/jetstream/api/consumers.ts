@@ -1,7 +1,7 @@
 // Handles the requests that show, list, pause, reset, unpin and delete consumers.
 
 import { readableText } from "../../base/byte-text.ts";
-import { type Gradual, inTurns } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
@@ -98,13 +98,13 @@ function replyWithPage(
     const all = yield* sorted([...found.consumers()], (a, b) => (a.name < b.name ? -1 : 1));
     const offset = Math.min(Math.max(from, 0), all.length);
     onPage(found, all.slice(offset), (fields) =>
-      inTurns(call.answerGradually({ total: all.length, offset, ...fields }), work),
+      work.run("consumer list", call.answerGradually({ total: all.length, offset, ...fields })),
     );
   }
   const wanted = call.decodeOptional(pageKind);
   const stream = wanted && call.stream(call.token(2));
   if (wanted !== null && stream !== null) {
-    inTurns(answer(stream, wanted.offset), work);
+    work.run("consumer list", answer(stream, wanted.offset));
   }
 }
 

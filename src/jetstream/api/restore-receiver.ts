@@ -2,7 +2,7 @@
 // restore leaves nothing behind.
 
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -17,7 +17,7 @@ import { afterChunkTimeout } from "./chunk-timeout.ts";
 export interface RestoreReceiverDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
-  readonly work: TurnWork;
+  readonly work: JobQueue;
   readonly restore: StreamRestore;
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
@@ -80,7 +80,7 @@ export class RestoreReceiver {
         hasEnded = ending.next().done === true;
       } while (!hasEnded && !work.isSpent);
     };
-    work.begin(() => {
+    work.begin("restore", () => {
       const isValid = this.#attempt(advance, reply);
       if (isValid && hasEnded) {
         this.#open(reply);

@@ -1,7 +1,7 @@
 // Handles the requests for the names and the infos of an account's streams, page by page.
 
 import { readableText } from "../../base/byte-text.ts";
-import { type Gradual, inTurns } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { integer, type Kind, shape, subjectText } from "../../formats/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -35,7 +35,7 @@ export function streamList(call: ApiCall): void {
     catalog.list(call.account, names, listLimit, ({ streams, missing, offline }) => {
       const unavailable = { missing: omitEmpty(missing), offline: omitEmpty(offline) };
       const page = { ...position, limit: listLimit, streams, ...unavailable };
-      inTurns(call.answerGradually(page), work);
+      work.run("stream list", call.answerGradually(page));
     }),
   );
 }
@@ -53,7 +53,7 @@ function withNames(
   }
   const wanted = call.decodeOptional(kind);
   if (wanted !== null) {
-    inTurns(find(wanted.subject, wanted.offset), call.context.work);
+    call.context.work.run("stream list", find(wanted.subject, wanted.offset));
   }
 }
 

@@ -1,7 +1,7 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
 import { readableText } from "../../base/byte-text.ts";
-import { type Gradual, inTurns } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import {
   flag,
@@ -99,13 +99,16 @@ export function streamInfo(call: ApiCall): void {
     stream.whenDurable(() =>
       subjects === undefined && !wanted.deleted_details
         ? call.answer(fields)
-        : inTurns(answerLongInfo(call, fields), call.context.work),
+        : call.context.work.run("stream info", answerLongInfo(call, fields)),
     );
   };
   if (wanted.subjects_filter === "") {
     answer({ subjects: undefined, total: 0 });
   } else {
-    inTurns(countSubjects(call, stream, wanted.subjects_filter, offset, answer), call.context.work);
+    call.context.work.run(
+      "stream info",
+      countSubjects(call, stream, wanted.subjects_filter, offset, answer),
+    );
   }
 }
 

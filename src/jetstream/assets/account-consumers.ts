@@ -1,7 +1,7 @@
 // Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
 // request gets its reply. Message delivery is implemented by Consumer.
 
-import { atOnce, forEachInBatches, type Gradual, inTurns } from "../../base/gradual.ts";
+import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type {
@@ -132,7 +132,7 @@ export class AccountConsumers implements ConsumerChanges {
     }
     const work = visitAll();
     if (work.next().done !== true) {
-      inTurns(work, accountDeps.longWork);
+      accountDeps.longWork.run("consumer maintenance", work);
     }
   }
 
@@ -305,7 +305,7 @@ export class AccountConsumers implements ConsumerChanges {
     const { longWork } = this.#deps.accountDeps;
     const ends: Promise<void>[] = [];
     await new Promise<void>((resolve) => {
-      longWork.begin(() => {
+      longWork.begin("stream deletion", () => {
         while (ends.length < running.length) {
           if (ends.length > 0 && longWork.isSpent) {
             return true;
@@ -486,6 +486,7 @@ export class AccountConsumers implements ConsumerChanges {
       random,
       log,
       turns,
+      writeLater: accountDeps.writeLater,
       interests,
       windows,
       timers: stream.timers ?? accountDeps.timers,

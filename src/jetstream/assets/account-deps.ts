@@ -1,10 +1,10 @@
 // Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and the server's limits.
 
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { AccountUsageLimits, ApiAccount } from "../api/api-context.ts";
 import type { NatsHashOf } from "../backup/message-block.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { SharedWindows } from "../consumer/receive/shared-window.ts";
-import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
@@ -34,7 +34,9 @@ export interface AccountDeps
     | "tierObstacle"
   > {
   readonly stores: Stores;
-  readonly turns: TurnQueue;
+  readonly turns: JobQueue;
+  /** Queues a write that no client waits for. */
+  readonly writeLater: (write: () => void) => void;
   readonly interests: InterestWatch;
   readonly windows: SharedWindows;
   readonly resources: ServerResources;

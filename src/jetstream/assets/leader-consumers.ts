@@ -4,7 +4,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
@@ -24,11 +23,8 @@ import type { AccountConsumers } from "./account-consumers.ts";
 
 /** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
 const startBatchSize = 32;
-/** The time per turn for further ones. It exceeds a turn's usual budget, because the stream's clients wait and retry meanwhile. */
-const startSliceMillis = 10;
 
 export interface LeaderConsumersDeps {
-  readonly longWork: TurnWork;
   /** Creates an empty consumer set. */
   readonly make: (log: ConsumerLog) => AccountConsumers;
   /** Called when consumers have changes in this turn, which are appended to the log at its end. */
@@ -110,14 +106,13 @@ export class LeaderConsumers implements ConsumerHost {
     const log = new LeadershipLog(entries, lease, this.announced, this.#deps.onTurnEnded);
     const consumers = this.#deps.make(log);
     this.#leadership = { log, consumers };
-    const { longWork } = this.#deps;
+    const jobs = replica.stream.timers.scheduler.recovery;
     const waiting = takeOverAll({ log, consumers }, replica);
     const firstBatch = replica.consumers.values().take(startBatchSize);
     let untimed = firstBatch.some(({ ledger }) => isLarge(ledger)) ? 0 : startBatchSize;
     const startSome = replica.stream.guarded(() => {
-      const until = replica.clock.now + startSliceMillis;
       for (; consumers.closedError === null; untimed--) {
-        if (this.#stopping > 0 || (untimed <= 0 && replica.clock.now >= until)) {
+        if (this.#stopping > 0 || (untimed <= 0 && jobs.isSpent)) {
           return true;
         }
         if (waiting.next().done === true) {
@@ -129,7 +124,7 @@ export class LeaderConsumers implements ConsumerHost {
       return false;
     });
     if (startSome() === true) {
-      longWork.add(startSome);
+      jobs.add("consumer takeover", startSome);
     }
   }
 

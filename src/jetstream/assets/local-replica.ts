@@ -66,7 +66,6 @@ export function hostReplica(
       return made.local.consumersWith(log);
     },
     onTurnEnded,
-    longWork: deps.longWork,
     group: () => replicated.group,
   });
   const replicated: ReplicatedStream = new ReplicatedStream({

@@ -109,11 +109,11 @@ export class ConsumerCore implements RemovalObserver {
   }
 
   inSteps(step: () => boolean): void {
-    this.deps.turns.add(this.deps.stream.guarded(step));
+    this.deps.turns.add("consumer state", this.deps.stream.guarded(step));
   }
 
   writeLater(action: () => void): void {
-    this.deps.turns.addLater(this.deps.stream.guarded(action));
+    this.deps.writeLater(this.deps.stream.guarded(action));
   }
 
   /** See `ConsumerDeps.fence`. */

@@ -1,6 +1,7 @@
 // Defines the dependencies and settings that a consumer is constructed with.
 
 import type { RejectionCause } from "../../base/recent-rejections.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -10,7 +11,6 @@ import type { ConsumerConfig } from "./config/consumer-config.ts";
 import type { InterestWatch } from "./receive/interest-watch.ts";
 import type { SharedWindows } from "./receive/shared-window.ts";
 import type { OpenConsumerStore } from "./state/consumer-store.ts";
-import type { TurnQueue } from "./turn-queue.ts";
 
 /** The server settings at the time the consumer is created. */
 export interface ConsumerSettings {
@@ -52,7 +52,9 @@ export interface ConsumerDeps {
   readonly random: Random;
   readonly log: Log;
   /** Shared by all consumers of a server. It runs before `stores.commitTurn()`. */
-  readonly turns: TurnQueue;
+  readonly turns: JobQueue;
+  /** Queues a write that no client waits for. */
+  readonly writeLater: (write: () => void) => void;
   /** Shared by all consumers of a server. */
   readonly interests: InterestWatch;
   /** Shared by all consumers of a server. */

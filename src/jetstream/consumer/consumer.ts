@@ -457,7 +457,7 @@ export class Consumer implements StreamListener, CoreOwner {
   touch(): void {
     if (!this.#isTouched) {
       this.#isTouched = true;
-      this.#deps.turns.add(this.#turn);
+      this.#deps.turns.add("delivery", this.#turn);
     }
   }
 

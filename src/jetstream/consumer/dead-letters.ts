@@ -184,7 +184,7 @@ export class DeadLetters implements RemovalGuard {
 
   #atEndOfTurn(action: () => void): void {
     const { turns, stream } = this.#core.deps;
-    turns.add(stream.guarded(action));
+    turns.add("dead letters", stream.guarded(action));
   }
 
   /** A dead letter is sent only once the decision to give up is durable, so that the message is never delivered after it. */

@@ -1,8 +1,8 @@
 // Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and server removals. A group's
 // leader publishes for it. Without a leader, the reachable voter with the lowest ID does.
 
-import { forEachInBatches, inTurns } from "../../base/gradual.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import { forEachInBatches } from "../../base/gradual.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
@@ -22,7 +22,7 @@ const repeatChecks = 13;
 const consumerBatchSize = 32;
 
 export interface ClusterAdvisoriesDeps extends ControlDeps {
-  readonly longWork: TurnWork;
+  readonly longWork: JobQueue;
   readonly domain: () => string;
   readonly view: ClusterView;
   /** Publishes advisories in the system account. */
@@ -141,7 +141,7 @@ export class ClusterAdvisories implements Disposable {
       }
     });
     if (announcing.next().done !== true) {
-      inTurns(announcing, this.#deps.longWork);
+      this.#deps.longWork.run("advisory", announcing);
     }
   }
 

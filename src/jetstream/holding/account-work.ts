@@ -1,7 +1,7 @@
 // Runs the long work that follows a failure over several turns.
 
-import { type Gradual, inTurns } from "../../base/gradual.ts";
-import { TurnWork } from "../../base/turn-work.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 
@@ -10,12 +10,12 @@ export const stepEntries = 512;
 
 export class AccountWork implements Disposable {
   readonly #deps: HoldingDeps;
-  readonly #turns: TurnWork;
+  readonly #turns: JobQueue;
   #isStopped = false;
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
-    this.#turns = new TurnWork(deps.clock, (run) => deps.timers.endOfTurn(run));
+    this.#turns = deps.timers.scheduler.recovery;
   }
 
   /** The work ends early if the account is closed. */
@@ -23,7 +23,11 @@ export class AccountWork implements Disposable {
     const { clientOf } = this.#deps;
     const client = clientOf(account);
     if (client !== null) {
-      inTurns(work(client), this.#turns, () => !this.#isStopped && clientOf(account) === client);
+      this.#turns.run(
+        "failover",
+        work(client),
+        () => !this.#isStopped && clientOf(account) === client,
+      );
     }
   }
 

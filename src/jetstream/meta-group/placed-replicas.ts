@@ -2,7 +2,7 @@
 // changes the membership of the groups that this server leads, one step at a time.
 
 import { assert } from "../../base/assert.ts";
-import { TurnBudget } from "../../base/turn-budget.ts";
+import { TimeSlice } from "../../base/scheduler.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../replication/replicated-state.ts";
@@ -20,8 +20,6 @@ import { quorumOfRest } from "./rescue.ts";
 
 /** A new member counts as caught up once it is fewer than this many entries behind. */
 const maxLagEntries = 50;
-/** Limits the time that one turn spends on assignments, such as opening all replicas after a start. */
-const maxReconcileMillis = 10;
 
 /** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
@@ -128,10 +126,9 @@ export class PlacedReplicas {
 
   #visitDue(state: MetaState, hasLost: boolean): boolean {
     const { replicator } = this.#deps;
-    const clock = { monotonicMillis: () => replicator.monotonicMillis };
-    const budget = new TurnBudget(clock, maxReconcileMillis);
+    const slice = new TimeSlice(replicator.scheduler, "recovery");
     for (const name of this.#due) {
-      if (budget.isSpent) {
+      if (slice.isSpent) {
         return false;
       }
       this.#due.delete(name);

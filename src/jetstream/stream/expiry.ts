@@ -1,9 +1,9 @@
 // Removes messages that have expired under the stream's max_age or their own Nats-TTL (ADR-43), using one timer per stream. If
 // the stream has subject delete markers enabled, the last message of a subject is replaced by a marker.
 
+import type { JobQueue } from "../../base/scheduler.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
@@ -40,7 +40,7 @@ export interface ExpiryDeps {
   readonly view: StoredView;
   readonly ages: MessageAges;
   readonly timers: Timers;
-  readonly longWork: Pick<TurnWork, "add">;
+  readonly longWork: Pick<JobQueue, "add">;
   readonly commit: (entry: StreamEntry, onCommitted?: OnCommitted) => Removed;
   readonly committer: Committer;
   /** Admits and stores a subject delete marker. */
@@ -186,17 +186,7 @@ export class Expiry {
 
   /** Continues expiry in the next turn that has time for background work. */
   #continueSoon(): Disposable {
-    let isWanted = true;
-    this.#deps.longWork.add(() => {
-      if (isWanted) {
-        this.#run();
-      }
-    });
-    return {
-      [Symbol.dispose]: (): void => {
-        isWanted = false;
-      },
-    };
+    return this.#deps.longWork.add("expiry", () => this.#run());
   }
 
   #disarm(): void {

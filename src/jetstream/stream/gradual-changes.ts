@@ -1,6 +1,6 @@
 // Runs changes that touch too many messages for one turn: at most one step per turn, and one change after the other.
 
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { StoreSearch } from "../store/message-store.ts";
 import { maxStepCost } from "../store/search-costs.ts";
 import type { Committer } from "./committer.ts";
@@ -14,7 +14,7 @@ const maxUnappliedSteps = 16;
 type Step = () => boolean;
 
 export class GradualChanges {
-  readonly #work: Pick<TurnWork, "add">;
+  readonly #work: Pick<JobQueue, "add">;
   readonly #committer: Pick<Committer, "whenApplied">;
   readonly #changes: Step[] = [];
   #isScheduled = false;
@@ -24,7 +24,7 @@ export class GradualChanges {
 
   /** `work` is shared with other streams. */
   constructor(
-    work: Pick<TurnWork, "add">,
+    work: Pick<JobQueue, "add">,
     committer: Pick<Committer, "whenApplied">,
     search: Pick<StoreSearch, "cost">,
   ) {
@@ -61,7 +61,7 @@ export class GradualChanges {
   #schedule(): void {
     if (!this.#isScheduled && this.#changes.length > 0) {
       this.#isScheduled = true;
-      this.#work.add(() => this.#step());
+      this.#work.add("removal", () => this.#step());
     }
   }
 

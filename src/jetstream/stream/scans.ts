@@ -2,7 +2,7 @@
 // turns in the background, so that no turn does work in proportion to the stream.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import { attemptRead } from "../store/unreadable.ts";
 
 /** The most unfinished scans of a stream. Beyond it, a request that needs one fails; a consumer's scan is always accepted. */
@@ -23,14 +23,14 @@ export class Scans {
     return new Scans(null);
   }
 
-  readonly #work: Pick<TurnWork, "add" | "isSpent"> | null;
+  readonly #work: Pick<JobQueue, "add" | "isSpent"> | null;
   /** In the order of their next steps. */
   readonly #scans: Set<Scan> = new Set();
   #isScheduled = false;
   /** Set by `failAll`. Work that pauses between its scans must then stop. */
   isEnded = false;
 
-  constructor(work: Pick<TurnWork, "add" | "isSpent"> | null) {
+  constructor(work: Pick<JobQueue, "add" | "isSpent"> | null) {
     this.#work = work;
   }
 
@@ -88,12 +88,12 @@ export class Scans {
     }
   }
 
-  #schedule(work: Pick<TurnWork, "add" | "isSpent">): void {
+  #schedule(work: Pick<JobQueue, "add" | "isSpent">): void {
     if (this.#isScheduled) {
       return;
     }
     this.#isScheduled = true;
-    work.add(() => {
+    work.add("search", () => {
       // A scan that is put back is visited again by this loop.
       for (const scan of this.#scans) {
         this.#scans.delete(scan);

@@ -2,7 +2,7 @@
 
 import { MemoryBudget } from "../../base/memory-budget.ts";
 import type { RejectionCause } from "../../base/recent-rejections.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -121,7 +121,7 @@ export interface StreamDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Runs changes that take many turns. All streams of a server share it. */
-  readonly longWork: TurnWork;
+  readonly longWork: JobQueue;
   readonly random: Random;
   readonly log: Log;
   readonly budget: StorageBudget;

@@ -4,8 +4,8 @@
 import { assert } from "../../base/assert.ts";
 import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
+import type { JobQueue } from "../../base/scheduler.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
-import type { Step, TurnWork } from "../../base/turn-work.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -195,9 +195,9 @@ export class Stream implements StreamCore {
     this.#recover(longWork, recovered);
   }
 
-  #guardedWork(work: TurnWork): Pick<TurnWork, "add" | "isSpent"> {
+  #guardedWork(work: JobQueue): Pick<JobQueue, "add" | "isSpent"> {
     return {
-      add: (step) => work.add(this.guarded(step)),
+      add: (name, step) => work.add(name, this.guarded(step)),
       get isSpent(): boolean {
         return work.isSpent;
       },
@@ -206,18 +206,22 @@ export class Stream implements StreamCore {
 
   #guardedTimers(timers: Timers): Timers {
     return {
+      scheduler: timers.scheduler,
       after: (millis, action) => timers.after(millis, this.guarded(action)),
       every: (millis, action) => timers.every(millis, this.guarded(action)),
       endOfTurn: (action) => timers.endOfTurn(this.guarded(action)),
     };
   }
 
-  #recover(longWork: { add(step: Step): void }, recovered: RecoveredStream): void {
+  #recover(longWork: Pick<JobQueue, "add">, recovered: RecoveredStream): void {
     this.#unfinishedRollups = recovered.unfinishedRollups;
     const { store } = this;
     if (store.index.times.firstUnknown <= store.state.lastSequence) {
       // After a read error, each search by time continues the survey.
-      longWork.add(() => this.isAlive && attemptRead(() => store.surveyTimes?.()) === true);
+      longWork.add(
+        "time survey",
+        () => this.isAlive && attemptRead(() => store.surveyTimes?.()) === true,
+      );
     }
     this.#openSchedules();
     store.onDurable = (): void => this.#onDurable();

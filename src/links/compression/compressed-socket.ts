@@ -186,7 +186,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
 
   #deliverLater(): void {
     this.#socket.pause();
-    this.#later = this.#deps.timers.after(0, () => {
+    this.#later = this.#deps.timers.scheduler.reading.add("decompression", () => {
       this.#later = null;
       if (!this.#isPaused) {
         this.resume();

@@ -42,6 +42,7 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
   yield* healthMetrics(scrape, "healthz_js_server_only", { isServerOnly: true });
   yield* processMetrics(scrape);
   yield* memoryMetrics(scrape);
+  yield* schedulerMetrics(scrape);
   yield* throttlingMetrics(scrape);
   yield* oidcMetrics(scrape);
 }
@@ -58,6 +59,18 @@ function oidcMetrics({ exposition, view, serverLabel }: Scrape): Generator<strin
     },
     view.oidcIssuers(),
     ({ issuer }) => `${serverLabel},${labelled({ issuer })}`,
+  );
+}
+
+function* schedulerMetrics(scrape: Scrape): Generator<string> {
+  const { jobs, oldest } = scrape.view.jobs();
+  yield scrape.single("midge_scheduler_jobs", "Unfinished jobs that run in steps", jobs);
+  // Prometheus reserves the label `job`.
+  yield scrape.exposition.single(
+    `${scrape.serverLabel},${labelled({ kind: oldest?.name ?? "none" })}`,
+    "midge_scheduler_oldest_job_seconds",
+    "Age of the oldest unfinished job",
+    Math.round(oldest?.ageMillis ?? 0) / millisPerSecond,
   );
 }
 

@@ -148,6 +148,7 @@ export class AdmissionServer implements AsyncDisposable {
       },
       timers: {
         every: (millis, action) => timers.every(millis, action),
+        scheduler: timers.scheduler,
         endOfTurn: (action) => timers.endOfTurn(action),
         after: (millis, action) => {
           if (millis < longTimerMillis) {

@@ -1,23 +1,23 @@
 // Makes work that has a time budget pause as often as on a very slow server. The simulated clock stands still during a turn, so such
 // work would otherwise never be divided.
 
-import { TurnBudget } from "../../../src/base/turn-budget.ts";
+import { TimeSlice } from "../../../src/base/scheduler.ts";
 
 /** Until the result is disposed of, every budget is spent from its second check in a turn. */
 export function shortTurns(): Disposable {
-  const { prototype } = TurnBudget;
+  const { prototype } = TimeSlice;
   const usual = Object.getOwnPropertyDescriptors(prototype);
-  const checked: WeakSet<TurnBudget> = new WeakSet();
+  const checked: WeakSet<TimeSlice> = new WeakSet();
   Object.defineProperties(prototype, {
     isSpent: {
-      get(this: TurnBudget): boolean {
+      get(this: TimeSlice): boolean {
         const isSpent = checked.has(this);
         checked.add(this);
         return isSpent;
       },
     },
     renew: {
-      value(this: TurnBudget): void {
+      value(this: TimeSlice): void {
         checked.delete(this);
       },
     },

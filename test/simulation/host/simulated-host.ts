@@ -2,6 +2,7 @@
 // closed or abandoned, and its disk stops responding.
 
 import { refused } from "../../../src/base/result.ts";
+import { Scheduler } from "../../../src/base/scheduler.ts";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import { BunCompression } from "../../../src/host/bun-host.ts";
 import { BunBoxes, BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
@@ -35,6 +36,7 @@ const noHttpClient: HttpClient = {
 
 /** The clock and timers of one process. The timers end with the process, and the wall clock is that of the machine. */
 export class ProcessTime implements Clock, Timers {
+  readonly scheduler: Scheduler = new Scheduler(this, this);
   readonly #time: SimulatedTime;
   readonly #scheduler: SimulatedScheduler;
   readonly #wallOffset: () => number;

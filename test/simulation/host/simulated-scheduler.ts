@@ -1,5 +1,6 @@
 // Runs the timers and I/O callbacks of one machine, and holds them back while the machine's processes are frozen.
 
+import { Scheduler } from "../../../src/base/scheduler.ts";
 import { DiskError } from "../../../src/base/server-error.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
@@ -57,6 +58,7 @@ class MachineTimer implements Disposable {
 }
 
 export class SimulatedScheduler implements Timers {
+  readonly scheduler: Scheduler = new Scheduler(this, this);
   readonly #time: SimulatedTime;
   readonly #random: SimulatedRandom;
   /** The callbacks that became due during the freeze, by their source. Null unless the machine is frozen. */

@@ -1,6 +1,7 @@
 // Provides the clock and timers of a simulation. Time only passes when the test advances it. Timers that are due at the same
 // moment fire in the order in which they were set.
 
+import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 
@@ -29,6 +30,7 @@ const promiseSteps = 8;
 const maxIdleTurns = 10;
 
 export class SimulatedTime implements Clock, Timers {
+  scheduler: Scheduler = new Scheduler(this, this);
   #now: number;
   /** The total adjustment made to the wall clock. */
   #wallOffset = 0;
@@ -171,6 +173,7 @@ export class SimulatedTime implements Clock, Timers {
 
   /** Drops all timers and end-of-turn callbacks, as when the process ends. */
   forget(): void {
+    this.scheduler = new Scheduler(this, this);
     this.#armed = [];
     this.#turnEnds = [];
   }

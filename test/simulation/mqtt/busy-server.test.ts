@@ -1,13 +1,13 @@
 // Tests MQTT clients on a server so busy that it puts their input off to later turns.
 
 import { expect, test } from "bun:test";
-import { TurnBudget } from "../../../src/base/turn-budget.ts";
+import { TimeSlice } from "../../../src/base/scheduler.ts";
 import { packet, subscribePacket } from "../../support/raw-mqtt.ts";
 import { hello, MqttWorld, Wire } from "./mqtt-world.ts";
 
 /** Simulated time stands still within a turn, so no budget would ever run out. */
 function spendEveryBudget(): Disposable {
-  const { prototype } = TurnBudget;
+  const { prototype } = TimeSlice;
   const original = Object.getOwnPropertyDescriptor(prototype, "isSpent") ?? {};
   Object.defineProperty(prototype, "isSpent", { get: () => true });
   return { [Symbol.dispose]: () => Object.defineProperty(prototype, "isSpent", original) };

@@ -1,6 +1,7 @@
 // Simulates one server of a cluster: a machine whose process runs the replicas of several groups. It can be killed, paused, wiped
 // or damaged, or lose power.
 
+import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
@@ -45,10 +46,12 @@ class Pause {
 }
 
 class PausingTimers implements Timers {
+  readonly scheduler: Scheduler;
   readonly #timers: Timers;
   readonly #pause: Pause;
 
   constructor(timers: Timers, pause: Pause) {
+    this.scheduler = new Scheduler(timers.scheduler.clock, this);
     this.#timers = timers;
     this.#pause = pause;
   }

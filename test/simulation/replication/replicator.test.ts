@@ -1,7 +1,8 @@
 // Tests replicas of a key-value store on simulated machines, step by step: normal operation and recovery from failures.
 
 import { expect, test } from "bun:test";
-import { maxApplyMillis, maxStepEntries } from "../../../src/raft/apply-pace.ts";
+import { shares } from "../../../src/base/scheduler.ts";
+import { maxStepEntries } from "../../../src/raft/apply-pace.ts";
 import { maxSliceEntries } from "../../../src/raft/apply-slices.ts";
 import { type MemberId, noMember } from "../../../src/raft/members.ts";
 import { Simulation } from "../host/simulation.ts";
@@ -233,7 +234,7 @@ function slowBurst(trio: Trio, count: number): ReadonlyMap<ReplicatedServer, num
         });
       }
       inTurn += length;
-      time.spend(maxApplyMillis);
+      time.spend(shares.replication.maxMillis);
     };
     Object.assign(server.running?.states.get("numbers") ?? {}, { onApplied });
   }

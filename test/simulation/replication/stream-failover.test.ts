@@ -1,7 +1,6 @@
 // Tests a stream replicated on three servers. Committed messages must reach all of them despite leader changes and crashes.
 
 import { describe, expect, test } from "bun:test";
-import { TurnWork } from "../../../src/base/turn-work.ts";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
@@ -59,7 +58,7 @@ class StreamCluster {
           log,
           settings: defaultStreamSettings,
           makeCommitter,
-          longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
+          longWork: timers.scheduler.background,
           budget: {
             mayStore: () => null,
             room: () => Number.POSITIVE_INFINITY,

@@ -4,7 +4,6 @@
 
 import { onTestFinished } from "bun:test";
 import { atOnce } from "../../../src/base/gradual.ts";
-import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/assets/account-stream.ts";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
@@ -302,11 +301,11 @@ export class EngineFollower {
       known.configure(config);
       return known.log;
     }
-    const { clock, timers } = this.#deps;
+    const { timers } = this.#deps;
     const follower = new Follower({
       ...this.#deps,
       ...unsharedDeps(),
-      longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
+      longWork: timers.scheduler.background,
       location: { account, stream: name },
       config,
       createdNanos,

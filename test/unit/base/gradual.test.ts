@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { atOnce, forEachInBatches, type Gradual, overTurns } from "../../../src/base/gradual.ts";
-import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { atOnce, forEachInBatches, type Gradual } from "../../../src/base/gradual.ts";
+import { shares } from "../../../src/base/scheduler.ts";
 import { Loop } from "./loop.ts";
 
 /** Each part takes half a millisecond of the loop's time. */
@@ -34,16 +34,16 @@ describe("work that yields between steps", () => {
       yield* parts(loop, 3);
       isDone = true;
     }
-    void overTurns(little(), loop.work);
+    void loop.work.resultOf("test", little());
     expect(isDone).toBe(true);
   });
 
   test("takes no more of a turn than its budget and one part", async () => {
     const loop = new Loop();
-    const done = overTurns(parts(loop, 1000), loop.work);
-    expect(loop.now).toBe(turnBudgetMillis);
+    const done = loop.work.resultOf("test", parts(loop, 1000));
+    expect(loop.now).toBe(shares.background.maxMillis);
     loop.finish();
-    expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 0.5);
+    expect(loop.longestMillis).toBeLessThanOrEqual(shares.background.maxMillis + 0.5);
     expect(loop.turns).toBeGreaterThan(90);
     expect(await done).toBe("done");
   });
@@ -54,8 +54,8 @@ describe("work that yields between steps", () => {
       yield* parts(loop, 50);
       throw new Error("a fault");
     }
-    const failed = overTurns(failing(), loop.work);
-    const other = overTurns(parts(loop, 50), loop.work);
+    const failed = loop.work.resultOf("test", failing());
+    const other = loop.work.resultOf("test", parts(loop, 50));
     loop.finish();
     expect(await failed.catch(String)).toBe("Error: a fault");
     expect(await other).toBe("done");

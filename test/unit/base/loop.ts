@@ -1,15 +1,17 @@
 // Provides an event loop for tests, whose clock advances only through simulated work.
 
-import { TurnWork } from "../../../src/base/turn-work.ts";
+import { type JobQueue, Scheduler } from "../../../src/base/scheduler.ts";
 
 export class Loop {
   now = 0;
   turns = 0;
   longestMillis = 0;
   readonly #ends: (() => void)[] = [];
-  readonly work: TurnWork = new TurnWork({ monotonicMillis: () => this.now }, (run) =>
-    this.#ends.push(run),
+  readonly scheduler: Scheduler = new Scheduler(
+    { monotonicMillis: () => this.now },
+    { endOfTurn: (run) => this.#ends.push(run) },
   );
+  readonly work: JobQueue = this.scheduler.background;
 
   /** Returns whether there was any work to do. */
   turn(): boolean {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { Scheduler, shares } from "../../../src/base/scheduler.ts";
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 
@@ -11,7 +11,12 @@ test("a slow listener gets the remaining changes in later turns", () => {
   const want = (): void => {
     isWanted = true;
   };
-  const feed = new InterestFeed(fabric, want, undefined, { monotonicMillis: () => now });
+  const feed = new InterestFeed(
+    fabric,
+    want,
+    undefined,
+    new Scheduler({ monotonicMillis: () => now }, { endOfTurn: () => undefined }),
+  );
   const told: string[] = [];
   feed.watch(account, ({ subject }) => {
     now += 0.1;
@@ -25,7 +30,7 @@ test("a slow listener gets the remaining changes in later turns", () => {
     isWanted = false;
     const before = now;
     feed.turnEnded();
-    expect(now - before).toBeLessThan(turnBudgetMillis + 32 * 0.1 + 0.01);
+    expect(now - before).toBeLessThan(shares.connections.maxMillis + 32 * 0.1 + 0.01);
   } while (isWanted);
   expect(told.toSorted()).toEqual(subjects.toSorted());
 });

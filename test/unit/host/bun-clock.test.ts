@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { shares } from "../../../src/base/scheduler.ts";
 import { DueAction, timerMillis } from "../../../src/host/bun-clock.ts";
 import { Loop } from "../base/loop.ts";
 
@@ -17,11 +17,11 @@ test("actions that are due together run in order, over as many turns as needed",
   for (const one of due) {
     one.be();
   }
-  expect(loop.now).toBe(turnBudgetMillis);
+  expect(loop.now).toBe(shares.background.maxMillis);
   // Cancel an action that is due but still queued.
   due[500]?.[Symbol.dispose]();
   loop.finish();
-  expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 0.5);
+  expect(loop.longestMillis).toBeLessThanOrEqual(shares.background.maxMillis + 0.5);
   expect(done).toEqual([...due.keys()].filter((at) => at !== 500));
 });
 

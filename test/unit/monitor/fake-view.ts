@@ -1,6 +1,7 @@
 // Implements a fake server view for the monitoring endpoints, with plain fields that a test sets.
 
 import { MemoryBudget, type MemoryStatus } from "../../../src/base/memory-budget.ts";
+import type { SchedulerStatus } from "../../../src/base/scheduler.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -159,6 +160,10 @@ export class FakeView implements ServerView {
 
   traffic(): TrafficStats {
     return this.numbers;
+  }
+
+  jobs(): SchedulerStatus {
+    return { jobs: 3, oldest: { name: "search", ageMillis: 1500 } };
   }
 
   nowNanos(): bigint {

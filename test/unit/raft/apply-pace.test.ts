@@ -1,13 +1,10 @@
 import { expect, test } from "bun:test";
-import {
-  ApplyPace,
-  maxApplyMillis,
-  maxPostponedEntries,
-  maxStepEntries,
-} from "../../../src/raft/apply-pace.ts";
+import { ApplyPace, maxPostponedEntries, maxStepEntries } from "../../../src/raft/apply-pace.ts";
 import { entryKind } from "../../../src/raft/entry.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { noMembers } from "../../../src/raft/members.ts";
+
+const maxApplyMillis = 3;
 
 /** The number of entries that the first turn leaves. */
 function postponedOf(count: number, size: number, stepMillis: number): number {
@@ -16,12 +13,13 @@ function postponedOf(count: number, size: number, stepMillis: number): number {
   for (let index = 1; index <= count; index++) {
     log.append({ index, term: 1, kind: entryKind.data, bytes });
   }
-  const clock = { monotonicMillis: 0 };
+  const clock = { monotonicMillis: 0, isSpent: false, open: () => 0 };
   const pace = new ApplyPace(clock, () => undefined);
   let applied = 0;
   do {
     applied = pace.take(log, applied, count);
     clock.monotonicMillis += stepMillis;
+    clock.isSpent = clock.monotonicMillis >= maxApplyMillis;
   } while (pace.continues(log, applied));
   expect([pace.take(log, applied, count), pace.postponed]).toEqual([applied, count - applied]);
   return pace.postponed;

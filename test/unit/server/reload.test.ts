@@ -1,17 +1,17 @@
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import type { Gradual } from "../../../src/base/gradual.ts";
+import { Scheduler, shares } from "../../../src/base/scheduler.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
-import { reloadBudgetMillis } from "../../../src/server/reload.ts";
 import { Server } from "../../../src/server/server.ts";
 import { optionsOf } from "../config/loading.ts";
 
 /** Each clock reading marks one step of work, and advances the clock by this much. */
 const partMillis = 0.1;
-const partsOfTurn = reloadBudgetMillis / partMillis;
+const partsOfTurn = shares.background.maxMillis / partMillis;
 
 class NoticeLog extends SilentLog {
   readonly notices: string[] = [];
@@ -66,6 +66,10 @@ class Rig {
         },
       },
       timers: {
+        scheduler: new Scheduler(
+          { monotonicMillis: () => host.clock.monotonicMillis() },
+          { endOfTurn: (run) => host.timers.endOfTurn(run) },
+        ),
         after: (millis, action) => timers.after(millis, action),
         every: (millis, action) => timers.every(millis, action),
         endOfTurn: (action) =>

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { byteTextOf } from "../../../src/base/byte-text.ts";
-import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { shares } from "../../../src/base/scheduler.ts";
 import { GradualList } from "../../../src/formats/gradual-json.ts";
 import { headerBlock } from "../../../src/protocol/headers.ts";
 import type { OptionReader } from "../../../src/system/option-reader.ts";
@@ -121,7 +121,7 @@ describe("monitoring requests", () => {
     expect(heard.map(({ body }) => body)).toEqual([
       { server: stampOf(1), data: { list: members } },
     ]);
-    expect(rig.loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 1);
+    expect(rig.loop.longestMillis).toBeLessThanOrEqual(shares.background.maxMillis + 1);
   });
 
   test("an endpoint with nothing to report sends no response", () => {

@@ -524,7 +524,7 @@ class PinnedClient {
       core.owner.wantPump();
     });
     // The advisory is deferred because a delivery is in progress, and nothing else may be published until it is sent.
-    core.deps.turns.add(() => core.advisories.pinned(group, id));
+    core.deps.turns.add("advisory", () => core.advisories.pinned(group, id));
     return id;
   }
 

@@ -1,8 +1,9 @@
 // Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { type Gradual, runFor } from "../../../base/gradual.ts";
+import { atOnce, type Gradual, runWithin } from "../../../base/gradual.ts";
 import { traceUnlessFatal } from "../../../base/input-guard.ts";
+import { TimeSlice } from "../../../base/scheduler.ts";
 import { ServerError } from "../../../base/server-error.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
@@ -25,9 +26,6 @@ import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts
 
 /** Holds the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";
-/** The time per turn for recovering a replica. Most replicas are open after the first slice, which is longer. */
-const firstSliceMillis = 20;
-const openingSliceMillis = 5;
 
 export function createStandalone(
   registry: ReplicaRegistry,
@@ -102,11 +100,15 @@ export function openReplicated(
   id: ReplicaId,
   account: AccountAssets,
   stream: MetaStream,
-  firstMillis: number = firstSliceMillis,
+  isAtOnce = false,
 ): Replicated | null {
-  const { clock } = registry.deps.accountDeps;
+  const { scheduler } = registry.deps.accountDeps.timers;
   const opening = recoverReplicated(registry, id, account, stream);
-  const first = runFor(opening, clock, firstMillis);
+  if (isAtOnce) {
+    return atOnce(opening);
+  }
+  // Most replicas are open after a slice of their own.
+  const first = runWithin(opening, new TimeSlice(scheduler, "recovery"));
   if (first.done === true) {
     return first.value;
   }
@@ -121,16 +123,15 @@ function openInSlices<Opened>(
   opening: Gradual<Opened>,
   onOpened: (opened: Opened) => void,
 ): void {
-  const { clock, timers } = registry.deps.accountDeps;
+  const jobs = registry.deps.accountDeps.timers.scheduler.recovery;
   const { id } = replica;
-  const advance = (millis: number): void => {
-    if (registry.openings.get(id) !== advance) {
-      return;
+  const advance = (time: Pick<TimeSlice, "isSpent">): boolean => {
+    if (registry.openings.get(id) !== finish) {
+      return false;
     }
-    const part = runFor(opening, clock, millis);
+    const part = runWithin(opening, time);
     if (part.done !== true) {
-      timers.endOfTurn(() => advance(openingSliceMillis));
-      return;
+      return true;
     }
     registry.openings.delete(id);
     if (registry.all.get(id) === replica) {
@@ -139,9 +140,11 @@ function openInSlices<Opened>(
       // It has halted, and an erasure may be waiting.
       replica.onSettled?.();
     }
+    return false;
   };
-  registry.openings.set(id, advance);
-  timers.endOfTurn(() => advance(openingSliceMillis));
+  const finish = (): unknown => advance({ isSpent: false });
+  registry.openings.set(id, finish);
+  jobs.add("stream recovery", () => advance(jobs));
 }
 
 /** The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart. */

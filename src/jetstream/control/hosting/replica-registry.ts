@@ -11,7 +11,7 @@
 //
 // Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
 
-import { type Gradual, inTurns, overTurns } from "../../../base/gradual.ts";
+import type { Gradual } from "../../../base/gradual.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
@@ -81,8 +81,8 @@ export class ReplicaRegistry {
   readonly changed: Set<ReplicaId> = new Set();
   /** Replicas whose consumers did something in this turn, once for each consumer. */
   readonly active: ReplicaId[] = [];
-  /** For each replica that is being recovered over several turns, a function that continues for the given time. */
-  readonly openings: Map<ReplicaId, (millis: number) => void> = new Map();
+  /** For each replica that is being recovered over several turns, a function that finishes at once. */
+  readonly openings: Map<ReplicaId, () => void> = new Map();
   readonly #byId: Map<ReplicaId, Replica> = new Map();
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
@@ -148,8 +148,8 @@ export class ReplicaRegistry {
 
   /** A replica that is half open cannot be closed, so it is opened completely before its account is closed. */
   finishOpenings(): void {
-    for (const advance of [...this.openings.values()]) {
-      advance(Number.POSITIVE_INFINITY);
+    for (const finish of [...this.openings.values()]) {
+      finish();
     }
   }
 
@@ -212,10 +212,10 @@ export class ReplicaRegistry {
 
   /** Runs a long part of a transition. If JetStream stops meanwhile, the transition ends there, and the next start repeats it. */
   readonly overTurns = <T>(work: Gradual<T>): Promise<T> =>
-    overTurns(work, this.deps.accountDeps.longWork, () => !this.#isStopped);
+    this.deps.accountDeps.longWork.resultOf("replica maintenance", work, () => !this.#isStopped);
 
   inTurns(work: Gradual<void>): void {
-    inTurns(work, this.deps.accountDeps.longWork, () => !this.#isStopped);
+    this.deps.accountDeps.longWork.run("replica maintenance", work, () => !this.#isStopped);
   }
 
   stop(): void {

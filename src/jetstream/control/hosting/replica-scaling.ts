@@ -37,7 +37,7 @@ export async function promote(
   if (stream.isInMemory) {
     account.host.unlist(local);
     // The new replica is empty. It must be open now however slow the host is, or the messages would be lost.
-    const opened = openReplicated(registry, id, account, stream, Number.POSITIVE_INFINITY);
+    const opened = openReplicated(registry, id, account, stream, true);
     const isCopied = opened !== null && (await copy(registry, local, consumers, opened));
     await account.host.close(local, "leadership");
     if (opened !== null && !isCopied) {
@@ -81,7 +81,7 @@ function copy(
   const target = replicated.receiveSnapshot(firstIndex);
   const snapshot = stream && new StreamSnapshot(stream, consumers);
   return new Promise((resolve) => {
-    registry.deps.accountDeps.longWork.add(() => {
+    registry.deps.accountDeps.longWork.add("scaling", () => {
       const piece = snapshot?.next() ?? null;
       piece === null ? target.finish(resolve) : target.add(piece);
       return piece !== null;

@@ -2,7 +2,7 @@
 // is verified and opened by its first read, so that work is spread over the readers' turns.
 
 import { required } from "../../../base/assert.ts";
-import { TurnBudget } from "../../../base/turn-budget.ts";
+import { forEachInBatches } from "../../../base/gradual.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
 import { Block } from "../../../storage/block/block.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
@@ -107,24 +107,16 @@ export class BlockRange implements Download {
 
   /** Thousands of gets may wait for one block, so they are woken over several turns. */
   wakeWaiters(): void {
-    const { clock, timers } = this.#owner;
-    const waiters = this.#waiters ?? new Set();
+    const waiters = this.#waiters;
     this.#waiters = null;
-    const wakeSome = (): void => {
-      const budget = new TurnBudget(clock);
-      for (const waiter of waiters) {
-        if (this.#owner.isClosed()) {
-          return;
-        }
-        if (budget.isSpent) {
-          timers.after(0, wakeSome);
-          return;
-        }
-        waiters.delete(waiter);
-        waiter.wake();
-      }
-    };
-    wakeSome();
+    if (waiters !== null) {
+      const waking = forEachInBatches(waiters, 1, ({ wake }) => wake());
+      this.#owner.timers.scheduler.requests.run(
+        "remote reads",
+        waking,
+        () => !this.#owner.isClosed(),
+      );
+    }
   }
 
   opened(block: number): Block | undefined {

@@ -1,7 +1,7 @@
 // Reads, writes and deletes the index files of a store's tier, and knows their total size. The objects that begin in one span of
 // sequences keep their subjects in a common file, so that a subject is stored once per span instead of once per object.
 
-import { atOnce, type Gradual } from "../../../base/gradual.ts";
+import type { Gradual } from "../../../base/gradual.ts";
 import { DiskError, failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import type { Cached } from "../../../storage/block/block-cache.ts";
 import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
@@ -184,16 +184,8 @@ export class IndexDirectory {
     return count;
   }
 
-  /** Runs a step per turn, and the rest at once when the store closes. */
-  async #overTurns<T>(work: Gradual<T>): Promise<T> {
-    while (!this.#isClosed) {
-      const step = work.next();
-      if (step.done === true) {
-        return step.value;
-      }
-      await new Promise<void>((resolve) => this.#deps.timers.after(0, resolve));
-    }
-    return atOnce(work);
+  #overTurns<T>(work: Gradual<T>): Promise<T> {
+    return this.#deps.timers.scheduler.background.resultOf("tier index", work);
   }
 
   /** A missing or damaged file counts as empty. Throws DiskError. */

@@ -2,9 +2,9 @@
 // messages that a restore gets: a restored consumer may receive a message again, but it skips none that was not acknowledged.
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { type Gradual, overTurns } from "../../../base/gradual.ts";
+import type { Gradual } from "../../../base/gradual.ts";
+import type { JobQueue } from "../../../base/scheduler.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
-import type { TurnWork } from "../../../base/turn-work.ts";
 import { BucketError, BucketRequests } from "../../store/tier/bucket-requests.ts";
 import {
   type ConsumerReading,
@@ -32,7 +32,7 @@ interface Published {
 export interface ConsumerSaverDeps {
   readonly stream: StreamCore;
   readonly storage: TieredStorage;
-  readonly longWork: TurnWork;
+  readonly longWork: JobQueue;
   readonly consumers: () => readonly ConsumerReading[];
   /** The latest root of this uploader, or null before its first one. */
   readonly published: () => Published | null;
@@ -114,7 +114,7 @@ export class ConsumerSaver implements Disposable {
     const interval = Math.min(saveIntervalMillis, storage.settings.maxUploadDelayMillis);
     this.#dueMillis =
       stream.clock.monotonicMillis() + Math.max(interval, durable.length * saveMillisPerConsumer);
-    const consumers = await overTurns(this.#positionsFor(summary, durable), longWork);
+    const consumers = await longWork.resultOf("upload", this.#positionsFor(summary, durable));
     const former = consumerFileKey(archive, this.#serial);
     if (consumers === null || (this.#isSaved(consumers) && (await this.#isKept(former, summary)))) {
       return;

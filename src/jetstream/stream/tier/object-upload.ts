@@ -3,8 +3,8 @@
 
 import { assert } from "../../../base/assert.ts";
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
-import { type Gradual, overTurns } from "../../../base/gradual.ts";
-import type { TurnWork } from "../../../base/turn-work.ts";
+import type { Gradual } from "../../../base/gradual.ts";
+import type { JobQueue } from "../../../base/scheduler.ts";
 import { MessageView } from "../../store/message-view.ts";
 import type { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
 import { ObjectWriter, type WrittenObject } from "../../store/tier/object-format.ts";
@@ -40,7 +40,7 @@ export interface UploadDeps {
   readonly stream: StreamCore;
   readonly tier: StoreTier;
   readonly storage: TieredStorage;
-  readonly longWork: TurnWork;
+  readonly longWork: JobQueue;
   readonly term: UploadTerm;
   readonly archive: Archive;
   readonly keeper: ArchiveKeeper;
@@ -121,7 +121,7 @@ async function build(
   }
   for (let fruitless = 0; ; ) {
     const before = writer.messages;
-    const isRead = await overTurns(copyMessages(deps, range, writer), longWork);
+    const isRead = await longWork.resultOf("upload", copyMessages(deps, range, writer));
     term.check();
     if (isRead) {
       break;

@@ -1,8 +1,8 @@
 // Connects one tiered stream to the server's bucket. Every replica limits its local copy of the uploaded messages, and the leader
 // runs the uploader. A stream without tiered storage has no instance.
 
+import type { JobQueue } from "../../../base/scheduler.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
-import type { TurnWork } from "../../../base/turn-work.ts";
 import { SealError } from "../../../storage/crypto/sealing.ts";
 import type { RemoteBudget } from "../../remote-usage.ts";
 import type { StoreTier } from "../../store/tier/store-tier.ts";
@@ -35,7 +35,7 @@ export interface TieringDeps {
   readonly storage: TieredStorage | null;
   /** See `StreamDeps.tierObstacle`. */
   readonly obstacle: (() => string | null) | undefined;
-  readonly longWork: TurnWork;
+  readonly longWork: JobQueue;
   readonly budget: RemoteBudget | undefined;
   /** The bytes that the stream may still store within the storage limits and on the disk. */
   readonly room: () => number;

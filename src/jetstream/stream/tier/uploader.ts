@@ -1,7 +1,6 @@
 // Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that are damaged,
 // hold erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
 
-import { overTurns } from "../../../base/gradual.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
 import { SealError } from "../../../storage/crypto/sealing.ts";
 import type { RemoteBudget } from "../../remote-usage.ts";
@@ -559,7 +558,7 @@ export class Uploader implements Disposable {
     this.#wasteFrom = 0;
     const mayMerge = clock.monotonicMillis() - this.#startMillis >= mergeAfterMillis;
     const mergeBefore = mayMerge ? (clock.wallMillis() - mergeAfterMillis) * microsPerMilli : 0;
-    const found = await overTurns(findWasteful(store, config, from, mergeBefore), longWork);
+    const found = await longWork.resultOf("upload", findWasteful(store, config, from, mergeBefore));
     this.#term.check();
     const last = found.at(-1);
     this.#wasteFrom = last === undefined ? 0 : last.lastSequence + 1;

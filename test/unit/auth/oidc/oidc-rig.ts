@@ -6,6 +6,7 @@ import { TokenVerifier } from "../../../../src/auth/oidc/token-verifier.ts";
 import { loadOptionsFromText } from "../../../../src/config/load.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
 import { validateOptions } from "../../../../src/config/validate.ts";
+import { loopScheduler } from "../../../../src/host/bun-clock.ts";
 import type { HttpClientResponse } from "../../../../src/ports/http-client.ts";
 import { connectDefaults } from "../../../../src/protocol/connect-options.ts";
 import type { SimulatedHost } from "../../../simulation/host/simulated-host.ts";
@@ -40,6 +41,7 @@ export class OidcRig implements Disposable {
       timers: {
         after: (millis, action) => host.timers.after(millis, action),
         every: (millis, action) => host.timers.every(millis, action),
+        scheduler: loopScheduler,
         endOfTurn: (action) => void setImmediate(action),
       },
       httpClient: { get: async (url) => (await this.intercept(url)) ?? this.issuer.respond(url) },

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
+import { shares } from "../../../../src/base/scheduler.ts";
 import { ClosingSlots } from "../../../../src/broker/connection/closing-slots.ts";
 import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
 import { Loop } from "../../base/loop.ts";
@@ -29,7 +29,7 @@ describe("slots of closed connections", () => {
     expect(left).toEqual([0, 99, 2]);
     loop.finish();
     expect(left).toEqual([0, 0, 0]);
-    expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 1);
+    expect(loop.longestMillis).toBeLessThanOrEqual(shares.background.maxMillis + 1);
   });
 
   test("are freed once when their interest is no longer kept", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { publishingBudgetMillis } from "../../../../src/broker/broker.ts";
+import { shares } from "../../../../src/base/scheduler.ts";
 import { maxWriteBytesPerTurn } from "../../../../src/broker/connection/flush-list.ts";
 import { closedReason } from "../../../../src/protocol/closed-reason.ts";
 import type { AccountIndex } from "../../../../src/wasm/fabric.ts";
@@ -73,7 +73,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(other.hear()).toBe("PONG\r\n");
     expect(worked).toBe(20_000);
     expect(client.socket.isPaused).toBeFalse();
-    expect(longest).toBeLessThan(publishingBudgetMillis + 3);
+    expect(longest).toBeLessThan(shares.publishing.maxMillis + 3);
   });
 
   test("with a large backlog shares the turn's write budget with other connections", () => {

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
-import { TurnWork } from "../../../../src/base/turn-work.ts";
+import { shares } from "../../../../src/base/scheduler.ts";
 import { DeadlineWheel } from "../../../../src/broker/connection/deadline-wheel.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { Loop } from "../../base/loop.ts";
@@ -19,7 +18,7 @@ function openWheel(onDue: (one: Item) => void): {
   readonly wheel: DeadlineWheel<Item>;
 } {
   const time = new SimulatedTime();
-  const work = new TurnWork(time, (run) => time.endOfTurn(run));
+  const work = time.scheduler.connections;
   return { time, wheel: new DeadlineWheel<Item>(time, time, 25, work, onDue) };
 }
 
@@ -106,7 +105,7 @@ describe("thousands of items that are due together", () => {
     }
     loop.now = 25;
     fire();
-    expect(loop.now - 25).toBeLessThan(turnBudgetMillis + 0.2);
+    expect(loop.now - 25).toBeLessThan(shares.background.maxMillis + 0.2);
     for (const last of items.slice(-1)) {
       wheel.clear(last);
     }
@@ -119,7 +118,7 @@ describe("thousands of items that are due together", () => {
 
   test("share each turn's time budget, and all eventually run", () => {
     const { due, loop } = playOut(0.1);
-    expect(loop.longestMillis).toBeLessThan(turnBudgetMillis + 0.2);
+    expect(loop.longestMillis).toBeLessThan(shares.background.maxMillis + 0.2);
     expect(due).toBe(999);
   });
 

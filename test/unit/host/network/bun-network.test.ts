@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { shares } from "../../../../src/base/scheduler.ts";
 import { NetworkError } from "../../../../src/base/server-error.ts";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
 import { addressOf } from "../../../../src/formats/address.ts";
 import { BunNetwork } from "../../../../src/host/network/bun-network.ts";
 import { ipv4OfName } from "../../../../src/host/network/listening.ts";
@@ -141,7 +141,7 @@ describe("listening", () => {
     );
     await all.promise;
     clearImmediate(counting);
-    expect(Math.max(...inTurn.values())).toBeLessThanOrEqual(turnBudgetMillis + 1);
+    expect(Math.max(...inTurn.values())).toBeLessThanOrEqual(shares.connections.maxMillis + 1);
     for (const client of await Promise.all(connected)) {
       client.end();
     }

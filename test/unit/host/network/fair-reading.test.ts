@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
+import { Scheduler, shares } from "../../../../src/base/scheduler.ts";
 import { freeChunk } from "../../../../src/broker/connection/chunk-memory.ts";
-import { LoopTurns } from "../../../../src/host/loop-turns.ts";
 import { FairReading } from "../../../../src/host/network/fair-reading.ts";
 
 const chunkBytes = 512 * 1024;
@@ -11,12 +10,9 @@ class Loop {
   now = 0;
   longestMillis = 0;
   readonly #ends: (() => void)[] = [];
-  readonly turns: LoopTurns = new LoopTurns({ monotonicMillis: () => this.now }, (run) =>
-    this.#ends.push(run),
-  );
-
-  readonly steady: LoopTurns = new LoopTurns({ monotonicMillis: () => this.now }, (run) =>
-    this.#ends.push(run),
+  readonly scheduler: Scheduler = new Scheduler(
+    { monotonicMillis: () => this.now },
+    { endOfTurn: (run) => this.#ends.push(run) },
   );
 
   /** Delivers the available data of every socket that is not paused, then ends the turn. */
@@ -47,7 +43,7 @@ class Peer {
     this.#loop = loop;
     this.#bytesAMilli = bytesAMilli;
     this.left = chunks;
-    this.reading = new FairReading(this, loop.turns, loop.steady);
+    this.reading = new FairReading(this, loop.scheduler);
   }
 
   beRead(): void {
@@ -93,7 +89,7 @@ describe("sockets with a lot of input", () => {
     }
     expect(peers.every(({ inOrder }) => inOrder)).toBe(true);
     // Each half of a turn has its own budget, and may exceed it by one long chunk.
-    expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 10));
+    expect(loop.longestMillis).toBeLessThanOrEqual(2 * (shares.reading.maxMillis + 10));
   });
 
   test("do not delay sockets that usually have little input", () => {
@@ -144,7 +140,7 @@ describe("sockets with a lot of input", () => {
         pauseReading: (): void => undefined,
         resumeReading: (): void => undefined,
       },
-      loop.turns,
+      loop.scheduler,
     );
     for (let count = 0; count < 3; count++) {
       const chunk = new Uint8Array(300_000);
@@ -171,7 +167,7 @@ describe("sockets with a lot of input", () => {
       pauseReading: (): void => undefined,
       resumeReading: (): void => undefined,
     };
-    const reading = new FairReading(socket, loop.turns);
+    const reading = new FairReading(socket, loop.scheduler);
     const peer = { beRead: (): void => reading.take(new Uint8Array(200_000)) } as Peer;
     const longestOf = (turns: number): number => {
       loop.longestMillis = 0;
@@ -204,7 +200,7 @@ describe("sockets with a lot of input", () => {
             pauseReading: (): void => undefined,
             resumeReading: (): void => undefined,
           },
-          loop.turns,
+          loop.scheduler,
         ),
     );
     const peers = readings.map((reading) => ({
@@ -214,7 +210,7 @@ describe("sockets with a lot of input", () => {
     while (taken < 1000 * 20_000) {
       loop.turn([]);
     }
-    expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 2));
+    expect(loop.longestMillis).toBeLessThanOrEqual(2 * (shares.reading.maxMillis + 2));
   });
 
   test("deliver nothing while their receiver is paused", () => {

@@ -2,8 +2,8 @@
 // calls, a fixed clock, and turns that the test ends.
 
 import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
+import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
-import { TurnWork } from "../../../../src/base/turn-work.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -386,6 +386,7 @@ export class Stage {
       },
     };
     const endOfTurn = (action: () => void): void => void this.#endings.push(action);
+    const scheduler = new Scheduler(clock, { endOfTurn });
     const context: ApiContext = {
       catalog: new LocalCatalog(() => context),
       serverName: "S1",
@@ -395,8 +396,9 @@ export class Stage {
       settings: this.settings,
       systemAdvisories: this.system.advisories,
       clock,
-      work: new TurnWork(clock, endOfTurn),
+      work: scheduler.requests,
       timers: {
+        scheduler,
         after: (_millis, action) => {
           this.#timers.push(action);
           return { [Symbol.dispose]: () => undefined };

@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
+import { shares } from "../../../../src/base/scheduler.ts";
 import { Stage } from "./api-stage.ts";
 
 function withStream(more = ""): Stage {
@@ -106,7 +106,7 @@ test("a long consumer list is built over several turns and omits consumers delet
     expect(turns).toBeLessThan(1000);
     const before = stage.monotonicMillis;
     stage.endTurn();
-    expect(stage.monotonicMillis - before).toBeLessThan(turnBudgetMillis + 1);
+    expect(stage.monotonicMillis - before).toBeLessThan(shares.requests.maxMillis + 1);
     answer = stage.takeAnswer();
   }
   answer = answer["success"] === true ? null : answer;

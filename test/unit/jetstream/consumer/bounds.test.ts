@@ -2,13 +2,12 @@
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
+import { type JobQueue, shares } from "../../../../src/base/scheduler.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import { noConsumerStore } from "../../../../src/jetstream/consumer/state/consumer-store.ts";
-import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { FakeAccountClient } from "../../../support/jetstream/fake-account-client.ts";
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
@@ -23,8 +22,8 @@ class Small {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly accountClient: FakeAccountClient = new FakeAccountClient();
   readonly stream: FakeStream = new FakeStream(this.accountClient, plainConfig);
-  readonly turns: TurnQueue = new TurnQueue(this.time, () =>
-    this.time.endOfTurn(() => this.turns.run()),
+  readonly turns: JobQueue = this.time.scheduler.attach("delivery", () =>
+    this.time.endOfTurn(() => this.turns.runTurn()),
   );
   readonly consumer: Consumer;
 
@@ -41,6 +40,7 @@ class Small {
       random: new CountingRandom(),
       log: new KeptLog(),
       turns: this.turns,
+      writeLater: (write) => this.turns.add("write", write),
       interests: new InterestWatch(),
       windows: new SharedWindows(),
       settings: {
@@ -104,7 +104,7 @@ test("a consumer's work per turn is bounded and continues in the next turn", () 
   small.add(3000);
   small.pull({ batch: 3000, expires: second }, "in");
   expect(messages).toBe(1024);
-  small.turns.run();
+  small.turns.runTurn();
   expect(messages).toBe(2048);
   small.time.turn();
   expect(messages).toBe(3000);
@@ -146,7 +146,7 @@ test("the work per turn is bounded by messages scanned, however few match", () =
   look();
   time.turn();
   expect(messages).toBe(200);
-  expect(Math.max(...perTurn)).toBeLessThanOrEqual(turnBudgetMillis * 100 + 100);
+  expect(Math.max(...perTurn)).toBeLessThanOrEqual(shares.delivery.maxMillis * 100 + 100);
 });
 
 test("delivery to a backed-up subscriber pauses until it has buffer space", () => {

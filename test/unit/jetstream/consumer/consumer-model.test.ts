@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
+import type { JobQueue } from "../../../../src/base/scheduler.ts";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { withConsumerDefaults } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
@@ -10,7 +11,6 @@ import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import type { StateClock } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
-import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
@@ -97,7 +97,7 @@ class Life {
   readonly #time: SimulatedTime = new SimulatedTime();
   readonly #accountClient: FakeAccountClient = new FakeAccountClient();
   readonly #stream: FakeStream = new FakeStream(this.#accountClient, plainConfig);
-  readonly #turns: TurnQueue;
+  readonly #turns: JobQueue;
   readonly #rules: ModelRules;
   readonly #model: ConsumerModel;
   readonly #told: string[] = [];
@@ -125,7 +125,9 @@ class Life {
     };
     this.#replica = new ConsumerReplica("C", this.#stream, this.#clock, new Set());
     this.#chance = new Chance(seed);
-    this.#turns = new TurnQueue(this.#time, () => this.#time.endOfTurn(() => this.#turns.run()));
+    this.#turns = this.#time.scheduler.attach("delivery", () =>
+      this.#time.endOfTurn(() => this.#turns.runTurn()),
+    );
     this.#rules = rulesBy(this.#chance);
     this.#model = new ConsumerModel(this.#rules, this.#time.monotonicMillis());
     this.#accountClient.listen("in", (heard) => this.#hear(heard));
@@ -280,6 +282,7 @@ class Life {
       random: new CountingRandom(),
       log: new KeptLog(),
       turns: this.#turns,
+      writeLater: (write) => this.#turns.add("write", write),
       interests: new InterestWatch(),
       windows: new SharedWindows(),
       settings: {

@@ -1,6 +1,7 @@
 // Provides a test rig for one consumer on a real memory stream (stream-rig.ts), with clients that pull, receive and acknowledge.
 // The test advances the time, and the consumer's saved state survives a restart.
 
+import type { JobQueue } from "../../../../src/base/scheduler.ts";
 import type { PassingMessage } from "../../../../src/broker/message.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { checkConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config-check.ts";
@@ -12,7 +13,6 @@ import {
 import type { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
-import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
@@ -91,7 +91,7 @@ export interface Advice {
 
 export class ConsumerRig {
   readonly rig: StreamRig;
-  readonly turns: TurnQueue;
+  readonly turns: JobQueue;
   readonly interests: InterestWatch;
   readonly advice: Advice[] = [];
   readonly log: KeptLog = new KeptLog();
@@ -111,7 +111,9 @@ export class ConsumerRig {
   ) {
     this.rig = rig;
     const { time } = this.rig;
-    this.turns = new TurnQueue(time, () => time.endOfTurn(() => this.turns.run()));
+    this.turns = time.scheduler.attach("delivery", () =>
+      time.endOfTurn(() => this.turns.runTurn()),
+    );
     this.interests = new InterestWatch();
     this.#config = this.settled(config);
     this.journal = this.#open(null);
@@ -270,6 +272,7 @@ export class ConsumerRig {
       random: this.#random,
       log: this.log,
       turns: this.turns,
+      writeLater: (write) => this.turns.add("write", write),
       interests: this.interests,
       windows: new SharedWindows(),
       settings: {

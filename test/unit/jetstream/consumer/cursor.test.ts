@@ -1,7 +1,7 @@
 // A cursor's count stays exact across purges, and while it is computed in the background.
 
 import { expect, test } from "bun:test";
-import type { Step } from "../../../../src/base/turn-work.ts";
+import type { Step } from "../../../../src/base/scheduler.ts";
 import { Cursor } from "../../../../src/jetstream/consumer/cursor.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
@@ -13,7 +13,13 @@ import { plainConfig, StreamRig } from "../stream/stream-rig.ts";
 /** Every second message matches. `steps` are the jobs of the background, which takes one step per call. */
 function open(messages: number): { stream: FakeStream; cursor: Cursor; steps: Step[] } {
   const steps: Step[] = [];
-  const scans = new Scans({ add: (step) => steps.push(step), isSpent: messages > 100 });
+  const scans = new Scans({
+    add: (_name, step) => {
+      steps.push(step);
+      return new DisposableStack();
+    },
+    isSpent: messages > 100,
+  });
   const stream = Object.assign(new FakeStream(new StreamRig().accountClient, plainConfig), {
     scans,
   });

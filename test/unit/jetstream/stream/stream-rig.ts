@@ -3,7 +3,6 @@
 
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import type { TextBytes } from "../../../../src/base/text-bytes.ts";
-import { TurnWork } from "../../../../src/base/turn-work.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
@@ -258,7 +257,7 @@ export class AccountRig {
       accountClient: this.accountClient,
       clock: this.time,
       timers: this.time,
-      longWork: new TurnWork(this.time, (run) => this.time.endOfTurn(run)),
+      longWork: this.time.scheduler.background,
       random: new CountingRandom(),
       log: { ...silentLog, warn, error: warn },
       budget: { mayStore: () => null, room: () => Number.POSITIVE_INFINITY, changed: () => {} },

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { S2ChunkReader } from "../../../../src/formats/s2-stream.ts";
 import { CompressedSocket } from "../../../../src/links/compression/compressed-socket.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
@@ -39,12 +40,11 @@ class Rig implements SocketHandlers {
 
   constructor(plainBytes = 0) {
     const timers: Timers = {
-      after: (_millis, action) => {
-        this.later.push(action);
-        return {
-          [Symbol.dispose]: (): void => void this.later.splice(this.later.indexOf(action), 1),
-        };
-      },
+      scheduler: new Scheduler(
+        { monotonicMillis: () => 0 },
+        { endOfTurn: (run) => this.later.push(run) },
+      ),
+      after: () => new DisposableStack(),
       every: () => ({ [Symbol.dispose]: (): void => undefined }),
       endOfTurn: () => undefined,
     };

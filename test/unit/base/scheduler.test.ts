@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
+import { shares } from "../../../src/base/scheduler.ts";
 import { Loop } from "./loop.ts";
 
 describe("work that is too long for a turn", () => {
@@ -8,8 +8,8 @@ describe("work that is too long for a turn", () => {
     const done: string[] = [];
     for (const name of ["a", "b", "c"]) {
       let left = 3;
-      loop.work.add(() => {
-        loop.now += turnBudgetMillis / 4;
+      loop.work.add("test", () => {
+        loop.now += shares.background.maxMillis / 4;
         done.push(name);
         left--;
         return left > 0;
@@ -27,7 +27,7 @@ describe("work that is too long for a turn", () => {
     const loop = new Loop();
     const steps: number[] = Array.from({ length: 500 }, () => 0);
     for (const job of steps.keys()) {
-      loop.work.add(() => {
+      loop.work.add("test", () => {
         loop.now += 0.5;
         steps[job] = (steps[job] ?? 0) + 1;
         return steps[job] < 4;
@@ -38,7 +38,7 @@ describe("work that is too long for a turn", () => {
       expect(Math.max(...steps) - Math.min(...steps)).toBeLessThanOrEqual(1);
     }
     loop.finish();
-    expect(loop.longestMillis).toBeLessThan(turnBudgetMillis + 0.5);
+    expect(loop.longestMillis).toBeLessThan(shares.background.maxMillis + 0.5);
     expect(steps.every((count) => count === 4)).toBe(true);
   });
 
@@ -46,8 +46,8 @@ describe("work that is too long for a turn", () => {
     const loop = new Loop();
     let done = 0;
     for (let job = 0; job < 3; job++) {
-      loop.work.add(() => {
-        loop.now += turnBudgetMillis * 2;
+      loop.work.add("test", () => {
+        loop.now += shares.background.maxMillis * 2;
         done += 1;
       });
     }
@@ -60,10 +60,10 @@ describe("work that is too long for a turn", () => {
   test("runs immediately while the turn has time, and is queued otherwise", () => {
     const loop = new Loop();
     expect(loop.work.isSpent).toBe(false);
-    loop.now += turnBudgetMillis;
+    loop.now += shares.background.maxMillis;
     expect(loop.work.isSpent).toBe(true);
     loop.turn();
-    loop.now += turnBudgetMillis;
+    loop.now += shares.background.maxMillis;
     expect(loop.work.isSpent).toBe(false);
     loop.finish();
     expect(loop.work.isEmpty).toBe(true);
@@ -73,28 +73,28 @@ describe("work that is too long for a turn", () => {
     const loop = new Loop();
     let done = 0;
     for (let count = 0; count < 1000; count++) {
-      loop.work.doInTime(() => {
+      loop.work.begin("test", () => {
         loop.now += 0.5;
         done += 1;
       });
     }
-    expect(loop.now).toBe(turnBudgetMillis);
+    expect(loop.now).toBe(shares.background.maxMillis);
     loop.finish();
-    expect(loop.longestMillis).toBe(turnBudgetMillis);
+    expect(loop.longestMillis).toBe(shares.background.maxMillis);
     expect(done).toBe(1000);
   });
 
-  test("gets one step per job from runAll, regardless of the budget", () => {
+  test("gets one step per job in the last turn, regardless of the budget", () => {
     const loop = new Loop();
     let done = 0;
     const step = (): boolean => {
-      loop.now += turnBudgetMillis;
+      loop.now += shares.background.maxMillis;
       done += 1;
       return true;
     };
-    loop.work.add(step);
-    loop.work.add(step);
-    loop.work.runAll();
+    loop.work.add("test", step);
+    loop.work.add("test", step);
+    loop.work.runTurn(true);
     expect(done).toBe(2);
   });
 });
