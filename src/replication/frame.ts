@@ -71,6 +71,8 @@ export interface Heartbeat {
   readonly kind: "heartbeat";
   readonly incarnation: number;
   readonly level: number;
+  /** The sender's wall clock, or 0 from an earlier release. Like the level, it is encoded as a group without a name. */
+  readonly wallMillis: number;
   /** Groups that the sender used to lead and whose current leader it does not know. */
   readonly notLeading: readonly NotLeading[];
 }
@@ -284,11 +286,12 @@ export class FrameWriter {
     }
   }
 
-  #heartbeat({ incarnation, level, notLeading }: Heartbeat): void {
+  #heartbeat({ incarnation, level, wallMillis, notLeading }: Heartbeat): void {
     const writer = this.#writer;
     writer.number(incarnation);
-    writer.number(notLeading.length + 1);
-    for (const { group, from, term } of [{ group: "", from: "", term: level }, ...notLeading]) {
+    const own = [level, wallMillis].map((term) => ({ group: "", from: "", term }));
+    writer.number(own.length + notLeading.length);
+    for (const { group, from, term } of [...own, ...notLeading]) {
       writer.text(group);
       writer.text(from);
       writer.number(term);
@@ -414,6 +417,6 @@ function readHeartbeat(reader: VarintReader): Heartbeat {
     const group = reader.text();
     notLeading.push({ group, from: reader.text() as MemberId, term: reader.number() });
   }
-  const level = notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0;
-  return { kind: "heartbeat", incarnation, level, notLeading };
+  const takeOwn = (): number => (notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0);
+  return { kind: "heartbeat", incarnation, level: takeOwn(), wallMillis: takeOwn(), notLeading };
 }

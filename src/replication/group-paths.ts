@@ -37,6 +37,11 @@ export class GroupPaths implements Paths {
     return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).roundTripMillis), 0);
   }
 
+  /** How far the wall clock of any other member is known to be behind the local one. */
+  get maxClockBehindMillis(): number {
+    return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).clockBehindMillis), 0);
+  }
+
   delayTicks(id: MemberId): number {
     return this.to(id).delayMillis / raftTickMillis;
   }

@@ -31,6 +31,8 @@ const distanceMillis = 30_000;
 const backlogMillis = 1500;
 /** While a backlog is arriving, a response may be part of it, and is awaited this much longer. */
 const maxQueuedMillis = 120_000;
+/** A heartbeat that may have been under way for longer than this says nothing about the peer's clock. */
+const maxClockSampleMillis = 5000;
 
 export interface PeerChannelDeps {
   readonly clock: { readonly monotonicMillis: number };
@@ -40,6 +42,8 @@ export interface PeerChannelDeps {
   readonly send: (parts: readonly Uint8Array[]) => void;
   /** The group's queued items have all been sent. */
   readonly onDrained: (group: string) => void;
+  /** The first ping since a restart was answered. A heartbeat now lets the peer compare the clocks. */
+  readonly onFirstPong: () => void;
 }
 
 /** What this server knows about the path to a peer. Both times are 0 until measured, and for a peer of an earlier release. */
@@ -48,6 +52,8 @@ export interface PeerPath {
   readonly roundTripMillis: number;
   /** The latest round trip, including queues. */
   readonly delayMillis: number;
+  /** How far the peer's wall clock is behind the local one, or 0 if unknown. It is at most `maxClockSampleMillis` too high. */
+  readonly clockBehindMillis: number;
   readonly windowBytes: number;
   /** Whether a response that was awaited this long is lost, given its timeout on a local network. */
   isOverdue(waitedMillis: number, timeoutMillis: number): boolean;
@@ -57,6 +63,7 @@ export interface PeerPath {
 
 export class PeerChannel implements PeerPath {
   delayMillis = 0;
+  clockBehindMillis = 0;
   readonly #deps: PeerChannelDeps;
   readonly #frame: FrameWriter = new FrameWriter();
   readonly #encoder: FrameWriter = new FrameWriter();
@@ -68,6 +75,9 @@ export class PeerChannel implements PeerPath {
   /** The marks of the unanswered pings, of which the last has the ID `#pingId`. */
   readonly #pings: FlowMark[] = [];
   #pingId: number;
+  /** When the last answered ping was sent. The peer wrote every item that arrives now after that time. */
+  #confirmedMillis = Number.NEGATIVE_INFINITY;
+  #hasAnswered = false;
   #bytesSincePing = 0;
   /** The peer's ping that the next heartbeat answers. */
   #heldPing: { readonly id: number; readonly millis: number } | null = null;
@@ -113,6 +123,7 @@ export class PeerChannel implements PeerPath {
     this.#queue.clear();
     this.#window.restart();
     this.#pings.length = 0;
+    this.#hasAnswered = false;
     this.delayMillis = this.roundTripMillis;
     if (isPaced) {
       this.#ping(true);
@@ -219,12 +230,25 @@ export class PeerChannel implements PeerPath {
     return null;
   }
 
+  /** Takes the difference between the local wall clock and a heartbeat's, unless a delay could explain it. */
+  compareClocks(behindMillis: number): void {
+    const isFresh =
+      this.#deps.clock.monotonicMillis - this.#confirmedMillis <= maxClockSampleMillis;
+    this.clockBehindMillis = isFresh
+      ? behindMillis
+      : Math.min(behindMillis, this.clockBehindMillis);
+  }
+
   #answerHeldPing(): void {
     const ping = this.#heldPing;
     if (ping !== null) {
       const heldMillis = Math.floor(this.#deps.clock.monotonicMillis - ping.millis);
       this.#frame.add({ kind: "pong", id: ping.id, heldMillis });
       this.#heldPing = null;
+      if (!this.#hasAnswered) {
+        this.#hasAnswered = true;
+        this.#deps.onFirstPong();
+      }
     }
   }
 
@@ -235,6 +259,7 @@ export class PeerChannel implements PeerPath {
       return;
     }
     this.#pings.splice(0, count);
+    this.#confirmedMillis = mark.sentMillis;
     const millis = Math.min(maxRoundTripMillis, Math.max(0, now - mark.sentMillis - heldMillis));
     this.delayMillis = millis;
     this.#window.confirm(mark, millis);

@@ -1,6 +1,7 @@
 // Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per server, not per group.
 
 import type { MemoryBudget } from "../base/memory-budget.ts";
+import { bigNanosPerMilli } from "../base/time-units.ts";
 import { type Heartbeat, type NotLeading, pacingLevel, protocolLevel } from "./frame.ts";
 import { PeerChannel } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
@@ -36,6 +37,7 @@ export interface Silence {
 
 export interface PeersOwner {
   readonly monotonicMillis: number;
+  readonly wallNanos: bigint;
   /** The group may post more data to a peer. */
   onDrained(group: string): void;
   /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
@@ -84,6 +86,7 @@ export class Peers {
       incarnation: this.#incarnation,
       send: (parts) => this.#transport.send(id, parts),
       onDrained: (group) => this.#owner.onDrained(group),
+      onFirstPong: () => this.postHeartbeat(id),
     });
     this.#peers.set(id, {
       channel,
@@ -168,12 +171,17 @@ export class Peers {
     }
   }
 
+  get #wallMillis(): number {
+    return Math.max(0, Number(this.#owner.wallNanos / bigNanosPerMilli));
+  }
+
   postHeartbeat(id: PeerId): void {
     const notLeading = this.#owner.notLeadingAt(id);
     this.#peers.get(id)?.channel.postHeartbeat({
       kind: "heartbeat",
       incarnation: this.#incarnation,
       level: protocolLevel,
+      wallMillis: this.#wallMillis,
       notLeading,
     });
   }
@@ -201,8 +209,9 @@ export class Peers {
   }
 
   /** A new incarnation means that the peer has restarted, possibly with another version. */
-  takeHeartbeat(id: PeerId, { incarnation, level }: Heartbeat): void {
+  takeHeartbeat(id: PeerId, { incarnation, level, wallMillis }: Heartbeat): void {
     const peer = this.#peers.get(id);
+    peer?.channel.compareClocks(wallMillis === 0 ? 0 : this.#wallMillis - wallMillis);
     if (peer === undefined || (peer.incarnation === incarnation && peer.isLevelCurrent)) {
       return;
     }

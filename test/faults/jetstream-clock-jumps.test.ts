@@ -68,7 +68,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
       expect(rig.sequences).toEqual([]);
     });
 
-    test("while the server is down, and is corrected, removes nothing early or late", () => {
+    test("while the server is down, and is corrected, counts as downtime until then", () => {
       const rig = new StreamRig(config);
       rig.publish("s.a", "", headers);
       rig.stream.stop();
@@ -80,7 +80,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
       rig.time.advance(100);
       rig.publish("s.a", "", headers);
       rig.time.advance(45_000);
-      expect(rig.sequences).toEqual([1, 2, 3]);
+      expect(rig.sequences).toEqual(jump >= hour ? [2, 3] : [1, 2, 3]);
       rig.time.advance(16_000);
       expect(rig.sequences).toEqual([]);
     });
@@ -119,16 +119,16 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
   });
 });
 
-test("after a long downtime, expired messages are removed five minutes after the start", () => {
-  const config = { maxAgeNanos: seconds(3600) };
-  const rig = new StreamRig(config);
-  rig.publish("s.a");
-  rig.stream.stop();
-  rig.time.setWall(2 * hour);
-  rig.open(config);
-  rig.publish("s.a");
-  rig.time.advance(299_000);
-  expect(rig.sequences).toEqual([1, 2]);
-  rig.time.advance(2000);
-  expect(rig.sequences).toEqual([2]);
+describe.each([31_000, 960_000, year])("after a downtime of %d ms", (millis) => {
+  test.each([
+    ["max_age", { maxAgeNanos: seconds(30) }, {}],
+    ["its TTL", { allowMessageTtl: true }, { "Nats-TTL": "30s" }],
+  ])("a message beyond %s is removed at the start", (_, config, headers) => {
+    const rig = new StreamRig(config);
+    rig.publish("s.a", "", headers);
+    rig.stream.stop();
+    rig.time.setWall(millis);
+    rig.open(config);
+    expect(rig.sequences).toEqual([]);
+  });
 });

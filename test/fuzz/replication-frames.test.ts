@@ -30,6 +30,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       kind: "heartbeat",
       incarnation: random.below(3),
       level: random.below(7),
+      wallMillis: term * 1e12,
       notLeading: [{ group: "one", from: other, term }],
     },
     { kind: "message", ...address, message: { kind: "installSnapshot", term, snapshotPoint } },

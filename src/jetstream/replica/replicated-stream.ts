@@ -134,6 +134,7 @@ export class ReplicatedStream implements ReplicatedState {
       throw new TypeError("the stream did not create its committer");
     }
     this.#committer = committer;
+    this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
     this.#installing = new SerialJob(this.stream.scans);
@@ -176,7 +177,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.group?.wantFlush();
       return;
     }
-    this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
+    this.stream.ages.compareClocks();
     this.#bytesUntilSave -= savedBytesPerSecond;
     this.#repair?.tick();
     this.#deps.consumers.announced?.maintain();
@@ -246,8 +247,6 @@ export class ReplicatedStream implements ReplicatedState {
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     this.#installing.complete();
     const configuration = this.#configuration;
-    // The group already counts these entries as applied, so it must also have been caught up before them.
-    this.stream.ages.isFollowingLive &&= this.group?.hasCaughtUp === true;
     for (const { index: at, bytes } of entries) {
       if (!this.#isLeading && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
         // After a restart the log is replayed from before the saved configuration.
@@ -264,7 +263,6 @@ export class ReplicatedStream implements ReplicatedState {
       this.#bytesUntilSave -= bytes.length;
     }
     this.#applied = index;
-    this.stream.ages.isFollowingLive = this.group?.hasCaughtUp === true;
     if (this.#isLeading) {
       this.#committer.committed(index);
     }

@@ -1,5 +1,6 @@
 // Tells when a stream's messages were stored, for max_age, TTLs and the duplicate window. A timestamp alone does not: the clock may
-// have been wrong then, or be wrong now. In doubt a message counts as younger, but never as younger than when it was first seen.
+// have been wrong then, or be wrong now. A message counts as younger only on evidence: a step of the local clock, or a measured
+// difference from another replica's. It never counts as younger than when it was first seen.
 
 import { microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -18,9 +19,9 @@ import type { StreamEntry } from "./stream-entry.ts";
 
 /** Another server's timestamps are taken as they are if they differ from the local clock by less than this. */
 export const maxSkewMicros = 10_000_000;
-/** If a message should have expired longer ago than this when the stream starts, the clock may be ahead. */
-const maxOverdueMicros = 900_000_000;
-/** The time that such a clock has to be corrected. Meanwhile, the time since the last message was stored does not count. */
+/** A follower waits this long for a measurement that explains old timestamps. Without one, the messages only arrived late. */
+const maxEvidenceWaitMillis = 5000;
+/** The time that a new leader's clock has to be corrected if it is ahead of a replica's. Meanwhile, the difference does not count. */
 const probationMillis = 300_000;
 /** A timestamp that is further ahead than this is compared with those of later messages. */
 const maxAheadMicros = 86_400_000_000;
@@ -41,15 +42,24 @@ interface Probation {
   readonly untilMillis: number;
 }
 
+/** The messages from `sequence` on were about this old, by their timestamps, when the follower applied them. */
+interface Arrival {
+  readonly sequence: number;
+  readonly ageMicros: number;
+  /** The monotonic time at which the first was applied. */
+  readonly millis: number;
+}
+
 export class MessageAges {
   readonly clock: MessageClock;
-  /** True while replayed messages arrive as the leader stores them, and not from a backlog. */
-  isFollowingLive = false;
+  /** Returns how far the clock of another replica was measured to be behind the local one. */
+  peerBehindMillis: () => number = () => 0;
   /** The sum of the wall clock's steps. Subtracting it from a time gives one that later steps do not change. */
   steppedMicros = 0;
   readonly #deps: MessageAgesDeps;
   readonly #shifts: ClockShifts;
   #probation: Probation | null = null;
+  #arrival: Arrival | null = null;
   /** The clock agreed with the newest of the messages below this sequence when the stream was opened. */
   readonly #plausibleBelow: number = 0;
   #boundedMillis = Number.NEGATIVE_INFINITY;
@@ -119,7 +129,7 @@ export class MessageAges {
     return Math.min(lastSequence + 1, store.index.times.firstUnknown);
   }
 
-  /** On a follower, compares the local clock with the leader's, before the entry is applied. A mirror's leader does not stamp. */
+  /** On a follower, notes how old the messages seem, before the entry is applied. A mirror's leader does not stamp. */
   followed(entry: StreamEntry, isStampedByLeader: boolean): void {
     const first = entry.kind === "batch" ? entry.drafts[0] : entry;
     if (first?.kind !== "append") {
@@ -127,21 +137,52 @@ export class MessageAges {
     }
     const { sequence, timeMicros } = first;
     const now = this.clock.nowMicros();
-    const shifts = this.#shifts;
-    if (!this.isFollowingLive || !isStampedByLeader || sequence <= this.#deps.lastSequence()) {
+    if (!isStampedByLeader || sequence <= this.#deps.lastSequence()) {
       return;
     }
-    const behind = now - timeMicros;
-    const shift = behind > maxSkewMicros ? behind : 0;
-    if (Math.abs(Math.max(0, behind) - shifts.openShiftMicros) > maxSkewMicros) {
-      shifts.close(sequence, now, shift);
+    const ageMicros = Math.max(0, now - timeMicros);
+    if (
+      Math.abs(ageMicros - (this.#arrival?.ageMicros ?? this.#shifts.openShiftMicros)) >
+      maxSkewMicros
+    ) {
+      this.#arrival = { sequence, ageMicros, millis: this.#deps.clock.monotonicMillis() };
+      this.compareClocks();
+    }
+  }
+
+  /** Corrects the latest timestamps by the part of their age that the clocks explain. A follower calls this every second. */
+  compareClocks(): void {
+    if (this.#arrival === null) {
+      return;
+    }
+    const { sequence, ageMicros, millis } = this.#arrival;
+    const waitedMillis = this.#deps.clock.monotonicMillis() - millis;
+    const shift = ageMicros > maxSkewMicros ? Math.min(ageMicros, this.#skewMicros) : 0;
+    const change = shift - this.#shifts.openShiftMicros;
+    const isDue = shift === 0 ? change < 0 : Math.abs(change) > maxSkewMicros;
+    if (isDue) {
+      this.#shifts.close(Math.max(sequence, this.#shifts.openFrom), this.clock.nowMicros(), shift);
       this.#deps.store.saveShifts?.();
     }
+    if (
+      ageMicros - this.#shifts.openShiftMicros <= maxSkewMicros ||
+      waitedMillis > maxEvidenceWaitMillis
+    ) {
+      this.#arrival = null;
+    }
+  }
+
+  /** How far the local clock is ahead of another replica's, or 0 if that is tolerable. */
+  get #skewMicros(): number {
+    const micros = this.peerBehindMillis() * microsPerMilli;
+    return micros > maxSkewMicros ? micros : 0;
   }
 
   /** From now on, the local clock stamps the messages. */
   lead(): void {
     const now = this.clock.nowMicros();
+    this.compareClocks();
+    this.#arrival = null;
     this.#probation = null;
     this.#boundedMillis = Number.NEGATIVE_INFINITY;
     if (this.#shifts.openShiftMicros !== 0) {
@@ -149,21 +190,18 @@ export class MessageAges {
     }
   }
 
-  /**
-   * Begins a probation if the first expiry after a start is long overdue. That is the result of a long downtime or of a clock that is
-   * ahead, and only waiting tells them apart.
-   */
+  /** Begins a probation if a new leader finds an expiry overdue, and its clock is ahead of a replica's. */
   checkOverdue(dueMicros: number): void {
     const { store, clock, warn } = this.#deps;
-    const { lastSequence, lastTimeMicros } = store.state;
+    const { lastSequence } = store.state;
     const now = this.clock.nowMicros();
-    const shiftMicros = now - this.storedAt(lastSequence, lastTimeMicros);
-    if (now - dueMicros > maxOverdueMicros && shiftMicros > maxOverdueMicros) {
+    const shiftMicros = this.#skewMicros;
+    if (now - dueMicros > maxSkewMicros && shiftMicros > 0) {
       const untilMillis = clock.monotonicMillis() + probationMillis;
       this.#probation = { below: lastSequence + 1, shiftMicros, untilMillis };
       this.#shifts.close(lastSequence + 1, now);
       warn(
-        `messages should have expired ${durationOf(now - dueMicros)} ago; their removal waits up to ${durationOf(probationMillis * microsPerMilli)} in case the clock is ahead`,
+        `messages should have expired ${durationOf(now - dueMicros)} ago; their removal waits up to ${durationOf(probationMillis * microsPerMilli)} because the clock is ${durationOf(this.#skewMicros)} ahead of another replica's`,
       );
     }
   }

@@ -1,6 +1,6 @@
 // Messages live for their max_age, and are found by time, although clocks are wrong across restarts and differ between leaders.
 
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { localReplicas, messagesOf } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { createStream, lead, publish, succeeded } from "./stored-files.ts";
@@ -62,17 +62,19 @@ test.each([
         await setClock(cluster, body === "early" ? -2 * hour : 0);
         await publish(cluster, 0, "S", [body]);
       }
+      const { time } = cluster.simulation;
+      const dueMillis = time.monotonicMillis() + 10 * tenth;
       await setClock(cluster, 0);
       await cluster.pause(tenth);
       await cluster.stop(0);
-      await setClock(cluster, 24 * hour);
+      await setClock(cluster, 4 * tenth);
       cluster.start(0, noRoutes);
       await cluster.pause(2 * tenth);
       expect(bodiesOf(cluster)).toEqual(bodies);
       await setClock(cluster, 0);
-      await cluster.pause(6 * tenth);
+      await cluster.pause(dueMillis - 1000 - time.monotonicMillis());
       expect(bodiesOf(cluster)).toEqual(bodies);
-      await cluster.pause(3 * tenth);
+      await cluster.pause(2000);
       expect(bodiesOf(cluster)).toEqual([]);
     });
   },
@@ -145,5 +147,81 @@ test("a follower whose clock is ahead remembers that after a crash", async () =>
     await lead(cluster, 1, "S");
     await cluster.pause(tenth);
     expect(bodiesOf(cluster)).toEqual(["a", "b"]);
+  });
+});
+
+test("a server that restarts with its clock a day ahead removes nothing early as the leader", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { ...config, num_replicas: 3 });
+    await publish(cluster, 0, "S", ["a"]);
+    await cluster.pause(1000);
+    await cluster.stop(1);
+    cluster.machine(1).wallOffsetMillis = 24 * hour;
+    cluster.start(1);
+    await untilHealthy(cluster);
+    await lead(cluster, 1, "S");
+    await cluster.pause(8 * tenth);
+    expect(bodiesOf(cluster)).toEqual(["a"]);
+    await cluster.pause(2 * tenth);
+    expect(bodiesOf(cluster)).toEqual([]);
+  });
+});
+
+test("a message that is stamped just after the leader's clock stepped back outlives that leader", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { ...config, num_replicas: 3 });
+    await lead(cluster, 0, "S");
+    await setClock(cluster, -2 * hour);
+    await publish(cluster, 0, "S", ["a"]);
+    await cluster.pause(2000);
+    await setClock(cluster, 0);
+    await cluster.pause(2000);
+    await lead(cluster, 1, "S");
+    await cluster.pause(8 * tenth);
+    expect(bodiesOf(cluster)).toEqual(["a"]);
+  });
+});
+
+/** Each begins a fault of the second server, and returns the function that ends it. */
+const lags: Record<string, (cluster: StreamCluster) => () => void> = {
+  frozen: (cluster) => {
+    cluster.machine(1).freeze();
+    return () => cluster.machine(1).thaw();
+  },
+  "behind a slow link": (cluster) => {
+    cluster.delayFrom(0, 1, 15_000);
+    return () => cluster.delayFrom(0, 1, 1);
+  },
+  down: (cluster) => {
+    cluster.kill(1);
+    return () => cluster.start(1);
+  },
+};
+
+describe.each([
+  ["max_age", config, ""],
+  ["a TTL", { allow_msg_ttl: true }, "Nats-TTL: 60s\r\n"],
+])("with correct clocks, %s ends on time", (_, limit, headers) => {
+  test.each(Object.entries(lags))("under a leader that was %s as a follower", (_name, begin) => {
+    const cluster = new StreamCluster(1);
+    const { time } = cluster.simulation;
+    return cluster.play(async () => {
+      await createStream(cluster, "S", { ...limit, subjects: ["lease"], num_replicas: 3 });
+      await lead(cluster, 0, "S");
+      await cluster.pause(2000);
+      const end = begin(cluster);
+      await cluster.client(0).request("lease", "mine", headers);
+      const dueMillis = time.monotonicMillis() + 10 * tenth;
+      await cluster.pause(3 * tenth);
+      end();
+      await cluster.pause(4 * tenth);
+      await lead(cluster, 1, "S");
+      await cluster.pause(dueMillis - 500 - time.monotonicMillis());
+      expect(bodiesOf(cluster)).toEqual(["mine"]);
+      await cluster.pause(1000);
+      expect(bodiesOf(cluster)).toEqual([]);
+    });
   });
 });
