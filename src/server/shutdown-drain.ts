@@ -3,6 +3,7 @@
 
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
+import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { LinkSession } from "../links/link-session.ts";
@@ -39,6 +40,8 @@ export interface ShutdownDrainDeps extends ServerParts {
 export class ShutdownDrain implements Disposable {
   readonly #deps: ShutdownDrainDeps;
   #departures: Departures | null = null;
+  /** Shared by the connections that leave together. */
+  #nextFlush: Promise<ReadonlySet<LinkSession>> | null = null;
 
   constructor(deps: ShutdownDrainDeps) {
     this.#deps = deps;
@@ -84,12 +87,24 @@ export class ShutdownDrain implements Disposable {
       prepareLink: ({ session }) =>
         session instanceof LinkSession && session.isMovable && this.#routes.length > 0
           ? this.#move(session)
-          : null,
+          : Promise.resolve(),
+      flushPeers: () => (this.#nextFlush ??= this.#flushPeers()),
     });
     this.#departures.begin(opened);
   }
 
-  /** Resolves when the other servers have the link's last messages, so that those of its successor cannot overtake them. */
+  async #flushPeers(): Promise<ReadonlySet<LinkSession>> {
+    // Changes of subscription interest are written at the end of the turn.
+    await this.#until(() => false, 1);
+    this.#nextFlush = null;
+    const links = this.#links.filter(isCoordinated);
+    return await this.#flush(
+      links,
+      Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links)),
+    );
+  }
+
+  /** Resolves when this server has the link's last messages. */
   async #move(link: LinkSession): Promise<void> {
     const { holding } = this.#deps.holding;
     let isRead = false;
@@ -101,7 +116,6 @@ export class ShutdownDrain implements Disposable {
     if (link instanceof LeafnodeSession && link.movesStreams && link.needsLinkOfRequest) {
       await this.#until(() => false, lastResponsesMillis);
     }
-    await this.#flush(this.#routes);
   }
 
   /** Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept new ones. */
@@ -128,12 +142,12 @@ export class ShutdownDrain implements Disposable {
       const last = lastOfLeafClusters(accepted);
       await this.#disconnect(accepted.filter((link) => !last.has(link)).map(openedOf));
       if (last.size > 0 && this.#routes.length > 0) {
-        const roundTrip = last
-          .values()
-          .reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0);
         await this.#until(
           () => false,
-          Math.min(maxLastInputMillis, minRelinkMillis + relinkRoundTrips * roundTrip),
+          Math.min(
+            maxLastInputMillis,
+            minRelinkMillis + relinkRoundTrips * maxRoundTripOf([...last]),
+          ),
         );
       }
       await this.#disconnect([...last].map(openedOf));
@@ -165,16 +179,25 @@ export class ShutdownDrain implements Disposable {
    * former subscriptions. The second one covers the messages that arrived until then and were passed on.
    */
   flushLinks(): Pending {
-    return this.isWanted ? this.#flush().then(() => this.#flush()) : null;
+    return this.isWanted
+      ? this.#flush().then(async () => {
+          await this.#flush();
+        })
+      : null;
   }
 
-  #flush(links: readonly LinkSession[] = this.#links): Promise<void> {
+  /** Resolves to the links that have not confirmed yet. */
+  async #flush(
+    links: readonly LinkSession[] = this.#links,
+    maxMillis: number = maxFlushMillis,
+  ): Promise<ReadonlySet<LinkSession>> {
     const waiting = new Set(links);
     for (const link of [...waiting]) {
       link.flush(() => waiting.delete(link));
     }
     const isDone = (): boolean => waiting.values().every(({ connection }) => connection.isClosed);
-    return this.#until(isDone, maxFlushMillis);
+    await this.#until(isDone, maxMillis);
+    return waiting;
   }
 
   async #until(isDone: () => boolean, maxMillis: number): Promise<void> {
@@ -189,6 +212,10 @@ export class ShutdownDrain implements Disposable {
     this.#departures?.[Symbol.dispose]();
     this.#departures = null;
   }
+}
+
+function maxRoundTripOf(links: readonly LinkSession[]): number {
+  return links.reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0);
 }
 
 function openedOf(session: LinkSession): OpenConnection {

@@ -5,6 +5,7 @@ import type { Host } from "../../ports/host.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
+import type { Session } from "../session/session.ts";
 import { KeptInboxes, type Phase } from "./kept-inboxes.ts";
 
 const tickMillis = 5;
@@ -32,7 +33,7 @@ interface Departure {
   phase: Phase;
   sinceMillis: number;
   isIdle: boolean;
-  /** Set while `prepareLink` is pending. */
+  /** Set while `#settle` is pending. */
   isPreparing: boolean;
   /** How many subscriptions it had when its inboxes were last taken. */
   subscriptions: number;
@@ -42,8 +43,10 @@ export interface DeparturesDeps extends Pick<Host, "clock" | "timers"> {
   readonly broker: Broker;
   /** Whether the other servers of the cluster can pass on queue messages and serve kept inboxes without duplicates. */
   readonly isSupportedByPeers: () => boolean;
-  /** Resolves, within a time limit, when a link may be half-closed. Returns null if there is nothing to wait for. */
-  readonly prepareLink: (opened: OpenConnection) => Promise<void> | null;
+  /** Resolves, within a time limit, when a link's peer has stopped sending. */
+  readonly prepareLink: (opened: OpenConnection) => Promise<void>;
+  /** Waits a limited time for routes and hubs to read all output so far. A link leaves the resulting set when it has. */
+  readonly flushPeers: () => Promise<ReadonlySet<Session>>;
 }
 
 export class Departures implements Disposable {
@@ -124,7 +127,7 @@ export class Departures implements Disposable {
       ) {
         return false;
       }
-      this.#settle(departure);
+      void this.#settle(departure);
     } else if (departure.phase === "settling") {
       const isDue = isSettled(departure, silence) || waited >= maxQuietWaitMillis + roundTrip;
       if (!isDue || (!this.#halfClose(departure) && waited < maxCloseWaitMillis)) {
@@ -148,7 +151,7 @@ export class Departures implements Disposable {
       departure.phase = "blocking";
       this.#keepInboxes(departure);
     } else {
-      this.#settle(departure);
+      void this.#settle(departure);
     }
   }
 
@@ -158,21 +161,23 @@ export class Departures implements Disposable {
     this.#takeSubscriptions(departure);
   }
 
-  #settle(departure: Departure): void {
-    const { connection, session } = departure.opened;
+  async #settle(departure: Departure): Promise<void> {
+    const { opened } = departure;
     departure.phase = "settling";
-    if (session.kind === "client") {
+    departure.isPreparing = true;
+    if (opened.session.kind === "client") {
       this.#keepInboxes(departure);
-      if (!departure.isIdle && session.identity !== null) {
-        this.#deps.broker.keepalive.ping(connection);
+      if (!departure.isIdle && opened.session.identity !== null) {
+        this.#deps.broker.keepalive.ping(opened.connection);
       }
     } else {
-      const prepared = this.#deps.prepareLink(departure.opened);
-      departure.isPreparing = prepared !== null;
-      void prepared?.then(() => {
-        departure.isPreparing = false;
-      });
+      await this.#deps.prepareLink(opened);
+      this.#takeSubscriptions(departure);
     }
+    // A server that knows both the old subscription and its successor sends each message to both. The flush also keeps the messages of
+    // the next connection from overtaking the last ones of this one.
+    this.#inboxes.distrust(opened, await this.#deps.flushPeers());
+    departure.isPreparing = false;
   }
 
   #halfClose(departure: Departure): boolean {

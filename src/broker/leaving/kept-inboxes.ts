@@ -12,12 +12,12 @@ import {
   type AccountIndex,
   type InterestChange,
   noSlot,
-  type SlotIndex,
   type SubscriptionDetail,
 } from "../../wasm/fabric.ts";
 import type { AccountListener, Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
 import type { PassingMessage } from "../message.ts";
+import type { Session } from "../session/session.ts";
 
 /** The inboxes that a stopping server keeps at once. The messages for further ones are lost while their clients reconnect. */
 const maxKeptInboxes = 20_000;
@@ -25,7 +25,7 @@ const maxKeptInboxes = 20_000;
 const maxKeptBytes = 64 * 1024 * 1024;
 /** Only the first subscriptions of a closing connection are searched for inboxes. */
 const maxSearchedSubscriptions = 10_000;
-/** The same for a leaf node, which is searched once, after the clients of the stopping server have left. */
+/** The same for a leaf node, which is searched after the clients of the stopping server have left. */
 const maxSearchedLeafSubscriptions = 200_000;
 /** An inbox is given up after this long. Clients wait two seconds before they try a server again. */
 const maxKeepMillis = 2500;
@@ -78,6 +78,8 @@ interface Owner {
   /** For this long its inboxes delay a shutdown even without messages. */
   readonly awaitMillis: number;
   hasMissedMessage: boolean;
+  /** The links that may still know its subscriptions, although it is about to reconnect. */
+  outdatedLinks?: ReadonlySet<Session | undefined>;
 }
 
 /** The subscriptions that a message would reach, apart from standbys. The successor is the same inbox on another server. */
@@ -164,6 +166,14 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
   }
 
+  /** Drops the messages for this connection that arrive on a link while it is in the set. */
+  distrust(opened: OpenConnection, outdatedLinks: ReadonlySet<Session>): void {
+    const owner = this.#owners.get(opened);
+    if (owner !== undefined) {
+      owner.outdatedLinks = outdatedLinks;
+    }
+  }
+
   #keep(owner: Owner, { account, subject, queue }: SubscriptionDetail): void {
     const key = keyOf(account, subject);
     this.#end(this.#inboxes.get(key));
@@ -202,17 +212,9 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
     const isSuccessor = (one: SubscriptionDetail): boolean =>
       isSame(one) &&
-      this.#isCoordinated(one.slot) &&
+      isCoordinated(this.#broker.connections.at(one.slot)?.session) &&
       mayBeAt(inbox.owner, this.#broker.fabric.links.clusterOf(one.ref));
     return receivers.every(isSuccessor) ? "successor" : "others";
-  }
-
-  /** Whether the server behind this slot sends a message either to an inbox or to its standby, and never to both. */
-  #isCoordinated(slot: SlotIndex): boolean {
-    const session = this.#broker.connections.at(slot)?.session;
-    return (
-      session?.kind === "route" || (session?.kind === "leafnode" && session.isMidgeHub === true)
-    );
   }
 
   #catch(inbox: Inbox, message: PassingMessage): void {
@@ -225,10 +227,10 @@ export class KeptInboxes implements AccountListener, Disposable {
       return;
     }
     const copy = copyOf(message);
+    const sender = this.#broker.connections.at(message.origin)?.session;
     const mayHaveArrived =
-      receivers === "successor" &&
-      message.origin !== noSlot &&
-      !this.#isCoordinated(message.origin);
+      inbox.owner.outdatedLinks?.has(sender) === true ||
+      (receivers === "successor" && sender !== undefined && !isCoordinated(sender));
     if (
       !mayHaveArrived &&
       !this.#isIsolatedFrom(inbox, message) &&
@@ -335,6 +337,11 @@ export class KeptInboxes implements AccountListener, Disposable {
     this.#watches.clear();
     this.#broker.accountListeners.delete(this);
   }
+}
+
+/** Whether the peer sends a message either to an inbox or to its standby, and never to both. */
+export function isCoordinated(peer: Session | undefined): boolean {
+  return peer?.kind === "route" || (peer?.kind === "leafnode" && peer.isMidgeHub === true);
 }
 
 function isStandbyFor(pattern: string, { subject, queue }: SubscriptionDetail): boolean {

@@ -225,6 +225,25 @@ describe.each([
   });
 });
 
+test.each([100, 600])(
+  "no message arrives twice if its server learns %d ms late that the client leaves",
+  async (millis) => {
+    const servers = await cluster();
+    const received = collect(roamingClient(servers), "_INBOX.x");
+    const sender = servers.client(2);
+    const stop = (): void => {
+      servers.simulation.network.link(ip(0), ip(2)).delayMillis = millis;
+      servers.simulation.network.link(ip(1), ip(0)).delayMillis = 50;
+      void servers.at(0).stop();
+    };
+    const sent = await duringStop(servers, stop, (number) => {
+      sender.publish("_INBOX.x", `${number}`);
+      return true;
+    });
+    expect(received()).toEqual(millis === 100 ? sent : [...new Set(received())]);
+  },
+);
+
 const till = "till.Zk3TqW8mBv1LpX5cRn7HdA";
 
 test.each([
