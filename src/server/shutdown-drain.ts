@@ -24,6 +24,8 @@ const maxFlushMillis = 300;
 const maxLastInputMillis = 1000;
 /** The time that the streams of a leaf node get to acknowledge their last messages, if the next link may not carry the responses. */
 const lastResponsesMillis = 150;
+/** The time that a hub gets to pass a change of subscription interest on to its routes, which its PONG does not cover. */
+const hubSpreadMillis = 100;
 /** A leaf node is assumed to be linked to another server after this time and so many round trips. */
 const minRelinkMillis = 200;
 const relinkRoundTrips = 7;
@@ -98,10 +100,10 @@ export class ShutdownDrain implements Disposable {
     await this.#until(() => false, 1);
     this.#nextFlush = null;
     const links = this.#links.filter(isCoordinated);
-    return await this.#flush(
-      links,
-      Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links)),
-    );
+    const maxMillis = Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links));
+    const unconfirmed = await this.#flush(links, maxMillis);
+    await this.#until(() => links.every(({ kind }) => kind === "route"), hubSpreadMillis);
+    return unconfirmed;
   }
 
   /** Resolves when this server has the link's last messages. */
