@@ -9,7 +9,7 @@ import type { AccountStream } from "../assets/account-stream.ts";
 import type { LocalReplica } from "../assets/local-replica.ts";
 import { appendedList, decode, encode, flag, list, number, record, text } from "../codec.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
-import { transferEffect } from "./leader-distance.ts";
+import { LeastDistances, transferEffect } from "./leader-distance.ts";
 import { type LeaderMove, type MovableLeadership, planLeaderMoves } from "./leader-plan.ts";
 
 const subject = "$MIDGE.LOAD";
@@ -21,11 +21,13 @@ const minChange = 0.02;
 /** The share of the newest sample in a stream's rate, which thus covers about 20 seconds. */
 const smoothing = 0.1;
 /**
- * A stream becomes busy at the first rate, in operations per second, and idle again below the second. Busy streams are balanced by
- * their rates, and idle ones by their number.
+ * A stream becomes busy at the first rate, in operations per second, and idle again below the second. Only busy streams count
+ * towards the load, and move to balance it.
  */
 const busyRate = 10;
 const idleRate = 2;
+/** A server with fewer operations per second than this has no load worth the pause of a transfer. */
+const minLoad = 1000;
 /** A server accepts leaderships once it has been current, and a suitable leader, for this long. */
 const settleMillis = 10_000;
 /** An imbalance must last this many rounds before the first transfer. */
@@ -65,7 +67,7 @@ interface Report {
   readonly serverId: string;
   /** The sum of the rates of the busy streams that the server leads, including unreplicated ones. */
   readonly load: number;
-  /** The number of idle replicated streams that it leads. */
+  /** The number of idle replicated streams that it leads. Releases before 1.3 balance these too. */
   readonly idle: number;
   readonly isAccepting: boolean;
   /** The server has leaderships to transfer. */
@@ -130,6 +132,7 @@ export class LeaderBalancer implements Disposable {
   readonly #holds: Map<string, Hold> = new Map();
   /** When each other server last began to accept leaderships. */
   readonly #acceptingSince: Map<PeerId, number> = new Map();
+  readonly #distances: LeastDistances = new LeastDistances();
   /** As last published. */
   #status: Status = unavailable;
   #measuredAt: number;
@@ -178,9 +181,10 @@ export class LeaderBalancer implements Disposable {
       this.decline();
     }
     const isAccepting = balancesLeaders() && this.#now >= this.#acceptsFrom;
+    this.#measureDistances();
     const { load, led } = this.#measure();
     const idle = led.filter(({ meter }) => !meter.isBusy).length;
-    const moves = isAccepting ? this.#plan(load, idle, led) : [];
+    const moves = isAccepting ? this.#plan(load, led) : [];
     this.#imbalancedRounds = moves.length > 0 ? this.#imbalancedRounds + 1 : 0;
     const isDue = this.#imbalancedRounds >= confirmRounds && this.#hasTurn;
     const before = this.#status;
@@ -204,6 +208,17 @@ export class LeaderBalancer implements Disposable {
 
   // --- measuring
 
+  #measureDistances(): void {
+    this.#distances.noteTimerDelay(Math.abs(this.#now - this.#measuredAt - roundMillis));
+    for (const { peer, isAccepting } of this.#neighbours) {
+      const millis = this.#deps.replicator.roundTripMillis(peer);
+      // Until both servers have settled, 0 may mean that nothing was measured.
+      if (millis > 0 || (isAccepting && this.#status.isAccepting)) {
+        this.#distances.noteRoundTrip(peer, millis);
+      }
+    }
+  }
+
   /** Returns this server's load, and the replicated streams that it leads. */
   #measure(): { readonly load: number; readonly led: readonly Leadership[] } {
     const { accounts, replicas } = this.#deps;
@@ -220,7 +235,7 @@ export class LeaderBalancer implements Disposable {
       const { group, isLeading } = replica.replicated;
       const meter = group && this.#sample(replica.local, group, seconds);
       if (group !== null && meter !== null && isLeading) {
-        led.push({ replica, group, meter, weight: loadOf(meter) || 1, targets: [] });
+        led.push({ replica, group, meter, weight: loadOf(meter), targets: [] });
         load += loadOf(meter);
       }
     }
@@ -267,7 +282,7 @@ export class LeaderBalancer implements Disposable {
     return isFirst && this.#now >= this.#pausedUntil;
   }
 
-  #plan(load: number, idle: number, led: readonly Leadership[]): readonly LeaderMove<Leadership>[] {
+  #plan(load: number, led: readonly Leadership[]): readonly LeaderMove<Leadership>[] {
     const accepting = this.#neighbours.filter(({ isAccepting }) => isAccepting);
     const step = Math.floor(led.length * shareOfStep);
     const maxMoves = Math.min(Math.max(step, minMovesPerStep), maxMovesPerStep);
@@ -293,16 +308,16 @@ export class LeaderBalancer implements Disposable {
         movable.push({ ...leadership, targets: targets.filter(isNew) });
       }
     }
-    const planFor = (key: "load" | "idle", own: number): readonly LeaderMove<Leadership>[] =>
-      planLeaderMoves(
-        own,
-        movable.filter(({ meter }) => meter.isBusy === (key === "load")),
-        new Map(accepting.map((report) => [report.peer, report[key]])),
-        maxMoves,
-      );
-    return returning.length > 0
-      ? returning.slice(0, maxMoves)
-      : [...planFor("load", load), ...planFor("idle", idle)].slice(0, maxMoves);
+    if (returning.length > 0 || load < minLoad) {
+      return returning.slice(0, maxMoves);
+    }
+    const busy = movable.filter(({ meter }) => meter.isBusy);
+    return planLeaderMoves(
+      load,
+      busy,
+      new Map(accepting.map((one) => [one.peer, one.load])),
+      maxMoves,
+    );
   }
 
   #effectOf({ members }: ReplicaGroup, to: PeerId): ReturnType<typeof transferEffect> {
@@ -313,7 +328,9 @@ export class LeaderBalancer implements Disposable {
         ? Number.MAX_SAFE_INTEGER
         : (this.#reports.get(from)?.distances.find(({ peer }) => peer === other)?.millis ??
           replicator.roundTripMillis(from) + replicator.roundTripMillis(other));
-    return transferEffect(members.voters.map(peerOf), replicator.peer, to, roundTrip);
+    return transferEffect(members.voters.map(peerOf), replicator.peer, to, roundTrip, (other) =>
+      replicator.silenceOf(other).isSilent ? Number.MAX_SAFE_INTEGER : this.#distances.to(other),
+    );
   }
 
   /** Returns null if the stream, which this server leads, may be balanced. */
@@ -381,6 +398,7 @@ export class LeaderBalancer implements Disposable {
       if (state?.servers.has(peer) !== true) {
         this.#reports.delete(peer);
         this.#acceptingSince.delete(peer);
+        this.#distances.forget(peer);
       }
     }
     return [...this.#holds.values()];

@@ -6,19 +6,48 @@ import type { PeerId } from "../../replication/replica-id.ts";
 /** A change below this many milliseconds, plus this share of the commit time, is not noticeable. */
 const toleranceMillis = 10;
 const toleranceShare = 0.1;
+/** The share of a timer delay that still counts one sample later. */
+const delayDecay = 0.95;
 
 export type RoundTrip = (from: PeerId, to: PeerId) => number;
 
-/** "slower" if that holds for a client in any place. Otherwise "faster" if commits become faster. */
+/**
+ * Estimates the part of this server's round trips that a busy CPU cannot explain. Load only adds to a round trip, so the shortest one
+ * ever measured counts. A server that has been busy since its start has no good sample, but its timers are late.
+ */
+export class LeastDistances {
+  readonly #shortest: Map<PeerId, number> = new Map();
+  #delayMillis = 0;
+
+  noteRoundTrip(peer: PeerId, millis: number): void {
+    this.#shortest.set(peer, Math.min(millis, this.#shortest.get(peer) ?? millis));
+  }
+
+  noteTimerDelay(millis: number): void {
+    this.#delayMillis = Math.max(millis, this.#delayMillis * delayDecay);
+  }
+
+  /** Both the ping and the pong may have waited for the event loop. */
+  to(peer: PeerId): number {
+    return Math.max(0, (this.#shortest.get(peer) ?? 0) - 2 * this.#delayMillis);
+  }
+
+  forget(peer: PeerId): void {
+    this.#shortest.delete(peer);
+  }
+}
+
+/** "slower" if that holds for a client in any place. Otherwise "faster" if commits become faster even by the leader's least distances. */
 export function transferEffect(
   voters: readonly PeerId[],
   leader: PeerId,
   transferee: PeerId,
   roundTrip: RoundTrip,
+  leastDistanceTo: (peer: PeerId) => number,
 ): "slower" | "same" | "faster" {
-  const commitMillisAt = (peer: PeerId): number =>
+  const commitMillisAt = (peer: PeerId, between: RoundTrip = roundTrip): number =>
     voters
-      .map((voter) => (voter === peer ? 0 : roundTrip(peer, voter)))
+      .map((voter) => (voter === peer ? 0 : between(peer, voter)))
       .sort((one, other) => one - other)[voters.length >> 1] ?? 0;
   const [before, after] = [commitMillisAt(leader), commitMillisAt(transferee)];
   const tolerance = toleranceMillis + before * toleranceShare;
@@ -26,5 +55,6 @@ export function transferEffect(
   if (roundTrip(leader, transferee) + after > before + tolerance) {
     return "slower";
   }
-  return after + 2 * tolerance < before ? "faster" : "same";
+  const leastBefore = commitMillisAt(leader, (_, voter) => leastDistanceTo(voter));
+  return after + 2 * tolerance < leastBefore ? "faster" : "same";
 }

@@ -76,6 +76,21 @@ async function restart(cluster: StreamCluster, at: number, isKilled = false): Pr
   await untilHealthy(cluster);
 }
 
+/** Publishes `rate` messages a second to each stream, without asking for acknowledgements. */
+function load(
+  cluster: StreamCluster,
+  names: readonly string[],
+  rate = 600,
+): Disposable & { sent: number } {
+  const client = cluster.client(0);
+  const timer = cluster.simulation.time.every(1000, () => {
+    client.write(names.map((name) => `PUB ${name} 0\r\n\r\n`.repeat(rate)).join(""));
+    running.sent += rate;
+  });
+  const running = { sent: 0, [Symbol.dispose]: (): void => timer[Symbol.dispose]() };
+  return running;
+}
+
 /** Publishes to each stream ten times a second, and returns how many publishes each one acknowledged. */
 async function publishFor(
   cluster: StreamCluster,
@@ -107,6 +122,21 @@ test("new streams get their leaders in turn, although one server has more disk s
   });
 }, 60_000);
 
+test("idle and lightly loaded streams keep their leaders, also on a server that becomes slow", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const names = await create(cluster, "R", 9);
+    await restart(cluster, 2);
+    const elected = elections(cluster);
+    using _load = load(cluster, names.slice(0, 5), 100);
+    await cluster.pause(20_000);
+    cluster.delayFrom(0, 1, 60);
+    cluster.delayFrom(0, 2, 60);
+    await cluster.pause(80_000);
+    expect(elected).toEqual([]);
+  });
+}, 60_000);
+
 test.each(seeds(6))(
   "leaders spread again after a rolling restart, and then stay: seed %d",
   async (seed) => {
@@ -118,7 +148,8 @@ test.each(seeds(6))(
         await cluster.pause(cluster.simulation.random.below(3) * 15_000);
       }
       const elected = elections(cluster);
-      await cluster.pause(50_000);
+      using _load = load(cluster, names, 250);
+      await cluster.pause(60_000);
       expect(counts(await leadersOf(cluster, names))).toEqual([6, 6, 6]);
       expect(new Set(elected).size).toBe(elected.length);
       elected.length = 0;
@@ -135,10 +166,13 @@ test("busy streams that share a leader are separated, and keep what they acknowl
     const names = await create(cluster, "R", 9);
     const leaders = await leadersOf(cluster, names);
     const busy = names.filter((_, at) => leaders[at] === leaders[0]);
+    const bulk = load(cluster, busy, 1000);
     const acknowledged = await publishFor(cluster, busy, 45);
+    bulk[Symbol.dispose]();
+    await cluster.pause(500);
     expect(counts(await leadersOf(cluster, busy))).toEqual([1, 1, 1]);
     for (const [at, name] of busy.entries()) {
-      expect((await infoOf(cluster, name)).state?.messages).toBe(acknowledged[at]);
+      expect((await infoOf(cluster, name)).state?.messages).toBe(450 + bulk.sent);
       expect(acknowledged[at]).toBe(450);
     }
   });
@@ -156,6 +190,7 @@ test.each(seeds(4))(
         (_, at) => leaders.filter((one) => one === leaders[at]).length > 1,
       );
       const elected = elections(cluster);
+      const bulk = load(cluster, shared, 1000);
       const replies = new Map<string, Promise<Received | null>[]>();
       for (let left = 20, rounds = 0; left > 0 && rounds < 2000; rounds++) {
         for (const [name, at] of shared.flatMap((one) => [0, 1, 2].map((n) => [one, n] as const))) {
@@ -166,13 +201,15 @@ test.each(seeds(4))(
         await cluster.pause(20);
         left -= elected.length > 0 ? 1 : 0;
       }
+      bulk[Symbol.dispose]();
+      await cluster.pause(500);
       expect(elected).toHaveLength(1);
       await Promise.all([...replies.values()].flat());
       for (const [key, sent] of replies) {
         const sequences = (await Promise.all(sent)).map((one) => (one && done(one)?.seq) ?? 0);
         expect(sequences.filter((seq, at) => seq <= (sequences[at - 1] ?? 0))).toEqual([]);
         const { state } = await infoOf(cluster, key.split(" ")[0] ?? "");
-        expect(state?.messages).toBe(3 * sent.length);
+        expect(state?.messages).toBe(3 * sent.length + bulk.sent);
       }
     });
   },
@@ -184,15 +221,13 @@ test("a stream whose publishers ask for no acknowledgement is moved too, and mis
   await cluster.play(async () => {
     const names = await create(cluster, "R", 6);
     await restart(cluster, 2);
-    for (let sent = 0; sent < 80; sent++) {
-      for (const name of names) {
-        cluster.client(0).publish(name, "x");
-      }
-      await cluster.pause(500);
-    }
+    const bulk = load(cluster, names);
+    await cluster.pause(40_000);
+    bulk[Symbol.dispose]();
+    await cluster.pause(500);
     expect(await leadersOf(cluster, names)).toContain("three");
     for (const name of names) {
-      expect((await infoOf(cluster, name)).state?.messages).toBe(80);
+      expect((await infoOf(cluster, name)).state?.messages).toBe(bulk.sent);
     }
   });
 }, 60_000);
@@ -213,6 +248,7 @@ test("the leader that an operator chose stays, and returns after a rolling resta
       await restart(cluster, at);
       await cluster.pause(5000);
     }
+    using _load = load(cluster, names);
     await cluster.pause(60_000);
     expect(await leadersOf(cluster, chosen)).toEqual(["two", "two", "two", "two"]);
     expect(counts(await leadersOf(cluster, names))).toEqual([1, 1, 4]);
@@ -263,6 +299,7 @@ test("a stream does not return to the server that an operator made step down", a
     const names = await create(cluster, "R", 3);
     const [former] = await leadersOf(cluster, ["R0"]);
     await cluster.ask(0, `${api}.STREAM.LEADER.STEPDOWN.R0`, "", done);
+    using _load = load(cluster, names, 1000);
     await cluster.pause(40_000);
     const leaders = await leadersOf(cluster, names);
     expect(leaders[0]).not.toBe(former);
@@ -275,6 +312,7 @@ test("balancing can be switched off, and on again by a reload", async () => {
   await cluster.play(async () => {
     const names = await create(cluster, "R", 6);
     await restart(cluster, 2);
+    using _load = load(cluster, names);
     await cluster.pause(40_000);
     expect(await leadersOf(cluster, names)).not.toContain("three");
     for (const at of cluster.alive) {
@@ -317,7 +355,7 @@ test("a new server gets its share of the replicas that their tags allow, and of 
       );
     }
     expect(await plan()).toEqual([]);
-    await cluster.pause(40_000);
+    await cluster.pause(5000);
     const holders: string[] = [];
     for (const name of [...replicated, ...single]) {
       const { state, cluster: { leader = "", replicas = [] } = {} } = await infoOf(cluster, name);
@@ -327,6 +365,8 @@ test("a new server gets its share of the replicas that their tags allow, and of 
       holders.push(...servers);
     }
     expect(counts(holders)).toEqual([8, 8, 8, 8]);
+    using _load = load(cluster, replicated);
+    await cluster.pause(50_000);
     expect(counts(await leadersOf(cluster, replicated))).toEqual([2, 2, 2, 2]);
   });
 }, 120_000);

@@ -206,19 +206,15 @@ export class ClusterFaults {
     await this.#load.anyClient().request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`);
   }
 
-  /** Overloads the stream's leader until the balancer moves the stream, and causes another fault during that transfer. */
+  /** Restarts the stream's chosen leader, so that the balancer moves the stream back, and causes another fault during that transfer. */
   async automaticTransfer(): Promise<void> {
     const leader = await this.#leader();
-    this.note(`fix the leaders of three more streams on ${leader}`);
-    for (const name of ["BUSY", "IDLE1", "IDLE2"]) {
-      await this.#cluster.ask(
-        0,
-        `$JS.API.STREAM.CREATE.${name}`,
-        { name, num_replicas: 3 },
-        success,
-      );
-      await this.#fixLeader(name, leader);
-    }
+    this.note(`choose ${leader} as the leader, and restart it`);
+    await this.#fixLeader(this.#stream, leader);
+    await this.#cluster.pause(1000);
+    await this.#cluster.stop(leader);
+    await this.#cluster.pause(2000);
+    this.#cluster.start(leader);
     using moves = spyOn(LeadershipTransfer.prototype, "beginBalancing");
     const isMoved = (): boolean =>
       moves.mock.calls.some(([{ local }]) => local.name === this.#stream);
@@ -227,11 +223,6 @@ export class ClusterFaults {
         throw new Error("the balancer does not move the stream");
       }
       this.#load.burst(500);
-      // A stream that makes up most of its leader's load is not moved.
-      const client = this.#load.anyClient();
-      for (let sent = 0; sent < 4; sent++) {
-        void client.request("BUSY");
-      }
       await this.#cluster.pause(balancePollMillis);
     }
     this.note("the balancer moves the stream");
