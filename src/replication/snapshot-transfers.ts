@@ -41,7 +41,7 @@ export class SnapshotTransfers {
   readonly #installing: Set<ReplicaGroup> = new Set();
   /** In the order of their next turns. */
   readonly #outgoing: Map<OutgoingSnapshot, ReplicaGroup> = new Map();
-  #nextTurn: Disposable | null = null;
+  readonly #send = (): void => this.#sendChunks();
 
   constructor(owner: SnapshotOwner, timers: Timers) {
     this.#owner = owner;
@@ -81,10 +81,7 @@ export class SnapshotTransfers {
   /** Continues the outgoing transfers in the next turn. Called when a path may accept more data. */
   wake(): void {
     if (this.#outgoing.size > 0) {
-      this.#nextTurn ??= this.#timers.after(0, () => {
-        this.#nextTurn = null;
-        this.#sendChunks();
-      });
+      this.#timers.scheduler.replication.addOnce("snapshot", this.#send);
     }
   }
 
@@ -123,7 +120,6 @@ export class SnapshotTransfers {
   }
 
   close(): void {
-    this.#nextTurn?.[Symbol.dispose]();
     for (const group of [...this.#incoming.keys(), ...this.#outgoing.values()]) {
       this.forget(group);
     }

@@ -182,7 +182,7 @@ export class ClaimsExchange implements Disposable {
       if (next >= names.length) {
         channel.publish(reply, "");
       } else if (!channel.mustWait(() => sendFrom(next))) {
-        timers.endOfTurn(() => sendFrom(next));
+        timers.scheduler.background.add("account JWTs", () => sendFrom(next));
       }
     };
     sendFrom(0);

@@ -159,10 +159,15 @@ export interface ApiConsumer extends ConsumerDescription {
   readonly offlineReason: string;
   /** True for the read-only view of a consumer whose leader is another server. */
   readonly isFollower?: boolean;
-  /** Its number of pending messages is only an upper bound while they are being counted. */
-  status(): ConsumerStatus;
+  /**
+   * Its number of pending messages is only an upper bound while they are being counted. A follower counts them for each call, or
+   * reports 0 if `countsOnFollower` is false.
+   */
+  status(countsOnFollower?: boolean): ConsumerStatus;
   /** Calls back, possibly at once, when the pending messages are counted or the consumer has stopped. Absent unless it runs here. */
   whenCounted?(onCounted: (isStopped: boolean) => void): void;
+  /** Like `whenCounted`, for a caller that works in steps. Takes a step of the count, and returns whether more remain. */
+  advanceCount?(): boolean;
   /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
   /** Restarts flow control for a mirror or source, which may have named its server. Absent unless the consumer runs here. */

@@ -8,7 +8,11 @@ import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
-import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
+import type {
+  ConsumerPosition,
+  ConsumerStatus,
+  PriorityGroupStatus,
+} from "../consumer/consumer-status.ts";
 import { orderStatusMetadata } from "../consumer/order/order-status.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -37,11 +41,11 @@ export function consumerInfoJson(
   stream: ApiStream,
   consumer: ApiConsumer,
   isList = false,
+  status: ConsumerStatus = consumer.status(),
 ): Readonly<Record<string, unknown>> {
   const { config } = consumer;
   const { access } = stream;
   const replicas = replicasOf(access, config);
-  const status = consumer.status();
   const shown = isList
     ? config.metadata
     : withDeadLetterStatus(reportedMetadata(config.metadata, context), status.deadLetters);

@@ -112,7 +112,7 @@ export class SnapshotSender {
     }
     if (this.#inFlight < this.#maxInFlight) {
       this.#isWaiting = true;
-      timers.endOfTurn(() => this.#resume());
+      timers.scheduler.background.add("backup", () => this.#resume());
     }
   }
 
@@ -148,7 +148,7 @@ export class SnapshotSender {
     try {
       if (!writer.prepare(chunkBytes)) {
         this.#isWaiting = true;
-        this.#deps.timers.endOfTurn(() => this.#resume());
+        this.#deps.timers.scheduler.background.add("backup", () => this.#resume());
         return false;
       }
       chunk = writer.take(chunkBytes);

@@ -207,8 +207,9 @@ export class FollowerConsumer implements ApiConsumer {
     return this.#replica.createdNanos;
   }
 
-  status(): ConsumerStatus {
-    const { ledger, pending, activity } = this.#replica;
+  status(countsOnFollower = true): ConsumerStatus {
+    const { ledger, activity } = this.#replica;
+    const pending = countsOnFollower ? this.#replica.pending : 0;
     const wallNanos = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
     return storedStatus(this.config, ledger, pending, wallNanos, {
       ...activity,

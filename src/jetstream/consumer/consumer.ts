@@ -322,6 +322,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#core.lastAcknowledged ||= lastAcknowledged;
   }
 
+  advanceCount(): boolean {
+    return this.#core.cursor.advanceCount();
+  }
+
   whenCounted(onCounted: (isStopped: boolean) => void): void {
     this.#core.cursor.whenCounted(onCounted);
   }

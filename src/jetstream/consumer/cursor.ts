@@ -19,6 +19,7 @@ import {
 } from "../store/message-reads.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
+import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -57,7 +58,7 @@ export class Cursor implements Backlog {
   /** A scan has failed in the background. The next read reports that, so that it is repeated after a delay. */
   #hasFailed = false;
   /** The count and the search for the next match, while they run in the background. */
-  #counting: Disposable | null = null;
+  #counting: Scan | null = null;
   #seeking: Disposable | null = null;
   #awaitingCount: ((isStopped: boolean) => void)[] | null = null;
   /** For `last_per_subject`: the undelivered last sequences of the subjects, up to #resume. */
@@ -92,6 +93,13 @@ export class Cursor implements Backlog {
     } else {
       onCounted(false);
     }
+  }
+
+  /** Takes a step of the count, if one is under way. Returns false once `pending` is exact, or the count has failed. */
+  advanceCount(): boolean {
+    this.#catchUp();
+    const counting = this.#counting;
+    return counting !== null && this.#stream.guarded(() => counting.advance())() === true;
   }
 
   /** Ends the scans in the background. */

@@ -24,6 +24,7 @@ import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
+import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { AnnouncedConsumers } from "./announced-consumers.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
@@ -40,7 +41,6 @@ import { originEntries } from "./entry-writer.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
-import { SerialJob } from "./serial-job.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
@@ -111,8 +111,8 @@ export class ReplicatedStream implements ReplicatedState {
   #hasLostIds = false;
   #isSaving = false;
   /** Takes over the consumers of a snapshot. Anything that uses the consumers completes it first. */
-  readonly #installing: SerialJob;
-  readonly #encoding: SerialJob;
+  #installing: Scan | null = null;
+  #encoding: Scan | null = null;
   /** The content for the next write of the progress file. */
   #encoded: Uint8Array | null = null;
   /** The size of the last progress file, and the bytes to apply before writing it again is worth its cost. */
@@ -137,8 +137,6 @@ export class ReplicatedStream implements ReplicatedState {
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
-    this.#installing = new SerialJob(this.stream.scans);
-    this.#encoding = new SerialJob(this.stream.scans);
     this.#file = deps.openFile?.(() => this.#takeEncoded()) ?? null;
     try {
       if (deps.saved !== null) {
@@ -245,7 +243,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
-    this.#installing.complete();
+    this.#installing?.finish();
     const configuration = this.#configuration;
     for (const { index: at, bytes } of entries) {
       if (!this.#isLeading && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
@@ -298,7 +296,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   lead(_term: number): void {
-    this.#installing.complete();
+    this.#installing?.finish();
     // Entries that a leader lacks are permanently lost, so there is nothing more to replay.
     this.#recoveredIndex = 0;
     this.#isLeading = true;
@@ -402,8 +400,11 @@ export class ReplicatedStream implements ReplicatedState {
       if (this.#file === null) {
         finish(null);
       } else {
-        this.#installing.complete();
-        this.#encoding.run(this.#content(), (content) => {
+        this.#installing?.finish();
+        this.#encoding?.finish();
+        this.#encoding = this.stream.scans.runNow(this.#content(), (result) => {
+          const content = result === "unavailable" ? null : result;
+          this.#encoding = null;
           this.#encoded = content ?? this.#encoded;
           content === null ? finish("the stream was closed") : this.#file?.replace(finish);
         });
@@ -490,7 +491,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   openSnapshot(position: number, { index }: SnapshotPoint): SnapshotSource {
     const { stream, replica } = this;
-    this.#installing.complete();
+    this.#installing?.finish();
     // The snapshot cannot wait for the replay, which may need the receiver for a quorum.
     const recovered = this.#recoveredIndex;
     replica.hasSentAhead ||= index < recovered;
@@ -534,17 +535,22 @@ export class ReplicatedStream implements ReplicatedState {
           onDone(false);
           return;
         }
-        this.#installing.run(replica.take(last, consumersIndex()), (isTaken) => {
-          if (isTaken === true) {
-            this.#applied = index;
-            this.#recoveredIndex = receiver.consumersIndex;
-            this.#hasLostIds = false;
-            this.#deps.onConfigured?.();
-            this.#save(onDone);
-          } else {
-            onDone(false);
-          }
-        });
+        this.#installing?.finish();
+        this.#installing = this.stream.scans.runNow(
+          replica.take(last, consumersIndex()),
+          (isTaken) => {
+            this.#installing = null;
+            if (isTaken === true) {
+              this.#applied = index;
+              this.#recoveredIndex = receiver.consumersIndex;
+              this.#hasLostIds = false;
+              this.#deps.onConfigured?.();
+              this.#save(onDone);
+            } else {
+              onDone(false);
+            }
+          },
+        );
       },
       abandon: () => undefined,
     };

@@ -41,7 +41,7 @@ export class ReplicaTierPeers implements TierPeers {
     // This replica may have a segment that it gave up for a snapshot.
     const own = this.#lost.answer([first, last]).messages;
     if (decoded(own).next().value?.sequence === first) {
-      stream.timers.after(0, () => resolve(decoded(own)));
+      stream.timers.scheduler.background.add("upload", () => resolve(decoded(own)));
       return promise;
     }
     const silent = new Set(peers());

@@ -202,7 +202,12 @@ class WidePurge {
       }
       // Every replica scans the entry's range when it applies it.
       const span = Math.ceil(maxEntryCost / averageRecordCost(store.state));
-      const end = Math.min(limit, from + Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0));
+      const end = endOfRange(
+        store,
+        from,
+        Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0),
+        limit,
+      );
       const { below, messages } = cutBehind(store, wanted, from, maxRemovalsPerStep, end);
       this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
@@ -214,6 +219,15 @@ class WidePurge {
       yield;
     }
   }
+}
+
+/** Returns the end of a range from `from` that holds at most `count` messages. Where the stream has gaps, the range is longer. */
+function endOfRange({ index }: MessageStore, from: number, count: number, limit: number): number {
+  let length = count;
+  while (from + length < limit && index.countBetween(from, from + 2 * length - 1) <= count) {
+    length *= 2;
+  }
+  return Math.min(limit, from + length);
 }
 
 /** Whether one step of a walk finds all matching subjects, and one step can remove their messages. */

@@ -1,7 +1,7 @@
 // Runs a stream's searches and counts. Each takes its first step at once if the turn has time, which usually finishes it. The rest take
-// turns in the background, so that no turn does work in proportion to the stream.
+// turns within one job of the scheduler, so that a stream with thousands of them does not delay other streams.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { attemptRead } from "../store/unreadable.ts";
 
@@ -11,10 +11,12 @@ const maxScans = 8192;
 /** "unavailable" means that a message could not be read, or that the stream was closed. */
 export type OnScanned<Result> = (result: Result | "unavailable") => void;
 
-interface Scan {
-  /** Returns true if it has ended. */
-  step(): boolean;
-  fail(): void;
+/** An unfinished scan. Disposing of it cancels it silently. */
+export interface Scan extends Disposable {
+  /** Takes its next step out of turn, for a caller that waits for the result. Returns false once it has ended. */
+  advance(): boolean;
+  /** Takes all remaining steps. */
+  finish(): void;
 }
 
 export class Scans {
@@ -24,8 +26,8 @@ export class Scans {
   }
 
   readonly #work: Pick<JobQueue, "add" | "isSpent"> | null;
-  /** In the order of their next steps. */
-  readonly #scans: Set<Scan> = new Set();
+  /** In the order of their next steps, each with its `onDone`. */
+  readonly #scans: Map<Scan, OnScanned<never>> = new Map();
   #isScheduled = false;
   /** Set by `failAll`. Work that pauses between its scans must then stop. */
   isEnded = false;
@@ -34,38 +36,34 @@ export class Scans {
     this.#work = work;
   }
 
-  /**
-   * Calls `onDone` directly after the last step, so the result is still current. Returns null if that has happened already.
-   * Otherwise, disposing the result cancels the scan silently.
-   */
-  run<Result>(work: Gradual<Result>, onDone: OnScanned<Result>): Disposable | null {
-    const cancel = (): void => {
-      this.#scans.delete(scan);
-      work.return(undefined as never);
-    };
-    const scan: Scan = {
-      step: (): boolean => {
-        const part = attemptRead(() => work.next());
-        if (part !== "unavailable" && part.done !== true) {
-          return false;
-        }
-        onDone(part === "unavailable" ? part : part.value);
+  /** Calls `onDone` directly after the last step, so the result is still current. Returns null if that has happened already. */
+  run<Result>(work: Gradual<Result>, onDone: OnScanned<Result>): Scan | null {
+    const step = (): boolean => {
+      const part = attemptRead(() => work.next());
+      if (part !== "unavailable" && part.done !== true) {
         return true;
-      },
-      fail: (): void => {
-        cancel();
-        onDone("unavailable");
-      },
+      }
+      onDone(part === "unavailable" ? part : part.value);
+      return false;
     };
-    const turns = this.#work;
-    const mustWait = turns?.isSpent === true && this.#scans.size < maxScans;
-    while (mustWait || !scan.step()) {
-      if (turns !== null) {
-        this.#scans.add(scan);
-        this.#schedule(turns);
-        return { [Symbol.dispose]: cancel };
+    const jobs = this.#work;
+    const mustWait = jobs?.isSpent === true && this.#scans.size < maxScans;
+    while (mustWait || step()) {
+      if (jobs !== null) {
+        this.#schedule(jobs);
+        return this.#add(work, step, onDone);
       }
     }
+    return null;
+  }
+
+  /** Like `run`, for work on the stream's own state. Its first step never waits, and no step does once the stream is closed. */
+  runNow<Result>(work: Gradual<Result>, onDone: OnScanned<Result>): Scan | null {
+    const first = work.next();
+    if (first.done !== true && !this.isEnded) {
+      return this.run(work, onDone);
+    }
+    onDone(first.done === true ? first.value : atOnce(work));
     return null;
   }
 
@@ -81,11 +79,34 @@ export class Scans {
   /** Ends the unfinished scans, before the store is closed or after it has failed. */
   failAll(): void {
     this.isEnded = true;
-    for (const scan of [...this.#scans]) {
+    for (const [scan, onDone] of [...this.#scans]) {
       if (this.#scans.has(scan)) {
-        scan.fail();
+        scan[Symbol.dispose]();
+        onDone("unavailable");
       }
     }
+  }
+
+  #add(work: Gradual<unknown>, step: () => boolean, onDone: OnScanned<never>): Scan {
+    const scans = this.#scans;
+    const scan: Scan = {
+      advance: (): boolean => {
+        const isUnfinished = scans.delete(scan) && step();
+        if (isUnfinished) {
+          scans.set(scan, onDone);
+        }
+        return isUnfinished;
+      },
+      finish: (): void => {
+        while (scan.advance()) {}
+      },
+      [Symbol.dispose]: (): void => {
+        scans.delete(scan);
+        work.return(undefined);
+      },
+    };
+    scans.set(scan, onDone);
+    return scan;
   }
 
   #schedule(work: Pick<JobQueue, "add" | "isSpent">): void {
@@ -95,11 +116,8 @@ export class Scans {
     this.#isScheduled = true;
     work.add("search", () => {
       // A scan that is put back is visited again by this loop.
-      for (const scan of this.#scans) {
-        this.#scans.delete(scan);
-        if (!scan.step()) {
-          this.#scans.add(scan);
-        }
+      for (const scan of this.#scans.keys()) {
+        scan.advance();
         if (work.isSpent) {
           break;
         }

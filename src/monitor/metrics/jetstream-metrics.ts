@@ -11,7 +11,7 @@ import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
 import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
-import { reportedConsumerCount, reportedConsumers, reportedPending } from "../pages/jsz.ts";
+import { reportedConsumerCount, reportedConsumers } from "../pages/jsz.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, type Columns, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
@@ -384,10 +384,7 @@ function consumerColumns(scrape: Scrape): Columns<ConsumerRow> {
     num_ack_pending: ["Messages delivered and not acknowledged", (one) => one.ackPending],
     num_redelivered: ["Messages delivered more than once", (one) => one.redelivered],
     num_waiting: ["Pull requests waiting for messages", (one) => one.waiting],
-    num_pending: [
-      "Messages not delivered yet; 0 on a follower",
-      (one) => reportedPending(one.consumer, one.pending),
-    ],
+    num_pending: ["Messages not delivered yet; 0 on a follower", (one) => one.pending],
     last_delivery_seconds: ["Seconds since the last delivery", (one) => since(one.delivered)],
     last_ack_seconds: ["Seconds since the last acknowledgement", (one) => since(one.ackFloor)],
     ack_floor_stream_seq: [
@@ -424,7 +421,10 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
   const rows: ConsumerRow[] = [];
   for (const one of scrape.limited("consumers", consumers)) {
     if (one !== null) {
-      rows.push({ ...one.consumer.status(), ...one });
+      while (one.consumer.advanceCount?.()) {
+        yield "";
+      }
+      rows.push({ ...one.consumer.status(false), ...one });
     }
     yield "";
   }

@@ -263,12 +263,26 @@ function streamBody(
   const { access } = stream;
   const mirror = stream.mirrorStatus();
   const sources = stream.sourceStatus();
-  const body = (consumer: ApiConsumer): object => {
-    const full = consumerInfoJson(jetStream.context, stream, consumer, true);
-    const { config, ...rest } = options.showsOrderingKeys ? full : withoutOrderingKeys(full);
-    const info = { ...rest, num_pending: reportedPending(consumer, rest["num_pending"]) };
+  const counted = (consumer: ApiConsumer): object => {
+    const full = consumerInfoJson(
+      jetStream.context,
+      stream,
+      consumer,
+      true,
+      consumer.status(false),
+    );
+    const { config, ...info } = options.showsOrderingKeys ? full : withoutOrderingKeys(full);
     return options.config ? { ...info, config } : info;
   };
+  // Autoscalers read `num_pending`, which is only an upper bound during a count.
+  function* afterCount(consumer: ApiConsumer): Gradual<object> {
+    while (consumer.advanceCount?.()) {
+      yield;
+    }
+    return counted(consumer);
+  }
+  const body = (consumer: ApiConsumer): object =>
+    consumer.advanceCount?.() ? new GradualValue(() => afterCount(consumer)) : counted(consumer);
   const listed = options.consumers ? [...reportedConsumers(stream)] : [];
   const includesDirect = options.consumers && options.directConsumers;
   const direct = includesDirect ? [...jetStream.directConsumersOf(stream)] : [];
@@ -310,11 +324,6 @@ export function reportedConsumerCount(stream: ApiStream): number {
   return stream.access.config.replicas > 1
     ? reportedConsumers(stream).reduce((count) => count + 1, 0)
     : stream.consumerCount;
-}
-
-/** `pending` is the consumer's number of undelivered messages. */
-export function reportedPending<Count>(consumer: ApiConsumer, pending: Count): Count | 0 {
-  return consumer.isFollower === true ? 0 : pending;
 }
 
 /**

@@ -119,7 +119,7 @@ export class RetainedReplay {
       deps.timers.after(pollMillis, () => this.#step());
     } else if (retained === undefined || subscriptions.get(job.subscription.filter) === null) {
       this.#jobs.delete(key);
-      deps.timers.endOfTurn(() => this.#step());
+      deps.timers.scheduler.requests.add("retained messages", () => this.#step());
     } else if (this.#isBacklogged) {
       this.#release();
       deps.timers.after(pollMillis, () => this.#step());
@@ -181,7 +181,7 @@ export class RetainedReplay {
     } else if (stored !== null && messages.length > 0) {
       mqttAccount.store?.writer.submit({ operation: null, onDone: () => this.#step() });
     } else {
-      deps.timers.endOfTurn(() => this.#step());
+      deps.timers.scheduler.requests.add("retained messages", () => this.#step());
     }
   }
 

@@ -2,6 +2,7 @@
 // work would otherwise never be divided.
 
 import { TimeSlice } from "../../../src/base/scheduler.ts";
+import type { SimulatedTime } from "./simulated-time.ts";
 
 /** Until the result is disposed of, every budget is spent from its second check in a turn. */
 export function shortTurns(): Disposable {
@@ -23,4 +24,15 @@ export function shortTurns(): Disposable {
     },
   });
   return { [Symbol.dispose]: () => void Object.defineProperties(prototype, usual) };
+}
+
+/** Until the result is disposed of, timers fire and packets arrive between the steps of a job. Otherwise they wait for its end. */
+export function interleavedTurns(time: SimulatedTime): Disposable {
+  const { endOfTurn } = time;
+  time.endOfTurn = (action): void => void time.after(0, action);
+  return {
+    [Symbol.dispose]: (): void => {
+      time.endOfTurn = endOfTurn;
+    },
+  };
 }

@@ -2,6 +2,7 @@
 // a row for each route of the JetStream API.
 
 import { expect } from "bun:test";
+import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { localReplicas } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -36,14 +37,24 @@ export class LargeStream {
     return "metadata" in this.config;
   }
 
-  async fill(): Promise<void> {
+  get leader(): Stream | undefined {
+    const { cluster } = this;
+    const leads = (at: number): boolean =>
+      cluster.server(at)?.jetStream.engine?.context.cluster?.status.leads("$G", "S") ?? true;
+    return [...localReplicas(cluster, "S")].find(([at]) => leads(at))?.[1];
+  }
+
+  /** `gap` sequences are skipped before each batch, as if their messages had been replaced long ago. */
+  async fill(gap = 0): Promise<void> {
     const { cluster, size } = this;
     await untilHealthy(cluster);
     await this.api("STREAM.CREATE.S", this.config);
     for (let first = 0; first < size; first += batchSize) {
       const subjects = Array.from({ length: batchSize }, (_, at) => subjectOf(first + at, size));
+      const skipped = (first / batchSize + 1) * gap;
+      this.leader?.skipTo(first + skipped + 1);
       cluster.client(0).publishAll(subjects, "x".repeat(128));
-      await this.#until("STREAM.INFO.S", `"last_seq":${first + batchSize},`);
+      await this.#until("STREAM.INFO.S", `"last_seq":${first + skipped + batchSize},`);
       // An object then holds a few batches, and so is much smaller than the stream.
       await cluster.pause(this.#isTiered ? 250 : 0);
     }

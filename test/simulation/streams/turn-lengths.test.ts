@@ -1,16 +1,21 @@
 // No turn does work in proportion to a stream. The records and tree nodes that one turn visits are counted for every API request,
-// for recovery and for a leader change, at two sizes.
+// for recovery and for a leader change, at two sizes. The total work of a job follows the live messages, however the stream changes
+// meanwhile and however many sequences it has used.
 
 import { expect, spyOn, test } from "bun:test";
+import { SequenceSet } from "../../../src/base/sequence-set.ts";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
+import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
+import { interleavedTurns } from "../host/short-turns.ts";
 import { keepNothing, tierOptions } from "../tier/tier-world.ts";
+import { changingJobs, countStored, keepChanging } from "./changing-stream.ts";
 import { LargeStream, routeRequests, streamRequests } from "./large-stream.ts";
 import { untilHealthy } from "./server-health.ts";
 import { lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
-import { VisitMeter } from "./visit-meter.ts";
+import { VisitMeter, visits } from "./visit-meter.ts";
 
 const sizes = [12_000, 48_000] as const;
 /** A scan of a quarter of the larger stream, or of half of its subjects, exceeds this. */
@@ -371,3 +376,106 @@ test("many pending messages are saved, sent in a snapshot, recovered and taken o
     expect(meter.longest, meter.where).toBeLessThan(2 * maxVisits);
   });
 }, 300_000);
+
+test.each([
+  ["file", 1, 0],
+  ["memory", 3, 0],
+  ["memory", 1, 200_000_000],
+  ["file", 3, 200_000_000],
+])(
+  "with %s storage, %d replicas and gaps of %d sequences, the total work of each job is bounded while the stream changes",
+  async (storage, replicas, gap) => {
+    const size = 24_000;
+    const config = { storage, num_replicas: replicas, allow_rollup_hdrs: true };
+    const stream = new LargeStream(new StreamCluster(1), size, config);
+    const { cluster } = stream;
+    await cluster.play(async () => {
+      await stream.fill(gap);
+      using meter = new VisitMeter(cluster.simulation.time, [
+        ...visits,
+        [SequenceSet.prototype, ["add", "remove"]],
+      ]);
+      const measure = async (name: string, job: () => Promise<unknown>): Promise<void> => {
+        meter.reset();
+        await job();
+        // Every replica removes and recovers for itself. The direct gets and a new leader make several searches.
+        const maxPasses = /purge|limit|recovery/.test(name)
+          ? 6 * replicas
+          : /direct|leader/.test(name)
+            ? 4
+            : 2;
+        expect(meter.total, name).toBeLessThan(maxPasses * size);
+        expect(meter.longest, `${name} ${meter.where}`).toBeLessThan(maxVisits);
+      };
+      for (const [name, job] of Object.entries(changingJobs)) {
+        using _changes = keepChanging(stream);
+        await measure(name, () => job(stream));
+      }
+      await cluster.pause(500);
+      const expected = [countStored(stream, "s.*.*.paid"), countStored(stream, "s.>", true)];
+      const checkCounts = async (): Promise<void> => {
+        const infos = await Promise.all(
+          ["ALL", "WATCH"].map((name) => stream.api(`CONSUMER.INFO.S.${name}`)),
+        );
+        expect(infos.map((info) => info["num_pending"])).toEqual(expected);
+      };
+      await checkCounts();
+      if (replicas > 1) {
+        await measure("a leader change", () =>
+          stream.api("STREAM.LEADER.STEPDOWN.S").then(checkCounts),
+        );
+      }
+      if (storage === "file") {
+        await measure("recovery", async () => {
+          for (const at of cluster.alive) {
+            cluster.kill(at);
+            cluster.start(at);
+          }
+          await untilHealthy(cluster);
+          await checkCounts();
+        });
+      }
+    });
+  },
+  300_000,
+);
+
+test.each([1, 3])(
+  "with %d replicas, the total work of large acknowledgements and of deleted consumers does not multiply by the backlog",
+  async (replicas) => {
+    const [size, batch, rounds] = [48_000, 3000, 6];
+    const stream = new LargeStream(new StreamCluster(1), size, { num_replicas: replicas });
+    const { cluster } = stream;
+    await cluster.play(async () => {
+      await stream.fill();
+      const leaving = Array.from({ length: 20 }, (_, at) => `L${at}`);
+      await stream.consumer("C", {
+        filter_subject: "s.*.*.*",
+        ack_policy: "all",
+        max_ack_pending: -1,
+      });
+      for (const name of leaving) {
+        await stream.consumer(name, { filter_subject: "s.none" });
+      }
+      await stream.api("STREAM.UPDATE.S", { ...stream.config, retention: "interest" });
+      using checks = spyOn(FilterGroups.prototype, "matching");
+      for (let last = batch; last <= rounds * batch; last += batch) {
+        await stream.fetch("C", batch);
+        await cluster.client(0).request(`$JS.ACK.S.C.1.${last}.${last}.0.0`, "");
+      }
+      await cluster.pause(1000);
+      const left = size - rounds * batch;
+      expect(stream.leader?.store.state.messages).toBe(left);
+      expect(checks.mock.calls.length).toBeLessThan(2 * rounds * batch);
+      checks.mockClear();
+      using _turns = interleavedTurns(cluster.simulation.time);
+      using _time = new VisitMeter(cluster.simulation.time);
+      await Promise.all(leaving.map((name) => stream.api(`CONSUMER.DELETE.S.${name}`)));
+      await cluster.pause(2000);
+      // The sweep of the first, one for all others, and the first step of each.
+      expect(checks.mock.calls.length).toBeWithin(left, 3 * left);
+      expect(stream.leader?.store.state.messages).toBe(left);
+    });
+  },
+  300_000,
+);

@@ -16,7 +16,7 @@ import type { SimulatedTime } from "../host/simulated-time.ts";
 const millisPerVisit = 0.001;
 
 /** The methods that are counted, and how many visits one call is worth. */
-const visits: readonly (readonly [object, readonly string[], number?])[] = [
+export const visits: readonly (readonly [object, readonly string[], number?])[] = [
   [Consumer.prototype, ["start", "stop", "expirePulls"], 40],
   [ConsumerCapture.prototype, ["beforeChange"], 10],
   [Pending.prototype, ["add", "after", "firstFrom"]],

@@ -87,7 +87,10 @@ export class ScheduleTable {
     const { store, timers } = this.#core;
     for (let left = seekBatchSize; this.times.size > store.state.messages; left--) {
       if (left === 0) {
-        timers.endOfTurn(() => this.#findRemoved());
+        timers.scheduler.background.add(
+          "removal",
+          this.#core.guarded(() => this.#findRemoved()),
+        );
         return;
       }
       const sequence = this.times.firstFrom(this.#sought);
