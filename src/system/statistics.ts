@@ -67,7 +67,8 @@ export class ServerStatistics implements Disposable {
     const interval = Math.min(shortestMillis, this.#distance);
     const since = this.#lastMillis === null ? interval : now - this.#lastMillis;
     if (since < interval) {
-      this.#arm(interval - since);
+      // A rest that is only a rounding error would not advance the clock.
+      this.#arm(Math.ceil(interval - since));
       return;
     }
     this.#lastMillis = now;
