@@ -120,9 +120,7 @@ test("after a long turn, later requests are deferred, and info requests run last
   expect(stage.account.counts.inflight).toBe(2);
   stage.endTurn();
   expect(stage.takeAnswer()?.["did_create"]).toBe(true);
-  // The turn's time budget was used up before the next request.
-  expect(stage.takeAnswer()).toBeNull();
-  stage.endTurn();
+  // Both fit into the minimum that requests get in every turn.
   expect(stage.takeAnswer()?.["streams"]).toEqual(["S"]);
 });
 
