@@ -24,9 +24,7 @@ test.each(cases)("with the deliver policy %s and the filter %s", (deliverPolicy,
     stream.purge({ filter, sequence, keep }, () => undefined);
   publish(3000);
   time.turn();
-  const lasts = new Set(
-    new Map(rig.stored().map((one) => [one.subject, one.sequence])).values(),
-  );
+  const lasts = new Set(new Map(rig.stored().map((one) => [one.subject, one.sequence])).values());
   const resume = deliverPolicy === "all" ? 0 : store.state.lastSequence;
   const consuming = new ConsumerRig(
     { deliverPolicy, filterSubject: pattern, ackPolicy: "none" },
