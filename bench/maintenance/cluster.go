@@ -20,12 +20,15 @@ const configuration = `server_name: %s
 listen: %q
 http: %q
 server_tags: [%s]
-jetstream { store_dir: %q }
+jetstream { store_dir: %q%s }
 cluster { name: c, listen: %q, routes: [%s] }
 accounts { $SYS { users: [{ user: sys, password: sys }] } }
 lame_duck_grace_period: "2s"
 lame_duck_duration: "30s"
 `
+
+// noBalancing keeps the balancer from acting before all applications have started.
+const noBalancing = ", balance_leaders: false"
 
 const limitedUsers = `authorization { users: [{ user: operator, password: operator }, { user: app, password: app, rate_limit { %s } }] }
 no_auth_user: app
@@ -59,9 +62,9 @@ func freeAddress() string {
 	}
 }
 
-func startCluster(binary string, size int) *cluster {
+func startCluster(binary string, e event) *cluster {
 	c := &cluster{directory: must(os.MkdirTemp("", "maintenance"))}
-	for i := range size {
+	for i := range e.servers {
 		name := fmt.Sprint("n", i)
 		c.servers = append(c.servers, &server{
 			name: name, binary: binary, path: filepath.Join(c.directory, name),
@@ -69,6 +72,10 @@ func startCluster(binary string, size int) *cluster {
 		})
 	}
 	running.Store(c)
+	balancing := ""
+	if e.leaders == untouched && c.server(0).isMidge() {
+		balancing = noBalancing
+	}
 	for _, s := range c.servers {
 		var tags, routes []string
 		for _, other := range c.servers {
@@ -77,7 +84,7 @@ func startCluster(binary string, size int) *cluster {
 				tags = append(tags, other.tagOfOthers())
 			}
 		}
-		text := fmt.Sprintf(configuration, s.name, s.address, s.monitor, strings.Join(tags, ", "), s.path, s.route, strings.Join(routes, ", "))
+		text := fmt.Sprintf(configuration, s.name, s.address, s.monitor, strings.Join(tags, ", "), s.path, balancing, s.route, strings.Join(routes, ", "))
 		if *rateLimit != "" {
 			text += fmt.Sprintf(limitedUsers, *rateLimit)
 		}
@@ -145,6 +152,16 @@ func (s *server) stop(signal syscall.Signal) {
 	case <-time.After(time.Minute):
 		giveUp(s.name, "did not exit")
 	}
+}
+
+func (s *server) enableBalancing() {
+	text := strings.Replace(string(must(os.ReadFile(s.path+".conf"))), noBalancing, "", 1)
+	check(os.WriteFile(s.path+".conf", []byte(text), 0o600))
+	s.signal(syscall.SIGHUP)
+}
+
+func (s *server) isMidge() bool {
+	return strings.Contains(strings.ToLower(string(must(exec.Command(s.binary, "--version").Output()))), "midge")
 }
 
 func (s *server) getJSON(path string, into any) bool {

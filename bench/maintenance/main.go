@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,23 +16,37 @@ import (
 )
 
 var (
-	eventNames = flag.String("events", "", "some of "+namesOf(events))
-	appNames   = flag.String("apps", "", "some of "+namesOf(apps)+" (the default), and of "+namesOf(otherApps))
-	rounds     = flag.Int("rounds", 3, "how often each event happens, each time to the next server")
-	speed      = flag.Float64("speed", 1, "multiplies the pace of the applications: more hits rare moments, 0.5 suits a busy machine")
-	patience   = flag.Duration("patience", 35*time.Second, "how long to wait for applications to recover")
-	rateLimit  = flag.String("rate-limit", "", "the contents of a rate_limit block for the applications (Midge only); expect pauses and errors")
-	verbose    = flag.Bool("v", false, "log each step, error and long pause, and keep the servers' logs and stores")
-	backlog    = flag.Int("backlog", 0, "the number of messages, on 100,000 subjects, with which the stream LOG begins")
-	jsCommand  = flag.String("js", "bun nats-js.ts", "the command of the js- applications")
-	pyCommand  = flag.String("py", "python3 nats_py.py", "the command of the py- applications")
+	eventNames  = flag.String("events", "", "some of "+namesOf(events))
+	appNames    = flag.String("apps", "", "some of "+namesOf(apps)+" (the default), and of "+namesOf(slices.Concat(otherUploaders, allWays()))+"; * matches any text")
+	matrix      = flag.Bool("matrix", false, "run every way of consuming of every client library, with other defaults: "+matrixDefaults)
+	savePath    = flag.String("save", "", "add the results to this baseline file, replacing the same rows")
+	comparePath = flag.String("compare", "", "judge each row by this baseline instead of the bounds")
+	tolerance   = flag.Duration("tolerance", time.Second, "by how much a pause may exceed the baseline's; the rests of the feeds are part of every pause")
+	load        = flag.Int("load", 200, "the messages per second that the event balance adds to each of the readers' streams")
+	observe     = flag.Duration("observe", 3*time.Second, "how long a round lasts at least, from the start of its event")
+	rounds      = flag.Int("rounds", 3, "how often each event happens, each time to the next server")
+	speed       = flag.Float64("speed", 1, "multiplies the pace of the applications: more hits rare moments, 0.5 suits a busy machine")
+	patience    = flag.Duration("patience", 35*time.Second, "how long to wait for applications to recover")
+	rateLimit   = flag.String("rate-limit", "", "the contents of a rate_limit block for the applications (Midge only); expect pauses and errors")
+	verbose     = flag.Bool("v", false, "log each step, error and long pause, and keep the servers' logs and stores")
+	backlog     = flag.Int("backlog", 0, "the number of messages, on 100,000 subjects, with which the stream LOG begins")
+	jsCommand   = flag.String("js", "bun nats-js.ts", "the command of the js- applications")
+	pyCommand   = flag.String("py", "python3 nats_py.py", "the command of the py- applications")
 
 	// ctx has no deadline, so the client's default timeouts apply.
 	ctx = context.Background()
 )
 
+// The matrix observes until the pulls that were open at the event have expired, and waits for three missed heartbeats.
+const matrixDefaults = "-events balance,stream-stepdown,stepdown,term,kill -rounds 1 -speed 0.06 -tolerance 2s -observe 32s -patience 50s"
+
 func main() {
 	flag.Parse()
+	chosenApps := apps
+	if *matrix {
+		flag.CommandLine.Parse(append(strings.Fields(matrixDefaults), os.Args[1:]...))
+		chosenApps = allWays()
+	}
 	if flag.NArg() != 1 || *rounds < 1 || *speed <= 0 {
 		fmt.Fprintln(os.Stderr, "usage: maintenance [flags] SERVER")
 		flag.PrintDefaults()
@@ -41,20 +56,37 @@ func main() {
 	signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)
 	go func() { giveUp(<-interrupted) }()
 
-	chosenEvents, chosenApps := choose(events, *eventNames), apps
+	chosenEvents := choose(events, *eventNames)
 	if *appNames != "" {
-		chosenApps = choose(slices.Concat(apps, otherApps), *appNames)
+		chosenApps = choose(slices.Concat(apps, otherUploaders, allWays()), *appNames)
+	}
+	judge, results := func(r row) (bool, string) { return r.passes(), "" }, newBaseline()
+	if _, err := os.Stat(*savePath); err == nil {
+		results = loadBaseline(*savePath)
+	}
+	if *comparePath != "" {
+		judge = loadBaseline(*comparePath).judge
+	}
+	for _, l := range libraries {
+		if slices.ContainsFunc(chosenApps, l.isUsedBy) {
+			l.compile()
+		}
 	}
 	fmt.Printf(rowFormat, "event", "app", "server", "ops", "errors", "wrong", "pause", "", "")
 	passed, failed := 0, 0
 	for _, e := range chosenEvents {
 		for _, row := range summarize(e, chosenApps, play(e, chosenApps)) {
-			row.print()
-			if row.passes() {
+			results.Rows[row.key()] = row.outcome()
+			passes, note := judge(row)
+			row.print(passes, note)
+			if passes {
 				passed++
 			} else {
 				failed++
 			}
+		}
+		if *savePath != "" {
+			results.save(*savePath)
 		}
 	}
 	fmt.Printf("%d passed, %d failed\n", passed, failed)
@@ -65,11 +97,14 @@ func main() {
 
 // play runs all rounds of an event on a new cluster, and returns their clients.
 func play(e event, apps []app) (clients []*client) {
-	c := startCluster(flag.Arg(0), e.servers)
+	c := startCluster(flag.Arg(0), e)
 	defer c.remove()
 	createAssets(c)
 	for number := range *rounds {
 		clients = append(clients, playRound(c, e, apps, number)...)
+		if e.leaders == untouched {
+			break // A balancer moves a leader only once in several minutes.
+		}
 	}
 	return clients
 }
@@ -87,11 +122,11 @@ func choose[T fmt.Stringer](all []T, names string) (chosen []T) {
 		return all
 	}
 	for name := range strings.SplitSeq(names, ",") {
-		at := slices.IndexFunc(all, func(one T) bool { return one.String() == name })
-		if at < 0 {
+		matches := slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !must(path.Match(name, one.String())) })
+		if len(matches) == 0 {
 			giveUp(name, "is not one of", namesOf(all))
 		}
-		chosen = append(chosen, all[at])
+		chosen = append(chosen, matches...)
 	}
 	return chosen
 }

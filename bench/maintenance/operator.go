@@ -104,13 +104,15 @@ func inParallel[T any](items []T, work func(T)) {
 
 // lead gives a server the leadership of a STREAM, or of a CONSUMER whose name has the form stream.consumer.
 func (o *operator) lead(kind, name string, to *server) {
-	stepDown(o.js.Conn(), "$JS.API."+kind+".LEADER.STEPDOWN."+name, to, func() string {
-		var info struct{ Cluster struct{ Leader string } }
-		if reply, err := o.js.Conn().Request("$JS.API."+kind+".INFO."+name, nil, time.Second); err == nil {
-			json.Unmarshal(reply.Data, &info)
-		}
-		return info.Cluster.Leader
-	})
+	stepDown(o.js.Conn(), "$JS.API."+kind+".LEADER.STEPDOWN."+name, to, func() string { return o.leaderOf(kind, name) })
+}
+
+func (o *operator) leaderOf(kind, name string) string {
+	var info struct{ Cluster struct{ Leader string } }
+	if reply, err := o.js.Conn().Request("$JS.API."+kind+".INFO."+name, nil, 5*time.Second); err == nil {
+		json.Unmarshal(reply.Data, &info)
+	}
+	return info.Cluster.Leader
 }
 
 func (o *operator) leadMeta(to *server) {

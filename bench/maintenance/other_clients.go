@@ -1,8 +1,8 @@
-// This file runs the workers, watches and uploads of nats.js and nats.py. Each client is a process that gets commands on its standard
-// input and reports on its standard output, one line each. It is judged by the same code as the Go applications.
+// This file builds and runs the programs of the other client libraries. In each round, one process per library hosts all its clients,
+// each on a connection of its own. It gets commands on its standard input and reports on its standard output, one line each.
 //
-//	commands: "start" (worker, watch), "put NAME BASE64" (upload). The end of the input ends the process.
-//	reports:  "ready", "got SEQUENCE DATA", "stored", "failed TEXT" (the upload), "error TEXT" (anything else).
+//	commands: "ID WAY URL CONSUMER FILTER" (start reading), "ID put URL NAME BASE64" (upload). The end of the input ends the process.
+//	reports:  "ready" (once), "ID got SEQUENCE DATA", "ID stored", "ID error TEXT".
 package main
 
 import (
@@ -14,92 +14,128 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
-	"time"
 )
 
-var otherApps = []app{
-	{"js-consume", otherWorker}, {"js-watch", otherWatch}, {"js-put", otherUploads},
-	{"py-fetch", otherWorker}, {"py-watch", otherWatch}, {"py-put", otherUploads},
+type library struct {
+	name, ways string
+	needs      string
+	build      string // A shell command that fails if the toolchain or the library is absent.
+	command    *string
+}
+
+var libraries = []library{
+	{name: "js", ways: "consume fetch next pinned push queue flow ordered ordered-fetch ordered-push watch",
+		needs: "Bun and `bun install`", build: "test -d ../../node_modules/@nats-io", command: jsCommand},
+	{name: "py", ways: "fetch batch endless pinned push push-sync queue flow ordered-push watch",
+		needs: "Python and `pip install nats-py`", command: pyCommand},
+	{name: "java", ways: "consume iterate fetch next no-wait pinned sub-fetch sub-iterate reader endless " +
+		"push push-sync queue flow ordered ordered-fetch ordered-push watch",
+		needs: "JDK 17 and Maven",
+		build: "test -f " + jnats + " || mvn -B -q dependency:copy -Dartifact=io.nats:jnats:" + jnatsVersion + " -DoutputDirectory=build || exit\n" +
+			"test build/Readers.class -nt java/Readers.java || javac -cp " + jnats + " -d build java/Readers.java",
+		command: new("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp build:" + jnats + " Readers")},
+	{name: "rust", ways: "consume batch endless no-wait sequence pinned push queue flow ordered ordered-push watch",
+		needs: "Cargo", build: "cargo build -q --locked --manifest-path rust/Cargo.toml --target-dir build", command: new("build/debug/readers")},
+	{name: "c", ways: "fetch request no-wait async async-owner pinned push push-sync queue flow ordered-push watch",
+		needs: "a C compiler, pkg-config and nats.c 3.11 or later (set PKG_CONFIG_PATH to PREFIX/lib/pkgconfig)",
+		build: "pkg-config --print-errors 'libnats >= 3.11' && mkdir -p build && cc -Wall -pthread -o build/c-readers c/readers.c " +
+			"$(pkg-config --cflags --libs libnats) -Wl,-rpath,$(pkg-config --variable=libdir libnats)",
+		command: new("build/c-readers")},
+}
+
+const (
+	jnatsVersion = "2.26.4"
+	jnats        = "build/jnats-" + jnatsVersion + ".jar"
+)
+
+var otherUploaders = []app{{"js-put", libraries[0].upload}, {"py-put", libraries[1].upload}}
+
+func (l library) isUsedBy(a app) bool { return strings.HasPrefix(a.name, l.name+"-") }
+
+func (l library) unavailable(why ...any) {
+	giveUp(fmt.Sprintf("the %s- applications need %s, and must be run in bench/maintenance:\n", l.name, l.needs), fmt.Sprintln(why...))
+}
+
+func (l library) compile() {
+	if output, err := exec.Command("sh", "-c", l.build).CombinedOutput(); err != nil {
+		l.unavailable(string(output), err)
+	}
 }
 
 type process struct {
-	command *exec.Cmd
-	input   io.WriteCloser
-	uploads chan error
+	input     io.WriteCloser
+	listeners sync.Map // By ID.
+	lastID    atomic.Int32
+	isStopped atomic.Bool
 }
 
-// startProcess returns when the client has connected and opened what it needs.
-func startProcess(c *client, role, argument string, receive func(sequence uint64, data []byte)) *process {
-	words := strings.Fields(*jsCommand)
-	if strings.HasPrefix(c.app, "py-") {
-		words = strings.Fields(*pyCommand)
-	}
-	command := exec.Command(words[0], append(words[1:], role, c.js.Conn().ConnectedUrl(), argument)...)
+func (l library) start() *process {
+	words := strings.Fields(*l.command)
+	command := exec.Command(words[0], words[1:]...)
 	command.Stderr = os.Stderr
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	p := &process{command: command, input: must(command.StdinPipe()), uploads: make(chan error, 1)}
+	p := &process{input: must(command.StdinPipe())}
 	lines := bufio.NewScanner(must(command.StdoutPipe()))
-	check(command.Start())
+	if err := command.Start(); err != nil {
+		l.unavailable(err)
+	}
 	if !lines.Scan() || lines.Text() != "ready" {
-		giveUp(command, "did not start. Run this program in its own directory, with the client library installed.")
+		l.unavailable(command, "did not start")
 	}
 	go func() {
-		defer close(p.uploads)
 		for lines.Scan() {
-			switch kind, rest, _ := strings.Cut(lines.Text(), " "); kind {
-			case "got":
-				sequence, data, _ := strings.Cut(rest, " ")
-				receive(uint64(decode([]byte(sequence))), []byte(data))
-			case "stored":
-				p.uploads <- nil
-			case "failed":
-				p.uploads <- errors.New(rest)
-			default:
-				c.done(time.Now(), errors.New(rest))
+			id, report, _ := strings.Cut(lines.Text(), " ")
+			kind, rest, _ := strings.Cut(report, " ")
+			if listener, ok := p.listeners.Load(id); ok && !p.isStopped.Load() {
+				listener.(func(kind, rest string))(kind, rest)
 			}
+		}
+		if err := command.Wait(); !p.isStopped.Load() {
+			giveUp(command, "has exited:", err)
 		}
 	}()
 	return p
 }
 
+func (p *process) listen(listener func(kind, rest string)) (id string) {
+	id = fmt.Sprint(p.lastID.Add(1))
+	p.listeners.Store(id, listener)
+	return id
+}
+
 func (p *process) stop() {
+	p.isStopped.Store(true)
 	p.input.Close()
-	p.command.Wait()
 }
 
-func otherWorker(c *client) func() {
-	r, consumer := newReader(c, c.round.jobs), createDurable(c)
-	p := startProcess(c, "work", c.name, r.receiveJob)
-	return func() {
-		defer p.stop()
-		fmt.Fprintln(p.input, "start")
-		r.readToEnd()
-		awaitRedeliveries(consumer)
-	}
+func (l library) read(t task) {
+	p := t.round.processes[l.name]
+	id := p.listen(func(kind, rest string) {
+		if sequence, data, _ := strings.Cut(rest, " "); kind == "got" {
+			t.got(uint64(decode([]byte(sequence))), []byte(data))
+		} else {
+			t.failed(errors.New(rest))
+		}
+	})
+	fmt.Fprintln(p.input, id, t.way, t.url, t.name, t.filter)
 }
 
-func otherWatch(c *client) func() {
-	r := newReader(c, c.round.updates)
-	p := startProcess(c, "watch", strings.TrimPrefix(r.feed.prefix, "$KV.STATE.")+"*", r.receiveInOrder)
+func (l library) upload(c *client) func() {
+	p, results := c.round.processes[l.name], make(chan error, 1)
+	id := p.listen(func(kind, rest string) {
+		if kind == "stored" {
+			results <- nil
+		} else {
+			results <- errors.New(rest)
+		}
+	})
 	return func() {
-		defer p.stop()
-		fmt.Fprintln(p.input, "start")
-		r.readToEnd()
-	}
-}
-
-func otherUploads(c *client) func() {
-	p := startProcess(c, "upload", "FILES", nil)
-	return func() {
-		defer p.stop()
 		repeatUploads(c, func(name string, content []byte) error {
-			fmt.Fprintln(p.input, "put", name, base64.StdEncoding.EncodeToString(content))
-			err, isRunning := <-p.uploads
-			if !isRunning {
-				giveUp(c.name, "has exited")
-			}
-			return err
+			fmt.Fprintln(p.input, id, "put", c.url, name, base64.StdEncoding.EncodeToString(content))
+			return <-results
 		})
 	}
 }

@@ -21,6 +21,7 @@ const ackWait = 6 * time.Second
 // Each message has a subject of its own, so none is overwritten, and holds the time of its sending.
 type feed struct {
 	prefix  string
+	header  nats.Header
 	isRead  bool
 	stored  sync.Map // The acknowledged sequences.
 	isEnded atomic.Bool
@@ -38,7 +39,11 @@ func (f *feed) run(r *round) {
 		}
 	}))
 	r.pace(flowing, func(n int) {
-		check(nc.PublishRequest(fmt.Sprint(f.prefix, n), fmt.Sprint(inbox, ".", n), encode(int(time.Now().UnixMicro()))))
+		if n == 1 {
+			<-r.started // One message shows that a reader works. More would become a backlog for those that start last.
+		}
+		now := encode(int(time.Now().UnixMicro()))
+		check(nc.PublishMsg(&nats.Msg{Subject: fmt.Sprint(f.prefix, n), Reply: fmt.Sprint(inbox, ".", n), Header: f.header, Data: now}))
 	})
 	time.Sleep(often) // For the last acknowledgements.
 	f.isEnded.Store(true)
@@ -79,46 +84,64 @@ func (r *reader) receiveJob(sequence uint64, data []byte) {
 	switch {
 	case r.receive(sequence, data):
 	case r.isCutOff: // No server can save an acknowledgement that was written to a dead one.
-		r.done(time.Now(), errors.New("redelivered after ack"))
+		r.done(time.Now(), errors.New(redelivered))
 	default:
-		r.wrong("redelivered after ack")
+		r.wrong(redelivered)
 	}
 }
 
-func (r *reader) missing() (count int) {
+// missing counts the stored messages that have not arrived, before and after the newest one that has.
+func (r *reader) missing() (skipped, unread int) {
+	var newest uint64
+	for sequence := range r.seen.Range {
+		newest = max(newest, sequence.(uint64))
+	}
 	for sequence := range r.feed.stored.Range {
-		if _, ok := r.seen.Load(sequence); !ok {
-			count++
+		if sequence.(uint64) > newest {
+			unread++
+		} else if _, ok := r.seen.Load(sequence); !ok {
+			skipped++
 		}
 	}
-	return count
+	return skipped, unread
 }
 
 // readToEnd returns when the feed has ended, and counts what has not arrived some time later.
 func (r *reader) readToEnd() {
 	r.await()
 	within(time.Hour, r.feed.isEnded.Load)
-	within(max(*patience, 2*ackWait), func() bool { return r.missing() == 0 })
-	for range r.missing() {
+	var skipped, unread int
+	within(max(*patience, 2*ackWait), func() bool {
+		skipped, unread = r.missing()
+		return skipped+unread == 0 || unread > 0 && r.isStalled()
+	})
+	for range skipped {
 		r.wrong("missed")
+	}
+	if unread > 0 || r.longestPause() > *patience {
+		r.wrong(stalled)
 	}
 }
 
 func sequenceOf(m jetstream.Msg) uint64 { return must(m.Metadata()).Sequence.Stream }
 
-// createDurable gives each worker its own consumer, so that the others do not hide its pauses.
-func createDurable(c *client) jetstream.Consumer {
+// createConsumer gives each worker its own durable consumer, so that the others do not hide its pauses.
+func createConsumer(c *client, source *feed, config jetstream.ConsumerConfig) jetstream.Consumer {
 	c.round.durables = append(c.round.durables, "JOBS."+c.name)
-	return insist("creating a consumer", func() (jetstream.Consumer, error) {
-		return c.js.CreateConsumer(ctx, "JOBS", jetstream.ConsumerConfig{Durable: c.name, FilterSubject: c.round.jobs.prefix + "*", AckWait: ackWait})
-	})
+	config.Durable, config.FilterSubject, config.AckWait = c.name, source.prefix+"*", ackWait
+	return insist("creating a consumer", func() (jetstream.Consumer, error) { return c.js.CreateConsumer(ctx, "JOBS", config) })
+}
+
+func createDurable(c *client) jetstream.Consumer {
+	return createConsumer(c, c.round.jobs, jetstream.ConsumerConfig{})
 }
 
 // awaitRedeliveries gives the jobs whose acknowledgement was lost the time to come again.
-func awaitRedeliveries(consumer jetstream.Consumer) {
+func awaitRedeliveries(c *client) {
+	js := must(c.round.operator.js.Conn().JetStream()) // The legacy API has one call for pull and push consumers.
 	within(2*ackWait, func() bool {
-		info, err := consumer.Info(ctx)
-		return err == nil && info.NumAckPending == 0
+		info, err := js.ConsumerInfo("JOBS", c.name)
+		return c.isStalled() || err == nil && info.NumAckPending == 0
 	})
 }
 
@@ -131,7 +154,7 @@ func consume(c *client) func() {
 			m.Ack()
 		})).Stop()
 		r.readToEnd()
-		awaitRedeliveries(consumer)
+		awaitRedeliveries(c)
 	}
 }
 
@@ -174,7 +197,7 @@ func fetch(c *client) func() {
 			}
 		}()
 		r.readToEnd()
-		awaitRedeliveries(consumer)
+		awaitRedeliveries(c)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -16,6 +17,13 @@ import (
 
 // Failures with less than this between them belong to one pause, even if some operations succeed meanwhile.
 const calm = time.Second
+
+// The kinds of harm that the comparison with a baseline treats specially.
+const (
+	redelivered = "redelivered after ack"
+	pinMoved    = "pin moved"
+	stalled     = "stalled"
+)
 
 // A tally counts by kind.
 type tally map[string]int
@@ -54,6 +62,7 @@ type record struct {
 	results
 	waitingSince              time.Time // Zero while the client waits for nothing.
 	failingSince, lastFailure time.Time
+	hasSucceeded              atomic.Bool
 }
 
 // await notes that the client wants something from now on.
@@ -73,6 +82,7 @@ func (r *record) done(began time.Time, err error) {
 	defer r.lock.Unlock()
 	r.operations++
 	if err == nil {
+		r.hasSucceeded.Store(true)
 		r.pausedSince(r.waitingSince)
 		r.pausedSince(began)
 		r.waitingSince = time.Time{}
@@ -117,10 +127,26 @@ func (r *record) wrong(kind string) {
 	r.wrongs.add(kind, 1)
 }
 
-func (r *record) isTroubled() bool {
+func (r *record) longestPause() time.Duration {
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	isWaiting := !r.waitingSince.IsZero() && time.Since(r.waitingSince) > calm
+	return r.pause
+}
+
+// isStalled reports whether the client has waited for so long that the round no longer waits for it.
+func (r *record) isStalled() bool {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	return !r.waitingSince.IsZero() && time.Since(r.waitingSince) > *patience
+}
+
+func (r *record) isTroubled() bool {
+	if r.isStalled() {
+		return false
+	}
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	isWaiting := !r.waitingSince.IsZero() && time.Since(r.waitingSince) > max(calm, paced(3*flowing))
 	return isWaiting || time.Since(r.lastFailure) < 2*calm
 }
 
@@ -141,7 +167,7 @@ type row struct {
 	losesServer bool
 }
 
-const rowFormat = "%-13s %-12s %-6s %6v %6v %5v %6s  %-4s %s\n"
+const rowFormat = "%-15s %-19s %-6s %6v %6v %5v %6s  %-4s %s\n"
 
 func summarize(e event, apps []app, clients []*client) (rows []row) {
 	for _, losesServer := range slices.Compact([]bool{false, e.stopsServer}) {
@@ -186,15 +212,19 @@ func (r row) passes() bool {
 	return avoidable == 0 && r.pause < r.event.pauseLimit
 }
 
-func (r row) print() {
-	server, verdict := "stayed", "ok"
+func (r row) server() string {
 	if r.losesServer {
-		server = "went"
+		return "went"
 	}
-	if !r.passes() {
+	return "stayed"
+}
+
+func (r row) print(passes bool, note string) {
+	verdict := "ok"
+	if !passes {
 		verdict = "FAIL"
 	}
 	kinds := strings.Join(append(r.wrongs.describe("WRONG "), r.errors.describe("")...), "; ")
 	pause := fmt.Sprintf("%.2f", r.pause.Seconds())
-	fmt.Printf(rowFormat, r.event.name, r.app, server, r.operations, r.errors.total(), r.wrongs.total(), pause, verdict, kinds)
+	fmt.Printf(rowFormat, r.event.name, r.app, r.server(), r.operations, r.errors.total(), r.wrongs.total(), pause, verdict, note+kinds)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,20 +15,26 @@ import (
 
 // A round is one occurrence of an event, with a new client of each application on every server.
 type round struct {
+	event     event
+	cluster   *cluster
 	target    *server // The event happens to this server.
 	bystander *server // This one stays up, and leads nothing at first.
 	operator  *operator
 	clients   []*client
 	durables  []string // Consumers, as stream.consumer.
 	jobs      *feed
+	largeJobs *feed // These fill the window of flow control.
 	updates   *feed
+	processes map[string]*process // By library.
+	started   chan struct{}
 	over      chan struct{}
+	verified  chan struct{}
 }
 
 // A client is one application on a connection of its own.
 type client struct {
 	record
-	app         string
+	app, url    string
 	round       *round
 	js          jetstream.JetStream
 	losesServer bool // Its own server goes away,
@@ -35,16 +42,26 @@ type client struct {
 }
 
 func playRound(c *cluster, e event, apps []app, number int) []*client {
-	r := &round{target: c.server(number), bystander: c.server(number + 2), over: make(chan struct{})}
+	r := &round{event: e, cluster: c, target: c.server(number), bystander: c.server(number + 2)}
+	r.started, r.over, r.verified = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	r.processes = map[string]*process{}
+	defer close(r.verified)
 	r.operator = newOperator(r.bystander)
 	defer r.operator.close()
 	r.jobs = &feed{prefix: fmt.Sprintf("jobs.r%d.", number)}
 	r.updates = &feed{prefix: fmt.Sprintf("$KV.STATE.r%d.", number)}
+	r.largeJobs = &feed{prefix: fmt.Sprintf("jobs.large%d.", number), header: nats.Header{"Padding": {strings.Repeat("x", 48<<10)}}}
+	for _, l := range libraries {
+		if slices.ContainsFunc(apps, l.isUsedBy) {
+			r.processes[l.name] = l.start()
+			defer r.processes[l.name].stop()
+		}
+	}
 
 	var programs []func()
 	for _, a := range apps {
 		for _, s := range c.servers {
-			one := &client{app: a.name, round: r, js: must(jetstream.New(must(nats.Connect(s.address))))}
+			one := &client{app: a.name, url: "nats://" + s.address, round: r, js: must(jetstream.New(must(nats.Connect(s.address))))}
 			defer one.js.Conn().Close()
 			one.name = fmt.Sprintf("%s-r%d-%s", a.name, number, s.name)
 			one.losesServer = e.stopsServer && s == r.target
@@ -60,22 +77,44 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 		leader = c.server(number + 1)
 	}
 	r.operator.leadMeta(leader)
-	r.leadAssets(leader)
+	if e.leaders != untouched {
+		r.leadStreams(r.bystander) // Only a step-down protects a leader from balancing, so at least one must follow.
+	}
+	switch e.leaders {
+	case together:
+		r.leadAssets(leader)
+	case apart:
+		r.leadConsumers(r.bystander)
+		r.leadStreams(leader)
+	}
 	time.Sleep(time.Second)
 
 	var group sync.WaitGroup
 	group.Go(func() { r.jobs.run(r) })
+	group.Go(func() { r.largeJobs.run(r) })
 	group.Go(func() { r.updates.run(r) })
-	for _, program := range programs {
-		group.Go(program)
+	for i, one := range r.clients {
+		group.Go(programs[i])
+		// Clients start in groups of six, because hundreds of clients that connect at once would exceed their timeouts.
+		if i%6 == 5 {
+			within(10*time.Second, one.hasSucceeded.Load)
+		}
 	}
+	for _, one := range r.clients {
+		if *rateLimit == "" && !within(*patience, one.hasSucceeded.Load) {
+			giveUp(one.name, "does not work even before the event; -v shows its errors")
+		}
+	}
+	close(r.started)
 	time.Sleep(4*time.Second + rand.N(time.Second))
 	for _, one := range r.clients {
 		one.endWarmUp()
 	}
 	trace("round", number, "of", e.name, "with target", r.target.name, "and leader", leader.name)
+	observed := time.After(*observe)
 	e.happen(r)
 	c.awaitHealth()
+	<-observed
 	r.awaitRecovery(r.clients)
 
 	trace("verifying")
@@ -91,7 +130,15 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 
 // leadAssets makes a server the leader of all streams and durable consumers.
 func (r *round) leadAssets(to *server) {
+	r.leadStreams(to)
+	r.leadConsumers(to)
+}
+
+func (r *round) leadStreams(to *server) {
 	inParallel(streams, func(name string) { r.operator.lead("STREAM", name, to) })
+}
+
+func (r *round) leadConsumers(to *server) {
 	inParallel(r.durables, func(name string) { r.operator.lead("CONSUMER", name, to) })
 }
 
@@ -105,9 +152,11 @@ func (r *round) awaitRecovery(clients []*client) {
 	within(*patience-atLeast, func() bool { return !slices.ContainsFunc(clients, (*client).isTroubled) })
 }
 
+func paced(rest time.Duration) time.Duration { return time.Duration(float64(rest) / *speed) }
+
 // pace takes steps until the round is over. The rests vary, so that clients do not fall into step.
 func (r *round) pace(rest time.Duration, step func(n int)) {
-	rest = time.Duration(float64(rest) / *speed)
+	rest = paced(rest)
 	time.Sleep(rand.N(min(rest, time.Second)))
 	for n := 0; ; n++ {
 		step(n)
