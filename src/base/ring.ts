@@ -17,6 +17,10 @@ export class Ring<T> {
     return this.#size;
   }
 
+  get oldest(): T | undefined {
+    return this.#items[this.#first];
+  }
+
   /** Returns the evicted item, if there is one. */
   add(item: T): T | undefined {
     const position = (this.#first + this.#size) % this.capacity;

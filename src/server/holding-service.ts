@@ -4,8 +4,8 @@
 import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
-import type { Sender } from "../jetstream/holding/hold-notices.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
+import type { Sender } from "../jetstream/holding/notice.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
@@ -29,6 +29,7 @@ export class HoldingService implements Service {
   readonly #deps: HoldingServiceDeps;
   /** The names of the accounts whose internal clients are in use. */
   readonly #names: WeakMap<InternalClient, string> = new WeakMap();
+  #isClosed = false;
 
   constructor(deps: HoldingServiceDeps) {
     const { clock, timers, log } = deps.host;
@@ -40,6 +41,11 @@ export class HoldingService implements Service {
       budgetBytes: () => deps.broker.memory.share("heldMessages"),
       self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
       clientOf: (account) => this.#clientOf(account),
+      recover: (account, work) => {
+        const client = this.#clientOf(account);
+        const isWanted = (): boolean => !this.#isClosed && this.#clientOf(account) === client;
+        client && timers.scheduler.recovery.run("failover", work(client), isWanted);
+      },
       isSupported: () =>
         [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].every(
           ({ info }) => info.holdsMessages,
@@ -101,6 +107,7 @@ export class HoldingService implements Service {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.holding[Symbol.dispose]();
   }
 

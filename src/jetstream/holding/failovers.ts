@@ -5,10 +5,9 @@ import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
-import { AccountWork, stepEntries } from "./account-work.ts";
 import type { ForwardedPulls } from "./forwarded-pulls.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { type LostTenure, lostRequests } from "./lost-requests.ts";
+import { type LostTenure, lostRequests, stepEntries } from "./lost-requests.ts";
 import { failPublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
@@ -23,14 +22,12 @@ export interface Failover extends LostTenure {
 
 export class Failovers implements Disposable {
   readonly #deps: HoldingDeps;
-  readonly #work: AccountWork;
   /** Oldest first. */
   #waiting: Failover[] = [];
   #timer: Disposable | null = null;
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
-    this.#work = new AccountWork(deps);
   }
 
   add(failover: Failover): void {
@@ -49,12 +46,11 @@ export class Failovers implements Disposable {
     this.#waiting = this.#waiting.filter((one) => !isDue(one));
     this.#timer = this.#waiting.length === 0 ? null : timers.after(graceMillis, () => this.#run());
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
-      this.#work.run(account, (client) => makeUp(failovers, client, this.#deps));
+      this.#deps.recover(account, (client) => makeUp(failovers, client, this.#deps));
     }
   }
 
   [Symbol.dispose](): void {
-    this.#work[Symbol.dispose]();
     this.#timer?.[Symbol.dispose]();
     this.#waiting = [];
   }

@@ -36,6 +36,11 @@ export function pullPatternOf({ name }: StreamName): string {
   return `${pullPrefix}${name}.*`;
 }
 
+/** The subjects that only the stream's leader subscribes to. */
+export function allPatternsOf(stream: HeldStream): readonly string[] {
+  return [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)];
+}
+
 export function getPatternsOf({ domain, name }: StreamName): readonly string[] {
   const roots = domain === "" ? ["$JS"] : ["$JS", `$JS.${domain}`];
   return roots.flatMap((root) => [

@@ -1,13 +1,13 @@
 // Declares what the holding of messages needs from the server.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { StreamName } from "../stream/stream-name.ts";
-import type { Sender } from "./hold-notices.ts";
-import type { NoticeLink } from "./leaf/link-notices.ts";
+import type { NoticeLink, Sender } from "./notice.ts";
 
 export interface HoldingDeps {
   readonly clock: Clock;
@@ -18,6 +18,8 @@ export interface HoldingDeps {
   readonly self: () => Sender;
   /** Returns null for an account that this server does not have. */
   readonly clientOf: (account: string) => InternalClient | null;
+  /** Runs the long work that follows a failure. It ends early if the account or the server is closed. */
+  readonly recover: (account: string, work: (client: InternalClient) => Gradual<void>) => void;
   /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */
   readonly isSupported: () => boolean;
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */

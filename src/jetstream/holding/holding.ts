@@ -2,26 +2,22 @@
 // leader of some streams, and the server at which the messages of its own clients enter the cluster.
 
 import { unreachable } from "../../base/assert.ts";
+import { moveHoldKey } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { decode } from "../codec.ts";
-import { idOf, type StreamName } from "../stream/stream-name.ts";
+import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
-import {
-  HoldNotices,
-  meshChannel,
-  type Notice,
-  type NoticeListener,
-  type Sender,
-} from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { Holds } from "./holds.ts";
 import { KnownStreams } from "./known-streams.ts";
-import { HubRequests } from "./leaf/hub-requests.ts";
-import { LeafHolds } from "./leaf/leaf-holds.ts";
-import { linkNoticeCodec, type NoticeLink } from "./leaf/link-notices.ts";
 import { LinkedPulls } from "./leaf/linked-pulls.ts";
-import { MoveHolds } from "./leaf/move-holds.ts";
-import { LedStreams } from "./led-streams.ts";
+import { LeafHolds } from "./leaf-holds.ts";
+import { flushing, type HoldOutcome, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
+import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
+import { linkFormat } from "./notice-formats.ts";
+import { type NoticeListener, Notices } from "./notices.ts";
+import { Rounds } from "./rounds.ts";
 
 const reviewMillis = 1000;
 /** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
@@ -30,43 +26,38 @@ const maxReopenMillis = 30_000;
 export class Holding implements NoticeListener, Disposable {
   readonly linkedPulls: LinkedPulls;
   readonly #deps: HoldingDeps;
-  readonly #notices: HoldNotices;
+  readonly #notices: Notices;
+  readonly #rounds: Rounds;
+  readonly #holds: Holds;
   readonly #led: LedStreams;
   readonly #known: KnownStreams;
   readonly #lostGets: LostGets;
-  readonly #hubs: HubRequests;
   readonly #leaves: LeafHolds;
-  readonly #moves: MoveHolds;
-  readonly #total = { bytes: 0 };
   /** The ids of the streams that this server is reopening, with the timer of each. */
   readonly #reopening: Map<string, Disposable> = new Map();
   readonly #resources: DisposableStack = new DisposableStack();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
-    this.#notices = this.#resources.use(new HoldNotices(deps.timers, deps.self, meshChannel, this));
-    this.#led = new LedStreams(deps, this.#notices);
-    this.#resources.defer(() => this.#led.dropPlaceholders());
-    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#total));
+    this.#notices = this.#resources.use(new Notices(deps, this));
+    this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
+    this.#holds = this.#resources.use(new Holds(deps));
+    this.#led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
+    this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
+    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
     this.#lostGets = this.#resources.use(new LostGets(deps));
     this.linkedPulls = this.#resources.use(new LinkedPulls(deps));
-    this.#moves = this.#resources.use(new MoveHolds(deps, this.#notices.servers, this.#total));
-    this.#hubs = new HubRequests(deps);
-    this.#leaves = this.#resources.use(new LeafHolds(deps, this.#notices.servers, this.#total));
   }
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
     this.linkedPulls.listen(systemClient);
-    this.#leaves.listen(systemClient);
-    this.#moves.listen(systemClient);
-    this.#notices.watch(systemClient);
-    this.#notices.subscribe();
+    this.#notices.listen(systemClient);
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
   }
 
   get heldBytes(): number {
-    return this.#total.bytes;
+    return this.#holds.bytes;
   }
 
   /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
@@ -81,20 +72,9 @@ export class Holding implements NoticeListener, Disposable {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
   }
 
-  #holdAtHubs(stream: HeldStream, onDone: (isHidden: boolean) => void): void {
-    const { isFedByHub, exists } = this.#deps;
-    if (isFedByHub(stream.account) && this.#leaves.isSupported && exists(stream) !== false) {
-      this.#hubs.hold(stream, onDone);
-    } else {
-      onDone(this.hidesHandovers(stream.account));
-    }
-  }
-
   /** See `LedStreams.serving`. */
   serving(stream: HeldStream): void {
     this.#led.serving(stream);
-    this.#hubs.serving(stream);
-    this.#moves.serving(stream);
     if (this.#reopening.delete(idOf(stream))) {
       this.#known.reopened(idOf(stream), true);
     }
@@ -102,36 +82,17 @@ export class Holding implements NoticeListener, Disposable {
 
   /** See `LedStreams.stopped`. */
   stopped(stream: StreamName, hasSuccessor: boolean): void {
-    this.#hubs.stopped(stream);
     if (!this.#reopening.has(idOf(stream))) {
-      this.#moves.isHeld(stream)
-        ? this.#led.moved(stream)
-        : this.#led.stopped(stream, hasSuccessor);
+      this.#led.stopped(stream, hasSuccessor);
     }
-    this.#moves.stopped(stream);
   }
 
-  /** Calls back at most once, possibly at once. With `isLate`, a server has not confirmed in time. */
-  handOver(
-    stream: HeldStream,
-    onDone: (result: { isHeld: boolean; isHidden: boolean; isLate: boolean }) => void,
-  ): void {
-    const inMesh = (isHidden: boolean): unknown =>
-      this.#led.handOver(stream, (isLate) => onDone({ isHeld: true, isHidden, isLate })) ||
-      onDone({ isHeld: false, isHidden: false, isLate: false });
-    this.#moves.hold(stream, (isHeld) =>
-      isHeld
-        ? this.#deps.timers.after(
-            0,
-            () => this.#moves.isHeld(stream) && onDone({ isHeld, isHidden: true, isLate: false }),
-          )
-        : this.#holdAtHubs(stream, inMesh),
-    );
+  /** See `LedStreams.handOver`. */
+  handOver(stream: StreamName, onDone: (outcome: HoldOutcome) => void): void {
+    this.#led.handOver(stream, onDone);
   }
 
   resume(stream: StreamName): void {
-    this.#hubs.resume(stream);
-    this.#moves.resume(stream);
     this.#led.resume(stream);
   }
 
@@ -147,7 +108,7 @@ export class Holding implements NoticeListener, Disposable {
     );
     this.#reopening.set(id, timer);
     this.#known.reopening(stream);
-    this.#led.resume(stream);
+    this.#led.resume(stream, "reopening");
     resources.defer(() => {
       if (this.#reopening.get(id) === timer) {
         this.#reopening.delete(id);
@@ -162,41 +123,33 @@ export class Holding implements NoticeListener, Disposable {
 
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
-    this.#led.dropPlaceholders();
     this.#known.dropAccount(name, client);
     this.linkedPulls.dropAccount(name);
-    this.#leaves.dropAccount(name, client);
-    this.#moves.dropAccount(name, client);
+    this.#holds.dropAccount(name, client);
   }
 
   /** A notice that is malformed, or meant for the other end of a link, is ignored. */
   onLinkNotice(link: NoticeLink, bytes: Uint8Array): void {
-    const notice = this.#resources.disposed ? null : decode(linkNoticeCodec, bytes);
+    const notice = this.#resources.disposed ? null : decode(linkFormat, bytes);
     if (notice?.kind === "holding") {
-      this.#hubs.onHolding(link, notice.round, notice.isHeld);
-    } else if (notice?.kind === "leaving" && !link.isSpoke) {
-      this.#leaves.onLeaving(link, notice.stream, notice.round);
-    } else if (notice?.kind === "leading" && !link.isSpoke) {
-      this.#leaves.onLeading(link, notice.id);
-    } else if (notice?.kind === "serving" && !link.isSpoke) {
-      this.#leaves.onServing(link, notice.stream);
-    } else if (notice?.kind === "stopped" && !link.isSpoke) {
-      this.#leaves.onStopped(link, notice.id);
+      this.#rounds.onResponse(notice.round, link, notice.agrees);
+    } else if (notice !== null && !link.isSpoke) {
+      this.#leaves.onLinkNotice(link, notice);
     }
   }
 
   onLinkJoined(link: NoticeLink): void {
     if (link.takesMoves) {
-      this.#moves.onJoined();
+      this.#notices.join("domain");
     }
     if (link.isSpoke) {
-      this.#hubs.onLinked(link);
+      this.#led.onLinked(link);
     }
   }
 
-  /** See `HubRequests.onLinkMove`. */
+  /** See `LedStreams.onLinkMove`. */
   onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
-    this.#hubs.onLinkMove(link, hasArrived, streams);
+    this.#led.onLinkMove(link, hasArrived, streams);
   }
 
   /**
@@ -204,7 +157,7 @@ export class Holding implements NoticeListener, Disposable {
    * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
    */
   mayClose(link: { readonly movesStreams: boolean }): boolean {
-    return link.movesStreams ? !this.#leaves.awaitsConfirmation(link) : this.heldBytes === 0;
+    return link.movesStreams ? !this.#leaves.unconfirmed.get(link)?.size : this.heldBytes === 0;
   }
 
   /** Call in the turn in which the link's subscription interest ends. */
@@ -227,31 +180,38 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
-  onLost(server: string): void {
-    if (!this.#resources.disposed) {
-      this.#led.onLost(server);
+  onLost(server: string, scope: Scope = "mesh"): void {
+    this.#rounds.onLost(server);
+    if (scope === "mesh" && !this.#resources.disposed) {
       this.#lostGets.serverLost(this.#known.loggedAccounts);
       this.#known.lost(server);
     }
   }
 
   /** Notices travel on other connections than the streams' messages and interest, so some take effect only after a flush of those. */
-  onNotices(from: Sender, notices: readonly Notice[]): void {
+  onNotices(scope: Scope, from: Sender, notices: readonly Notice[]): void {
     if (this.#resources.disposed) {
       return;
     }
-    const later = notices.flatMap((notice) => this.#take(from, notice) ?? []);
+    const later = notices.flatMap((notice) => this.#take(scope, from, notice) ?? []);
     const proceed = (): void => {
       for (const step of later) {
         step();
       }
     };
-    if (later.length > 0) {
+    if (later.length > 0 && scope === "domain") {
+      this.#deps.flushSharedLinks(proceed);
+    } else if (later.length > 0) {
       from.id === this.#deps.self().id ? proceed() : this.#deps.flushLinks(from, proceed);
     }
   }
 
-  #take(from: Sender, notice: Notice): (() => void) | null {
+  /** Returns the step that follows the flush, if any. */
+  #take(scope: Scope, from: Sender, notice: Notice): (() => void) | null {
+    const response =
+      (id: string, round: number, agrees = true) =>
+      (): void =>
+        this.#notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
     switch (notice.kind) {
       case "leading":
         this.linkedPulls.leading(from.id, idOf(notice.stream));
@@ -260,25 +220,28 @@ export class Holding implements NoticeListener, Disposable {
           ? null
           : this.#known.leading(from, notice.stream, notice.tenure);
       case "leaving":
-        this.#known.leaving(from, notice.stream, notice.tenure);
-        return () =>
-          this.#notices.send(from.id, {
-            kind: "holding",
-            id: idOf(notice.stream),
-            round: notice.round,
-          });
+        return response(this.#hold(scope, from, notice), notice.round);
       case "deposed":
         this.#known.deposed(from, notice.id);
-        return () =>
-          this.#notices.send(from.id, { kind: "holding", id: notice.id, round: notice.round });
-      case "holding":
-        this.#led.onHolding(
-          from.id,
-          from.cluster !== this.#deps.self().cluster,
-          notice.id,
-          notice.round,
-        );
+        return response(notice.id, notice.round);
+      case "asking": {
+        const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);
+        response("", notice.round, isShared && this.#notices.isSupported(scope))();
         return null;
+      }
+      case "flushing":
+        return response("", notice.round);
+      case "holding": {
+        const { id, round, agrees } = notice;
+        this.#rounds.onResponse(round === failureRound ? id : round, from.id, agrees, from.cluster);
+        return null;
+      }
+      case "release":
+        // Another server of a hub may still have the former leader's link.
+        this.#leaves.leaders.delete(notice.id);
+        return this.#release(scope, notice.id);
+      case "cancel":
+        return this.#release(scope, notice.id);
       case "left":
         this.linkedPulls.left(from.id, notice.id);
         this.#known.left(from, notice.id, notice.tenure);
@@ -293,6 +256,37 @@ export class Holding implements NoticeListener, Disposable {
       default:
         return unreachable(notice);
     }
+  }
+
+  /** Returns the stream's id in the scope. */
+  #hold(scope: Scope, from: Sender, notice: Notice & { readonly kind: "leaving" }): string {
+    const { stream, round, site, tenure = 0, isFar = false } = notice;
+    if (site !== undefined) {
+      return this.#leaves.hold(site, stream, round);
+    }
+    const [id, key] = [idOf(stream), moveHoldKey(holdKeyOf(stream))];
+    scope === "mesh"
+      ? this.#known.leaving(from, stream, tenure)
+      : this.#holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
+    return id;
+  }
+
+  #release(scope: Scope, id: string): (() => void) | null {
+    const forward = this.#holds.get(scope, id)?.prepareToForward() ?? null;
+    if (scope === "domain" && forward !== null) {
+      // As a round, the flush also ends if one of the many links closes.
+      this.#rounds.ask({ ...flushing, parties: [this.#deps.self().id] }, forward);
+      return null;
+    }
+    if (this.#rounds.expire(id)) {
+      // Some servers may get this server's notice of the failure after the release.
+      this.#notices.send(
+        scope,
+        { kind: "cancel", id },
+        this.#notices.serversOf(scope).slice(0, -1),
+      );
+    }
+    return forward;
   }
 
   [Symbol.dispose](): void {

@@ -10,12 +10,13 @@ import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { Failovers } from "./failovers.ts";
 import { ForwardedPulls } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
-import type { HoldNotices, Sender } from "./hold-notices.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { StreamHold } from "./stream-hold.ts";
+import type { Holds } from "./holds.ts";
+import type { Sender } from "./notice.ts";
+import type { Notices } from "./notices.ts";
+import { type StreamHold, tickMillis } from "./stream-hold.ts";
 
-const tickMillis = 100;
-/** A server that holds messages asks for the stream's leader this often, in case a notice was lost. */
+/** A server that holds messages asks for the stream's leader after this many ticks, in case a notice was lost. */
 const askTicks = 5;
 /** The meta state of this server may lag behind the notice of a new stream by this much. */
 const metaLagMillis = 1000;
@@ -53,21 +54,18 @@ interface Watch {
 
 export class KnownStreams implements Disposable {
   readonly #deps: HoldingDeps;
-  readonly #notices: HoldNotices;
+  readonly #notices: Notices;
   readonly #failovers: Failovers;
   readonly #known: Map<string, Known> = new Map();
   readonly #holding: Set<Known> = new Set();
   readonly #watches: Map<string, Watch> = new Map();
-  readonly #total: { bytes: number };
-  #timer: Disposable | null = null;
-  #ticks = 0;
+  readonly #holds: Holds;
 
-  /** `total` is shared by all holds of this server. */
-  constructor(deps: HoldingDeps, notices: HoldNotices, total: { bytes: number }) {
+  constructor(deps: HoldingDeps, notices: Notices, holds: Holds) {
     this.#deps = deps;
     this.#notices = notices;
     this.#failovers = new Failovers(deps);
-    this.#total = total;
+    this.#holds = holds;
   }
 
   /** The accounts whose requests to routes and gateways are logged. */
@@ -97,7 +95,7 @@ export class KnownStreams implements Disposable {
     const { hold, outages } = known;
     if (hold?.isReopening && leader.id !== this.#deps.self().id) {
       // The new leader has its own copy of some of these messages.
-      this.#abandon(known, true);
+      hold.abandon(true);
     }
     for (const other of hasNewSubjects ? this.#holding : []) {
       if (other !== known && overlap(other.stream, stream)) {
@@ -224,6 +222,7 @@ export class KnownStreams implements Disposable {
     this.#known.set(id, known);
     if (known.tenure.leader.id !== leader.id || known.tenure.number !== number) {
       this.#failOver(known);
+      known.hold?.extend();
       known.former = known.tenure;
       known.tenure = tenure;
     }
@@ -299,33 +298,29 @@ export class KnownStreams implements Disposable {
   // --- holds
 
   #hold(known: Known, isReopening: boolean): void {
-    const { clientOf, isSupported, timers, clock } = this.#deps;
-    const client = clientOf(known.stream.account);
+    const { id, stream } = known;
+    const client = this.#deps.clientOf(stream.account);
     known.outages++;
-    if (known.hold !== null && !isReopening) {
-      known.hold.hold();
+    if (client === null || !(known.hold || isReopening || this.#deps.isSupported())) {
       return;
     }
-    if (client === null || !(isReopening || isSupported())) {
-      return;
-    }
-    const earlier = known.hold;
-    known.hold = new StreamHold({
-      ...this.#deps,
-      client,
-      stream: known.stream,
-      key: holdKeyOf(known.stream),
+    this.#holding.add(known);
+    known.hold = this.#holds.hold(id, {
+      scope: "mesh",
+      account: stream.account,
+      stream,
+      key: holdKeyOf(stream),
       isReopening,
-      total: this.#total,
       onPullRefused: ({ reply, body }) => {
         known.refusedPulls ??= new ForwardedPulls(client);
-        known.refusedPulls.add(reply, body, 0, body.length, clock.monotonicMillis());
+        known.refusedPulls.add(reply, body, 0, body.length, this.#deps.clock.monotonicMillis());
       },
-      onEnded: () => this.#ended(known),
+      onTick: (ticks) => this.#review(known, ticks),
+      onEnded: () => {
+        known.hold = null;
+        this.#holding.delete(known);
+      },
     });
-    earlier?.passTo(known.hold);
-    this.#holding.add(known);
-    this.#timer ??= timers.every(tickMillis, () => this.#tick());
   }
 
   /** After "no responders", some clients pull again only when they miss heartbeats. */
@@ -335,48 +330,23 @@ export class KnownStreams implements Disposable {
     pulls?.expire(this.#deps.clock.monotonicMillis(), this.#deps, known.stream.account);
   }
 
-  #tick(): void {
+  #review(known: Known, ticks: number): void {
     const { exists, isSupported } = this.#deps;
-    const isAsking = ++this.#ticks % askTicks === 0;
-    const mayHold = isSupported();
-    for (const known of this.#holding) {
-      const { hold, stream, id } = known;
-      if (hold === null || hold.isForwarding || hold.isReopening) {
-        continue;
-      }
-      const isThere =
-        hold.ageMillis < metaLagMillis ||
-        (exists(stream, known.tenure.leader) ?? hold.ageMillis < maxLeaderlessMillis);
-      if (!(isThere && mayHold)) {
-        this.#forget(known);
-        continue;
-      }
-      hold.tick(tickMillis);
-      if (isAsking && hold.ageMillis >= askTicks * tickMillis) {
-        this.#notices.broadcast({ kind: "wanted", id });
-      }
+    const { id, stream, tenure } = known;
+    const millis = ticks * tickMillis;
+    const isThere =
+      millis < metaLagMillis || (exists(stream, tenure.leader) ?? millis < maxLeaderlessMillis);
+    if (!(isThere && isSupported())) {
+      this.#forget(known);
+    } else if (ticks % askTicks === 0) {
+      this.#notices.send("mesh", { kind: "wanted", id });
     }
-  }
-
-  #ended(known: Known): void {
-    known.hold = null;
-    this.#holding.delete(known);
-    if (this.#holding.size === 0) {
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
-    }
-  }
-
-  #abandon(known: Known, mayBeStored = false): void {
-    const { hold } = known;
-    this.#ended(known);
-    hold?.abandon(mayBeStored);
   }
 
   #forget(known: Known): void {
     this.#known.delete(known.id);
     this.#watch(known, false);
-    this.#abandon(known);
+    known.hold?.abandon();
   }
 
   [Symbol.dispose](): void {

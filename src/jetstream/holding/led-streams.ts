@@ -1,66 +1,217 @@
-// Announces the streams that this server leads, and has all servers hold their messages before it gives one up.
+// Announces the streams that this server leads, and has the entry servers of every scope hold their messages before it gives one up.
+//
+//   serving ---> asking ---> held ---> (stopped)
+//      ^            |          |
+//      +------------+----------+       the handover is abandoned or has failed
 
+import { assert } from "../../base/assert.ts";
+import { holdRole } from "../../base/holds.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
-import type { HeldStream } from "./held-stream.ts";
-import type { HoldNotices, Notice } from "./hold-notices.ts";
+import { allPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { openPlaceholder } from "./placeholder.ts";
+import type { Holds } from "./holds.ts";
+import type { Notice, NoticeLink } from "./notice.ts";
+import { type Notices, sendOnLink } from "./notices.ts";
+import type { RoundRequest, RoundResult, Rounds } from "./rounds.ts";
 
-/** A leader waits this long and two round trips for the other servers to confirm that they hold a stream's messages. */
-export const maxConfirmMillis = 1000;
+/** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
+const farRounds = 2;
+const recheckMillis = 20;
+/** When a link moves, the hub waits for the confirmations itself. No handover has this round. */
+const linkMoveRound = 2 ** 40;
+
+/** With "late", a server or hub has not confirmed in time. With "unsupported", nothing is held because of an older server. */
+export type HoldOutcome = "held" | "late" | "unsupported";
+
+/** A stream is "reopening" while it has stopped in order to start again on this server. Each state is a new object. */
+type State =
+  | { readonly kind: "serving" | "asking" | "reopening" }
+  | { readonly kind: "held"; readonly scope: "mesh" | "domain"; readonly isConfirmed: boolean };
 
 interface Led {
-  stream: HeldStream;
+  readonly id: string;
   readonly tenure: number;
-  /** Set from the start of a handover. */
-  handover: Handover | null;
+  stream: HeldStream;
+  state: State;
+  /** The notice that has made the mesh hold the stream's messages. */
+  leaving: Notice | null;
 }
 
-interface Handover {
-  readonly round: number;
-  /** The servers that have yet to confirm. */
-  readonly awaited: Set<string>;
-  /** Whether a confirmation came from another cluster. */
-  isFar: boolean;
-  /** Null once it has been called. */
-  onHeld: ((isLate: boolean) => void) | null;
-  readonly timer: Disposable;
-}
+type Steps = Generator<RoundRequest, void, RoundResult>;
+
+export const flushing: RoundRequest = {
+  scope: "domain",
+  notice: (round) => ({ kind: "flushing", round }),
+};
 
 export class LedStreams {
   readonly #deps: HoldingDeps;
-  readonly #notices: HoldNotices;
+  readonly #notices: Notices;
+  readonly #rounds: Rounds;
+  readonly #holds: Holds;
   readonly #led: Map<string, Led> = new Map();
-  /** By round, for the streams that have stopped here without a complete handover. */
-  readonly #deposed: Map<number, Handover> = new Map();
-  #lastNumber = 0;
+  #lastTenure = 0;
   #isSupported = true;
 
-  constructor(deps: HoldingDeps, notices: HoldNotices) {
+  constructor(deps: HoldingDeps, notices: Notices, rounds: Rounds, holds: Holds) {
     this.#deps = deps;
     this.#notices = notices;
+    this.#rounds = rounds;
+    this.#holds = holds;
   }
 
   /** The stream has subscribed to its subjects, or its configuration has changed. */
   serving(stream: HeldStream): void {
     const id = idOf(stream);
-    const led = this.#led.get(id) ?? { stream, tenure: ++this.#lastNumber, handover: null };
+    const led: Led = this.#led.get(id) ?? {
+      id,
+      tenure: ++this.#lastTenure,
+      stream,
+      state: { kind: "serving" },
+      leaving: null,
+    };
     led.stream = stream;
     this.#led.set(id, led);
     this.review();
-    if (led.handover === null) {
-      this.#notices.broadcast(this.#noticeOf(led));
+    if (led.state.kind === "serving" || led.state.kind === "reopening") {
+      this.resume(stream);
     }
   }
 
-  /** While an older server could become the next leader, the others must not hold the stream's messages. */
-  #noticeOf({ stream, tenure, handover }: Led): Notice {
-    if (!this.#isSupported) {
-      return { kind: "gone", id: idOf(stream) };
+  /** Ends any handover, and releases the messages in every scope. The mesh also releases them to the gates of a reopening stream. */
+  resume(stream: StreamName, kind: "serving" | "reopening" = "serving"): void {
+    const led = this.#led.get(idOf(stream));
+    if (led === undefined) {
+      return;
     }
-    return handover === null
-      ? { kind: "leading", stream, tenure }
-      : { kind: "leaving", stream, tenure, round: handover.round };
+    const state = { kind };
+    led.state = state;
+    led.leaving = null;
+    this.#notices.send("mesh", this.#noticeOf(led));
+    for (const link of this.#deps.hubLinksOf(stream.account)) {
+      this.#announce(link, led);
+    }
+    if (kind === "serving" && this.#holds.get("domain", led.id) !== null) {
+      // The flushes follow the stream's subscription interest, which is written at the end of the turn.
+      this.#deps.timers.after(0, () => this.#run(led, state, this.#releaseInDomain(led)));
+    }
+  }
+
+  /** Calls `onDone` when the stream has received the last message that was not held, and never if it stops or resumes first. */
+  handOver(stream: StreamName, onDone: (outcome: HoldOutcome) => void): void {
+    const led = this.#led.get(idOf(stream));
+    if (led === undefined || led.state.kind === "reopening") {
+      onDone("unsupported");
+    } else {
+      led.state = { kind: "asking" };
+      this.#run(led, led.state, this.#hold(led, onDone));
+    }
+  }
+
+  /** Runs the rounds one after another, for as long as the stream remains in the state. */
+  #run(led: Led, state: State, steps: Steps, ...result: [] | [RoundResult]): void {
+    const step = this.#led.get(led.id)?.state === state ? steps.next(...result) : null;
+    if (step?.done === false) {
+      this.#rounds.ask(step.value, (next) => this.#run(led, state, steps, next));
+    }
+  }
+
+  /** The domain holds the messages if the next leader may be across a leaf node link. Otherwise the hubs do, and then the mesh. */
+  *#hold(led: Led, onDone: (outcome: HoldOutcome) => void): Steps {
+    const { isPlacedBeyond, isFedByHub, hubLinksOf, exists, self } = this.#deps;
+    const { id, stream, tenure } = led;
+    const { account } = stream;
+    const finish = (scope: "mesh" | "domain", own: RoundResult, ofHubs?: RoundResult): void => {
+      assert(led.state.kind === "asking", "only a stream that has asked for a hold is held");
+      const isConfirmed = own.outcome === "agreed";
+      led.state = { kind: "held", scope, isConfirmed };
+      onDone(isConfirmed && ofHubs?.outcome !== "expired" ? "held" : "late");
+    };
+    const isLinked = this.#notices.serversOf("domain").length > 1;
+    if (isLinked && (this.#holds.get("domain", id) !== null || isPlacedBeyond(stream))) {
+      const asked = yield {
+        scope: "domain",
+        notice: (round) => ({ kind: "asking", account, round }),
+      };
+      if (asked.outcome !== "refused" && !isPlacedBeyond(stream, asked.clusters)) {
+        const isFar = asked.clusters.length > 2;
+        const held = yield {
+          scope: "domain",
+          notice: (round) => ({ kind: "leaving", stream, isFar, round }),
+        };
+        yield* flushFarLinks(isFar);
+        yield { ...flushing, parties: [self().id] };
+        return finish("domain", held);
+      }
+    }
+    const leaving = (round: number): Notice => ({ kind: "leaving", stream, tenure, round });
+    const mayAskHubs =
+      isFedByHub(account) && this.#notices.isSupported("hub") && exists(stream) !== false;
+    const parties = mayAskHubs ? hubLinksOf(account) : [];
+    const hubs = parties.length > 0 ? yield { scope: "hub", notice: leaving, parties } : undefined;
+    const notice = (round: number): Notice => {
+      led.leaving = leaving(round);
+      return led.leaving;
+    };
+    this.review();
+    this.#isSupported
+      ? finish("mesh", yield { scope: "mesh", notice }, hubs)
+      : onDone("unsupported");
+  }
+
+  *#releaseInDomain({ id }: Led): Steps {
+    yield { ...flushing, parties: [this.#deps.self().id] };
+    yield* flushFarLinks(this.#holds.get("domain", id)?.spec.isFar === true);
+    this.#notices.send("domain", { kind: "release", id });
+  }
+
+  /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
+  stopped(name: StreamName, hasSuccessor: boolean): void {
+    const led = this.#led.get(idOf(name));
+    if (led === undefined) {
+      return;
+    }
+    const { id, stream, tenure, state, leaving } = led;
+    this.#led.delete(id);
+    for (const link of this.#deps.hubLinksOf(stream.account)) {
+      sendOnLink(link, { kind: "gone", id });
+    }
+    // The notices of a leader across a leaf node link never arrive in this mesh.
+    const hasMoved = state.kind === "held" && state.scope === "domain";
+    if (hasMoved) {
+      this.#notices.send("mesh", { kind: "left", id, tenure });
+    }
+    if (
+      hasMoved ||
+      !this.#isSupported ||
+      this.#deps.exists(stream) === false ||
+      !(hasSuccessor || leaving)
+    ) {
+      this.#notices.send("mesh", { kind: "gone", id });
+    } else if (state.kind === "held" && state.isConfirmed) {
+      this.#notices.send("mesh", { kind: "left", id, tenure });
+    } else {
+      // An observer is no responder on this server. The entry servers make up for what it drops, as after a crash.
+      const observer = {
+        deliver: (): void => undefined,
+        holding: { role: holdRole.observer, key: 0 },
+      };
+      const close = this.#holds.openPlaceholder(stream.account, allPatternsOf(stream), observer);
+      this.#rounds.ask(
+        { scope: "mesh", notice: (round) => ({ kind: "deposed", id, round }) },
+        close,
+      );
+    }
+  }
+
+  // --- the mesh
+
+  /** While an older server could become the next leader, the others must not hold the stream's messages. */
+  #noticeOf({ id, stream, tenure, state, leaving }: Led): Notice {
+    assert(leaving === null || state.kind !== "serving", "no server holds for a serving stream");
+    return this.#isSupported
+      ? (leaving ?? { kind: "leading", stream, tenure })
+      : { kind: "gone", id };
   }
 
   /** Announces all streams again if an older server has connected, or the last one has left. */
@@ -68,151 +219,69 @@ export class LedStreams {
     if (this.#isSupported !== this.#deps.isSupported()) {
       this.#isSupported = !this.#isSupported;
       for (const led of this.#led.values()) {
-        this.#notices.broadcast(this.#noticeOf(led));
+        this.#notices.send("mesh", this.#noticeOf(led));
       }
     }
   }
-
-  /**
-   * Calls `onHeld` in a later turn, when the stream has received the last message that was not held, and never if the stream stops
-   * first. Returns false, without a later call, if the messages cannot be held.
-   */
-  handOver(stream: StreamName, onHeld: (isLate: boolean) => void): boolean {
-    const led = this.#led.get(idOf(stream));
-    this.review();
-    if (led === undefined || !this.#isSupported) {
-      return false;
-    }
-    this.#cancel(led);
-    led.handover = this.#begin(onHeld);
-    this.#notices.broadcast(this.#noticeOf(led));
-    return true;
-  }
-
-  #begin(onHeld: (isLate: boolean) => void): Handover {
-    const { timers, isSilent, self } = this.#deps;
-    const handover: Handover = {
-      round: ++this.#lastNumber,
-      awaited: new Set([self().id, ...this.#notices.servers].filter((id) => !isSilent(id))),
-      isFar: false,
-      onHeld,
-      timer: timers.after(maxConfirmMillis + 2 * this.#deps.maxRoundTripMillis(), () =>
-        this.#conclude(handover),
-      ),
-    };
-    return handover;
-  }
-
-  /** The handover has failed, and this server remains the leader. */
-  resume(stream: StreamName): void {
-    const led = this.#led.get(idOf(stream));
-    if (led?.handover) {
-      this.#cancel(led);
-      this.#notices.broadcast(this.#noticeOf(led));
-    }
-  }
-
-  /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
-  stopped(stream: StreamName, hasSuccessor: boolean): void {
-    const id = idOf(stream);
-    const led = this.#led.get(id);
-    if (led === undefined) {
-      return;
-    }
-    const { tenure, handover } = led;
-    const isHandedOver = handover?.onHeld === null && handover.awaited.size === 0;
-    this.#cancel(led);
-    this.#led.delete(id);
-    if (!this.#isSupported || this.#deps.exists(stream) === false || !(hasSuccessor || handover)) {
-      this.#notices.broadcast({ kind: "gone", id });
-    } else if (isHandedOver) {
-      this.#notices.broadcast({ kind: "left", id, tenure });
-    } else {
-      this.#depose(led.stream);
-    }
-  }
-
-  /** Like `stopped`, after a handover for which leaf/move-holds.ts holds the messages. The next leader's notices may never arrive here. */
-  moved(stream: StreamName): void {
-    const id = idOf(stream);
-    const led = this.#led.get(id);
-    if (led !== undefined) {
-      this.#notices.broadcast({ kind: "left", id, tenure: led.tenure });
-      this.stopped(stream, false);
-    }
-  }
-
-  #depose(stream: HeldStream): void {
-    const client = this.#deps.clientOf(stream.account);
-    const placeholder = client === null ? null : openPlaceholder(client, stream);
-    const handover = this.#begin(() => {
-      this.#deposed.delete(handover.round);
-      placeholder?.[Symbol.dispose]();
-    });
-    this.#deposed.set(handover.round, handover);
-    this.#notices.broadcast({ kind: "deposed", id: idOf(stream), round: handover.round });
-  }
-
-  /** Call before an account is closed. */
-  dropPlaceholders(): void {
-    for (const handover of this.#deposed.values()) {
-      this.#conclude(handover);
-    }
-  }
-
-  #cancel(led: Led): void {
-    if (led.handover !== null) {
-      led.handover.timer[Symbol.dispose]();
-      led.handover.onHeld = null;
-      led.handover = null;
-    }
-  }
-
-  // --- other servers
 
   onJoined(server: string): void {
     this.review();
-    for (const led of this.#isSupported ? this.#led.values() : []) {
-      this.#notices.send(server, this.#noticeOf(led));
+    for (const id of this.#isSupported ? this.#led.keys() : []) {
+      this.onWanted(server, id);
     }
   }
 
-  onLost(server: string): void {
-    for (const { handover } of this.#led.values()) {
-      if (handover !== null) {
-        this.#confirm(handover, server);
+  /** During a handover, the response renews the server's hold. */
+  onWanted(server: string, id: string): void {
+    const led = this.#led.get(id);
+    if (led !== undefined) {
+      this.#notices.send("mesh", this.#noticeOf(led), [server]);
+    }
+  }
+
+  // --- hubs
+
+  onLinked(link: NoticeLink): void {
+    for (const led of this.#led.values()) {
+      if (led.stream.account === link.account?.name) {
+        this.#announce(link, led);
       }
     }
   }
 
-  onWanted(server: string, id: string): void {
-    const led = this.#led.get(id);
-    if (led !== undefined) {
-      this.#notices.send(server, this.#noticeOf(led));
+  /** The hub holds the messages of these streams from the end of the old link until the next one is ready. */
+  onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
+    for (const stream of streams) {
+      const id = idOf(stream);
+      if (!hasArrived) {
+        sendOnLink(link, { kind: "leaving", stream, round: linkMoveRound });
+      } else if ((this.#led.get(id)?.state.kind ?? "serving") === "serving") {
+        sendOnLink(link, { kind: "release", id });
+      }
     }
   }
 
-  onHolding(server: string, isFar: boolean, id: string, round: number): void {
-    const handover = this.#deposed.get(round) ?? this.#led.get(id)?.handover;
-    if (handover?.round === round) {
-      handover.isFar ||= isFar;
-      this.#confirm(handover, server);
-    }
+  /** The notices follow the stream's subscription interest, which is written at the end of the turn, or over many turns on a new link. */
+  #announce(link: NoticeLink, led: Led, delayMillis = 0): void {
+    const { timers, routedServers, isSupported } = this.#deps;
+    timers.after(delayMillis, () => {
+      const { id, stream, tenure, state } = led;
+      const isServing = this.#led.get(id) === led && state.kind === "serving";
+      if (isServing && link.isSendingInterest) {
+        this.#announce(link, led, recheckMillis);
+      } else if (isServing) {
+        sendOnLink(link, { kind: "release", id });
+        // A single server has no successor, and an older one would not end the hold.
+        if (routedServers().length > 0 && isSupported()) {
+          sendOnLink(link, { kind: "leading", stream, tenure });
+        }
+      }
+    });
   }
+}
 
-  /** The last messages of another cluster may still be on the route from the server at which they entered this one. */
-  #confirm(handover: Handover, server: string): void {
-    const { timers, flushLinks } = this.#deps;
-    if (handover.awaited.delete(server) && handover.awaited.size === 0) {
-      const conclude = (): unknown => timers.after(0, () => this.#conclude(handover));
-      handover.isFar ? flushLinks(null, conclude) : conclude();
-    }
-  }
-
-  #conclude(handover: Handover): void {
-    const { onHeld, timer } = handover;
-    timer[Symbol.dispose]();
-    handover.onHeld = null;
-    onHeld?.(handover.awaited.size > 0);
+function* flushFarLinks(isFar: boolean): Steps {
+  for (let count = 0; isFar && count < farRounds; count++) {
+    yield flushing;
   }
 }

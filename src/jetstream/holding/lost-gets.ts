@@ -6,10 +6,9 @@ import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
-import { AccountWork, stepEntries } from "./account-work.ts";
 import { graceMillis } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { maxRepeatedMillis, unansweredRequests } from "./lost-requests.ts";
+import { maxRepeatedMillis, stepEntries, unansweredRequests } from "./lost-requests.ts";
 import { sendNoResponders } from "./refusals.ts";
 
 /** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
@@ -28,7 +27,6 @@ type Losses = Map<number, { readonly from: number; readonly until: number }>;
 
 export class LostGets implements Disposable {
   readonly #deps: HoldingDeps;
-  readonly #work: AccountWork;
   /** The position in the traffic log at the latest failure of a server. */
   #serverLostAt = 0;
   /** By account. */
@@ -38,7 +36,6 @@ export class LostGets implements Disposable {
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
-    this.#work = new AccountWork(deps);
   }
 
   /** `accounts` are those whose traffic is logged. */
@@ -62,7 +59,7 @@ export class LostGets implements Disposable {
       this.#losses = new Map();
       this.#timer = null;
       for (const [name, ofAccount] of all) {
-        this.#work.run(name, (client) => this.#makeUp(name, client, ofAccount));
+        this.#deps.recover(name, (client) => this.#makeUp(name, client, ofAccount));
       }
     });
   }
@@ -93,7 +90,7 @@ export class LostGets implements Disposable {
     });
     if (waits < maxQuietWaits && clock.monotonicMillis() - answeredMillis < quietMillis) {
       this.#after(quietMillis, () =>
-        this.#work.run(account, (current) => this.#makeUp(account, current, losses, waits + 1)),
+        this.#deps.recover(account, (current) => this.#makeUp(account, current, losses, waits + 1)),
       );
       return;
     }
@@ -143,7 +140,6 @@ export class LostGets implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#work[Symbol.dispose]();
     this.#timer?.[Symbol.dispose]();
     for (const timer of this.#watches) {
       timer[Symbol.dispose]();

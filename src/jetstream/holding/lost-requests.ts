@@ -5,11 +5,12 @@ import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LoggedMessage } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
-import { stepEntries } from "./account-work.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 
 /** Acknowledgements and direct gets are repeated from this long before the failure was noticed, which takes up to three seconds. */
 export const maxRepeatedMillis = 4000;
+/** The entries of the traffic log that one step handles. */
+export const stepEntries = 512;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
 

@@ -4,24 +4,28 @@
 //   holding <---> forwarding ---> ended
 //      ^              ^
 //      v              |
-//   refusing ---------+      after `maxHoldMillis` without a leader, until another server connects
+//   refusing ---------+      at the time limit, in the mesh only, until it is renewed
 
+import { assert, required } from "../../base/assert.ts";
 import { holdRole } from "../../base/holds.ts";
 import { plural } from "../../base/plural.ts";
+import { Ring } from "../../base/ring.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Backlog } from "../../broker/subscriber.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Log } from "../../ports/log.ts";
-import type { Timers } from "../../ports/timers.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import type { Scope } from "./notice.ts";
 import { failPublish, sendNoResponders } from "./refusals.ts";
 
+export const tickMillis = 100;
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
 export const maxHoldMillis = 4000;
+/** The same in the mesh, while nothing has failed. The next leader may be slow to start, and a late message is better than a lost one. */
+const maxPlannedHoldMillis = 15_000;
 /** After `maxHoldMillis`, a publish still waits this long for a returning server. The Go client retries "no responders" for as long. */
 export const maxLateHoldMillis = 500;
 /** The held messages of all streams of a server. Publishers are slowed down from half of it. */
@@ -48,8 +52,19 @@ interface Held {
   readonly keptUntilMillis: number;
 }
 
-export interface StreamHoldDeps {
-  readonly client: InternalClient;
+type State = "holding" | "refusing" | "forwarding" | "ended";
+
+const nextStates: Readonly<Record<State, readonly State[]>> = {
+  holding: ["forwarding", "refusing", "ended"],
+  refusing: ["holding", "forwarding", "ended"],
+  forwarding: ["holding", "ended"],
+  ended: [],
+};
+
+export interface HoldSpec {
+  readonly scope: Scope;
+  /** This server's name for the stream's account. */
+  readonly account: string;
   readonly stream: HeldStream;
   readonly key: number;
   /** Pull requests do not reach the stream from here. */
@@ -57,47 +72,57 @@ export interface StreamHoldDeps {
   /** Whether a message would not have gone to the stream from here. */
   readonly skips?: (message: PassingMessage) => boolean;
   /** The stream is being reopened on this server, which keeps its subscription interest and takes the messages of all servers. */
-  readonly isReopening: boolean;
-  /** Shared by all holds of the server. */
-  readonly total: { bytes: number };
-  readonly budgetBytes: () => number;
-  readonly acceptsNoResponders: (request: KeptMessage) => boolean;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Log;
+  readonly isReopening?: boolean;
+  /** See the notice "leaving". */
+  readonly isFar?: boolean;
   /** Called for a pull request that got "no responders". */
-  readonly onPullRefused: (request: KeptMessage) => void;
-  /** Called when all messages are forwarded. */
-  readonly onEnded: () => void;
+  readonly onPullRefused?: (request: KeptMessage) => void;
+  /** Called with the number of ticks for which the stream has had no leader. */
+  readonly onTick?: (ticks: number) => void;
+  readonly onEnded?: () => void;
 }
 
 export class StreamHold implements Backlog {
+  readonly spec: HoldSpec;
   readonly isReopening: boolean;
-  readonly #deps: StreamHoldDeps;
-  readonly #key: number;
+  readonly #deps: HoldingDeps;
+  readonly #client: InternalClient;
+  /** Shared by all holds of the server. */
+  readonly #total: { bytes: number };
+  readonly #onEnded: () => void;
   readonly #gates: DisposableStack = new DisposableStack();
   #ackGates: Disposable | null = null;
   #getGates: Disposable | null = null;
-  /** The messages before `#first` are done. */
-  #queue: Held[] = [];
-  #first = 0;
+  /** Repeated acknowledgements go first. They are older than the held pull requests, which would get their messages again. */
+  readonly #repeats: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
+  readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   #bytes = 0;
-  #state: "holding" | "refusing" | "forwarding" | "ended" = "holding";
-  #sinceMillis: number;
+  #state: State = "holding";
+  /** Counts the calls of `hold`. */
+  #requests = 0;
+  #ticks = 0;
   /** Counted in ticks, so that a stalled server reads the notices that have arrived before it gives up. */
   #waitedMillis = 0;
+  #limitMillis: number;
   #hasLeaderFailed = false;
-  #hasNewRepeats = false;
-  #nextSlice: Disposable | null = null;
 
-  constructor(deps: StreamHoldDeps) {
-    const { stream, clock } = deps;
+  constructor(
+    deps: HoldingDeps,
+    spec: HoldSpec,
+    client: InternalClient,
+    total: { bytes: number },
+    onEnded: () => void,
+  ) {
+    const { stream } = spec;
+    this.spec = spec;
+    this.isReopening = spec.isReopening === true;
     this.#deps = deps;
-    this.isReopening = deps.isReopening;
-    this.#key = deps.key;
-    this.#sinceMillis = clock.monotonicMillis();
+    this.#client = client;
+    this.#total = total;
+    this.#limitMillis = spec.scope === "mesh" ? maxPlannedHoldMillis : maxHoldMillis;
+    this.#onEnded = onEnded;
     this.#gates.use(this.#openGates(stream.subjects, "publish"));
-    this.#gates.use(this.#openGates(deps.skipsPulls ? [] : [pullPatternOf(stream)], "pull"));
+    this.#gates.use(this.#openGates(spec.skipsPulls ? [] : [pullPatternOf(stream)], "pull"));
     this.hold();
   }
 
@@ -106,9 +131,7 @@ export class StreamHold implements Backlog {
     const isForwarding = this.#state === "forwarding";
     return (
       this.#bytes > 0 &&
-      (isForwarding
-        ? this.#bytes > maxSliceBytes
-        : this.#deps.total.bytes > this.#maxTotalBytes / 2)
+      (isForwarding ? this.#bytes > maxSliceBytes : this.#total.bytes > this.#maxTotalBytes / 2)
     );
   }
 
@@ -116,27 +139,35 @@ export class StreamHold implements Backlog {
     return Math.min(maxHeldBytes, this.#deps.budgetBytes());
   }
 
-  get isEmpty(): boolean {
-    return this.#bytes === 0;
-  }
-
-  get isForwarding(): boolean {
-    return this.#state === "forwarding";
-  }
-
-  get ageMillis(): number {
-    return this.#deps.clock.monotonicMillis() - this.#sinceMillis;
+  /** Acknowledgements are not held while the hold is refusing, and direct gets only while it is holding. */
+  #enter(state: State): void {
+    assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
+    this.#state = state;
+    if (state !== "holding") {
+      this.#getGates?.[Symbol.dispose]();
+      this.#getGates = null;
+    }
+    if (state === "refusing" || state === "ended") {
+      this.#ackGates?.[Symbol.dispose]();
+      this.#ackGates = null;
+    }
+    if (state === "ended") {
+      assert(this.#bytes === 0, "a hold ends without messages");
+      this.#gates.dispose();
+      this.#onEnded();
+    }
   }
 
   /** The stream has no leader, or has lost it again. */
   hold(): void {
+    this.#requests++;
     if (this.#state === "forwarding") {
-      this.#state = "holding";
-      this.#waitedMillis = 0;
-      this.#sinceMillis = this.#deps.clock.monotonicMillis();
+      this.#enter("holding");
+      this.#ticks = 0;
+      this.extend();
     }
     if (this.#state === "holding") {
-      this.#ackGates ??= this.#openGates(ackPatternsOf(this.#deps.stream), "ack");
+      this.#ackGates ??= this.#openGates(ackPatternsOf(this.spec.stream), "ack");
       this.#coverGets();
     }
   }
@@ -148,15 +179,23 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Like `hold`, and the time limit starts again, because the change of leader is advancing. */
-  renew(): void {
-    this.#state = this.#state === "refusing" ? "holding" : this.#state;
+  /** The time limit starts again, because the change of leader is advancing. */
+  extend(): void {
     this.#waitedMillis = 0;
+  }
+
+  /** Combines `hold` and `extend`, also after the time limit. */
+  renew(): void {
+    if (this.#state === "refusing") {
+      this.#enter("holding");
+    }
+    this.extend();
     this.hold();
   }
 
   /** The leader may have lost messages that were sent before the held ones. */
   leaderFailed(): void {
+    this.#limitMillis = maxHoldMillis;
     if (!this.#hasLeaderFailed) {
       this.#hasLeaderFailed = true;
       for (const { kind, message } of this.#takeAll()) {
@@ -167,69 +206,62 @@ export class StreamHold implements Backlog {
 
   /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
   #coverGets(): void {
-    const { client, stream, isReopening } = this.#deps;
+    const { stream, scope, isReopening = false } = this.spec;
     const patterns = getPatternsOf(stream);
-    const isServed = (): boolean => client.hasListener(patterns[0] ?? "", reservedQueue);
-    if (this.#getGates === null && stream.allowsDirect && (isReopening || !isServed())) {
+    const isServed = (): boolean => this.#client.hasListener(patterns[0] ?? "", reservedQueue);
+    if (
+      this.#getGates === null &&
+      scope === "mesh" &&
+      stream.allowsDirect &&
+      (isReopening || !isServed())
+    ) {
       const gates = new DisposableStack();
       const deliver = (message: PassingMessage): void => this.#take("get", message);
       for (const pattern of patterns) {
-        gates.use(client.subscribeAsGate(pattern, { deliver }, isReopening, reservedQueue));
+        gates.use(this.#client.subscribeAsGate(pattern, { deliver }, isReopening, reservedQueue));
       }
       this.#getGates = gates;
     }
   }
 
   #openGates(patterns: readonly string[], kind: HeldKind): Disposable {
-    const { client, isReopening } = this.#deps;
     const gates = new DisposableStack();
     const subscriber = {
       deliver: (message: PassingMessage): void => this.#take(kind, message),
-      holding: { role: holdRole.gate, key: this.#key },
+      holding: { role: holdRole.gate, key: this.spec.key },
     };
     for (const pattern of patterns) {
-      gates.use(client.subscribeAsGate(pattern, subscriber, isReopening));
+      gates.use(this.#client.subscribeAsGate(pattern, subscriber, this.isReopening));
     }
     return gates;
   }
 
   #take(kind: HeldKind, passing: PassingMessage): void {
-    if (this.#deps.skips?.(passing)) {
+    if (this.spec.skips?.(passing)) {
       return;
     }
     // The row has the subject as it was published, which a stream import may have renamed.
     this.#add(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row) });
     if (this.isHigh) {
-      this.#deps.client.slowPublisher(this);
+      this.#client.slowPublisher(this);
     }
   }
 
   /** Adds an acknowledgement that the former leader may have lost. */
   repeatAck(message: KeptMessage, sentMillis: number): void {
     this.#add("ack", { ...message, sentMillis });
-    this.#hasNewRepeats = true;
-  }
-
-  /** Repeated acknowledgements are older than the held pull requests, which would otherwise get their messages again. */
-  #putRepeatsFirst(): void {
-    if (this.#hasNewRepeats) {
-      const rankOf = ({ message }: Held): number => (message.sentMillis === undefined ? 1 : 0);
-      this.#queue = this.#queue
-        .slice(this.#first)
-        .sort((one, other) => rankOf(one) - rankOf(other));
-      this.#first = 0;
-      this.#hasNewRepeats = false;
-    }
   }
 
   #add(kind: HeldKind, message: HeldMessage): void {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
-    const { total, clock } = this.#deps;
+    const { clock } = this.#deps;
+    const total = this.#total;
     const isLate = this.#state === "refusing";
     const mayBeLate = kind === "publish" && reply !== "" && this.#bytes < maxSliceBytes;
     // A message of any size is held if it is the only one.
     if (
+      this.#state === "ended" ||
       (isLate && !mayBeLate) ||
       (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) ||
       (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
@@ -237,7 +269,8 @@ export class StreamHold implements Backlog {
       this.#refuse(kind, message);
     } else {
       const keptUntilMillis = isLate ? clock.monotonicMillis() + maxLateHoldMillis : 0;
-      this.#queue.push({ kind, message, bytes, keptUntilMillis });
+      const queue = message.sentMillis === undefined ? this.#queue : this.#repeats;
+      queue.add({ kind, message, bytes, keptUntilMillis });
       this.#bytes += bytes;
       total.bytes += bytes;
     }
@@ -245,100 +278,98 @@ export class StreamHold implements Backlog {
 
   /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
   #refuse(kind: HeldKind, message: KeptMessage, mayBeStored = false): void {
-    const { client, stream, onPullRefused, acceptsNoResponders } = this.#deps;
+    const { stream, onPullRefused } = this.spec;
     const needsStatus =
       kind === "publish"
-        ? !failPublish(client, stream, message.reply) && stream.acknowledges && !mayBeStored
+        ? !failPublish(this.#client, stream, message.reply) && stream.acknowledges && !mayBeStored
         : kind !== "ack";
-    if (needsStatus && acceptsNoResponders(message)) {
-      sendNoResponders(client, message.reply);
+    if (needsStatus && this.#deps.acceptsNoResponders(message)) {
+      sendNoResponders(this.#client, message.reply);
     }
     if (kind === "pull") {
-      onPullRefused(message);
+      onPullRefused?.(message);
     }
   }
 
-  /** Call several times a second, unless the stream is being reopened. */
-  tick(millis: number): void {
-    const { stream, log } = this.#deps;
-    this.#waitedMillis += millis;
+  /** Outside the mesh, the next leader's notice may never arrive, so the messages are forwarded anyway at the time limit. */
+  tick(): void {
+    const { stream, scope, onTick } = this.spec;
+    if (this.#state === "forwarding" || this.isReopening) {
+      return;
+    }
+    this.#waitedMillis += tickMillis;
     if (this.#state === "refusing") {
       this.#work();
-    } else if (this.#state === "holding" && this.#waitedMillis < maxHoldMillis) {
+    } else if (this.#waitedMillis < this.#limitMillis) {
       this.#coverGets();
-    } else if (this.#state === "holding") {
-      const count = this.#queue.length - this.#first;
+    } else if (scope !== "mesh") {
+      this.#waitedMillis < maxHoldMillis + maxLateHoldMillis ? this.forward() : this.abandon();
+    } else {
+      const count = this.#queue.size;
       if (count > 0) {
-        const text = `has had no leader for ${maxHoldMillis / 1000}s; discarding ${plural(count, "held message")}`;
-        log.warn(`JetStream stream '${stream.account} > ${stream.name}' ${text}`);
+        const text = `has had no leader for ${this.#limitMillis / 1000}s; discarding ${plural(count, "held message")}`;
+        this.#deps.log.warn(`JetStream stream '${stream.account} > ${stream.name}' ${text}`);
       }
-      this.#state = "refusing";
+      this.#enter("refusing");
       this.#hasLeaderFailed = true;
-      this.#closeAckGates();
-      this.#closeGetGates();
       this.#work();
     }
+    onTick?.(++this.#ticks);
+  }
+
+  /** Returns a function that calls `forward`, unless the stream has lost its leader again by then. */
+  prepareToForward(): () => void {
+    const requests = this.#requests;
+    return () => requests === this.#requests && this.forward();
   }
 
   /** The stream has a leader, whose subscription interest has arrived. */
   forward(): void {
     if (this.#state === "holding" || this.#state === "refusing") {
-      this.#state = "forwarding";
-      this.#closeGetGates();
-      this.#nextSlice ??= this.#deps.timers.after(0, () => this.#work());
+      this.#enter("forwarding");
+      this.#schedule();
     }
   }
 
   /** Forwards or refuses one slice. The gates close in the same step as the last message leaves, so that none can overtake it. */
-  #work(): void {
-    const { client, clock, timers, onEnded } = this.#deps;
-    this.#nextSlice?.[Symbol.dispose]();
-    this.#nextSlice = null;
-    this.#putRepeatsFirst();
-    const state = this.#state;
+  readonly #work = (): void => {
     const end = this.#bytes - maxSliceBytes;
-    let pulls = 0;
-    for (
-      let held = this.#next;
-      held && this.#bytes > end && pulls < maxSlicePulls;
-      held = this.#next
-    ) {
+    const now = this.#deps.clock.monotonicMillis();
+    for (let pulls = 0; this.#next && this.#bytes > end && pulls < maxSlicePulls; ) {
+      const held = this.#next;
       pulls += held.kind === "pull" ? 1 : 0;
-      if (this.#state === "refusing" && held.keptUntilMillis <= clock.monotonicMillis()) {
-        this.#shift(held);
+      if (this.#state === "refusing" && held.keptUntilMillis <= now) {
+        this.#shift();
         this.#refuse(held.kind, held.message);
       } else if (this.#state !== "forwarding" || !this.#send(held)) {
         return;
       }
     }
-    const again = (): void => {
-      this.#nextSlice ??= timers.after(0, () => this.#work());
-    };
-    if (this.#next === undefined && state === "forwarding" && this.#state === state) {
-      this.#close();
-      onEnded();
-    } else if (this.#next !== undefined && !client.mustWait(again)) {
-      again();
+    if (this.#bytes === 0) {
+      this.#state === "forwarding" ? this.#enter("ended") : this.#queue.clear();
+    } else if (!this.#client.mustWait(() => this.#schedule())) {
+      this.#schedule();
     }
+  };
+
+  #schedule(): void {
+    this.#deps.timers.scheduler.recovery.addOnce("held messages", this.#work);
   }
 
   get #next(): Held | undefined {
-    return this.#queue[this.#first];
+    return this.#repeats.oldest ?? this.#queue.oldest;
   }
 
-  #shift({ bytes }: Held): void {
-    this.#bytes -= bytes;
-    this.#deps.total.bytes -= bytes;
-    this.#first++;
-    if (this.#first * 2 >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#first);
-      this.#first = 0;
-    }
+  #shift(): Held {
+    const held = required(this.#repeats.take() ?? this.#queue.take(), "a message is held");
+    this.#bytes -= held.bytes;
+    this.#total.bytes -= held.bytes;
+    return held;
   }
 
   /** Returns false, and holds on, if a publish finds no way to the leader. */
   #send(held: Held): boolean {
-    const { client, isReopening, clock } = this.#deps;
+    const { clock } = this.#deps;
     const { kind } = held;
     const { sentMillis } = held.message;
     const message =
@@ -348,19 +379,20 @@ export class StreamHold implements Backlog {
     const { subject, reply, headers, body } = message;
     const receivers =
       kind === "get"
-        ? client.publish(subject, body, { reply, headers })
-        : client.release(message, this.#key, isReopening);
+        ? this.#client.publish(subject, body, { reply, headers })
+        : this.#client.release(message, this.spec.key, this.isReopening);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
     }
     if (receivers === 0 && kind === "publish") {
-      this.#state = "holding";
+      this.#limitMillis = maxHoldMillis;
+      this.#state === "forwarding" && this.#enter("holding");
       return false;
     }
-    this.#shift(held);
-    if (receivers === 0 && kind !== "ack") {
-      sendNoResponders(client, reply);
+    this.#shift();
+    if (receivers === 0 && kind !== "ack" && this.#deps.acceptsNoResponders(message)) {
+      sendNoResponders(this.#client, reply);
     }
     return true;
   }
@@ -375,45 +407,27 @@ export class StreamHold implements Backlog {
 
   /** Ends this hold in favour of another one for the same stream. */
   passTo(next: StreamHold): void {
-    this.#close();
-    for (const { kind, message } of this.#takeAll()) {
+    for (const { kind, message } of this.#close()) {
       next.#add(kind, message);
     }
   }
 
   /** Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another server had copies of them. */
   abandon(mayBeStored = false): void {
-    this.#close();
-    for (const { kind, message } of this.#takeAll()) {
+    for (const { kind, message } of this.#close()) {
       this.#refuse(kind, message, mayBeStored);
     }
   }
 
   #takeAll(): readonly Held[] {
-    const all = this.#queue.slice(this.#first);
-    this.#deps.total.bytes -= this.#bytes;
-    this.#queue = [];
-    this.#first = 0;
-    this.#bytes = 0;
-    return all;
+    return Array.from({ length: this.#repeats.size + this.#queue.size }, () => this.#shift());
   }
 
-  #close(): void {
-    this.#state = "ended";
-    this.#nextSlice?.[Symbol.dispose]();
-    this.#gates.dispose();
-    this.#closeAckGates();
-    this.#closeGetGates();
-  }
-
-  #closeAckGates(): void {
-    this.#ackGates?.[Symbol.dispose]();
-    this.#ackGates = null;
-  }
-
-  #closeGetGates(): void {
-    this.#getGates?.[Symbol.dispose]();
-    this.#getGates = null;
+  /** Returns the messages that were left. */
+  #close(): readonly Held[] {
+    const left = this.#takeAll();
+    this.#enter("ended");
+    return left;
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
+import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { WaitingPublishes } from "../../../src/jetstream/stream/publish/waiting-publishes.ts";
 import { Leadership } from "../../../src/raft/leadership.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
@@ -82,4 +83,17 @@ test("the leader resumes only when Raft has given up a transfer", async () => {
     return spies;
   });
   expect(hasChanged).toBe(false);
+}, 120_000);
+
+test("nothing is lost if the next leader takes longer to start than a hold after a failure", async () => {
+  const { lead } = ReplicatedStream.prototype;
+  const hasChanged = await slowStepDown((cluster) =>
+    spyOn(ReplicatedStream.prototype, "lead").mockImplementation(function (
+      this: ReplicatedStream,
+      term,
+    ) {
+      void cluster.pause(maxHoldMillis + 500).then(() => lead.call(this, term));
+    }),
+  );
+  expect(hasChanged).toBe(true);
 }, 120_000);

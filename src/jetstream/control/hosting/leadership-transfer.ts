@@ -8,7 +8,6 @@ import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { Holding } from "../../holding/holding.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
@@ -174,15 +173,14 @@ export class LeadershipTransfer {
       onQuiet();
       return;
     }
-    this.#holding.handOver(heldStreamOf(stream), ({ isHeld, isHidden, isLate }) => {
-      const endPulls = (): void =>
-        isHidden ? local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet) : onQuiet();
-      if (!isHeld) {
+    this.#holding.handOver(nameOf(stream), (outcome) => {
+      const endPulls = (): void => local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet);
+      if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
         this.#timers.after(drainMillis, onQuiet);
         return;
       }
-      if (isLate) {
+      if (outcome === "late") {
         onLate?.();
       }
       stream.publishing.waiting.whenEmpty(() => isCurrent() && endPulls());

@@ -1,7 +1,7 @@
 // On a server of a hub, lists the streams that are led at the other end of its leaf node links.
 
-import type { HeldStream } from "../held-stream.ts";
-import type { NoticeLink } from "./link-notices.ts";
+import type { HeldStream } from "./held-stream.ts";
+import type { NoticeLink } from "./notice.ts";
 
 /** The memory for the streams that one leaf node announces to its hub. The hub does not hide a crash for further ones. */
 const maxAnnouncedBytes = 2 * 1024 * 1024;

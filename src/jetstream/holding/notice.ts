@@ -1,0 +1,86 @@
+// Defines the notices of a change of leader. Every scope uses the same three steps:
+//
+//   leader                                 entry servers
+//   wants to hand over     -- leaving -->  hold the stream's messages
+//                         <-- holding --   after all earlier messages have arrived
+//   the next one serves    -- release -->  forward them; in the mesh, "leading" says that too
+
+import type { HeldStream } from "./held-stream.ts";
+
+/**
+ * The servers that hold a stream's messages: those of its own cluster or supercluster, those of the hub of its leaf cluster, or all that
+ * share its JetStream domain across leaf node links.
+ */
+export type Scope = "mesh" | "hub" | "domain";
+
+export interface Sender {
+  readonly id: string;
+  readonly cluster: string;
+}
+
+/** A stream's leaf cluster, as its hub sees it. */
+export interface LeafSite {
+  /** The hub's name for the stream's account. */
+  readonly account: string;
+  readonly cluster: string;
+  readonly takesPulls: boolean;
+  /** The stream must not get the messages of other leaf nodes. */
+  readonly isIsolated: boolean;
+}
+
+/** The round of a hub's hold after the leader's link has closed. Its responses are paired by the stream's id. */
+export const failureRound = 0;
+
+/** `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding" with its request. `id` is that of a stream. */
+export type Notice =
+  | { readonly kind: "leading"; readonly stream: HeldStream; readonly tenure: number }
+  | {
+      readonly kind: "leaving";
+      readonly stream: HeldStream;
+      readonly round: number;
+      /** In the mesh. */
+      readonly tenure?: number;
+      /** At a hub. */
+      readonly site?: LeafSite;
+      /** In a domain: more than two clusters take part. */
+      readonly isFar?: boolean;
+    }
+  | {
+      readonly kind: "holding";
+      readonly id: string;
+      readonly round: number;
+      readonly agrees: boolean;
+    }
+  | { readonly kind: "release"; readonly id: string }
+  /** Like "release", from a server of a hub that does not have the leader's link. */
+  | { readonly kind: "cancel"; readonly id: string }
+  /** The leader has replied to everything, so there is nothing to make up for. */
+  | { readonly kind: "left"; readonly id: string; readonly tenure: number }
+  /** The leader has stopped without a complete handover. */
+  | { readonly kind: "deposed"; readonly id: string; readonly round: number }
+  /** The sender no longer leads the stream, and its messages need not or cannot be held. */
+  | { readonly kind: "gone"; readonly id: string }
+  /** Repeated during a hold. The leader responds with its latest notice. */
+  | { readonly kind: "wanted"; readonly id: string }
+  /** Asks whether the receiver could hold the account's messages. */
+  | { readonly kind: "asking"; readonly account: string; readonly round: number }
+  | { readonly kind: "flushing"; readonly round: number };
+
+/** Either end of a leaf node link. */
+export interface NoticeLink {
+  readonly account: { readonly name: string } | null;
+  readonly remoteCluster: string;
+  /** The peer is this server's hub. */
+  readonly isSpoke: boolean;
+  /** The server at one end has announced that it stops. */
+  readonly isMoving: boolean;
+  readonly isIsolated: boolean;
+  /** The link is new, and the peer does not have all the subscription interest yet. */
+  readonly isSendingInterest: boolean;
+  /** Both ends share one JetStream, and understand the keys of a moving stream. */
+  readonly takesMoves: boolean;
+  /** Whether the link's permissions let every subject of the pattern go to the peer. */
+  maySendAll(pattern: string): boolean;
+  /** Returns false if the peer does not understand notices, or if this one is too long. */
+  sendNotice(notice: Uint8Array): boolean;
+}

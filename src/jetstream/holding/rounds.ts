@@ -1,0 +1,111 @@
+// Sends a numbered notice to servers or hubs, and collects their responses. A round ends when all have agreed, when one refuses, or at
+// its time limit.
+
+import { assert } from "../../base/assert.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import type { Notice, NoticeLink, Scope } from "./notice.ts";
+import { type Notices, sendOnLink } from "./notices.ts";
+
+/** A server waits this long and two round trips for others to confirm that they hold a stream's messages. */
+export const maxConfirmMillis = 1000;
+
+/** A server id, or a link to a hub. */
+type Party = string | NoticeLink;
+
+export interface RoundRequest {
+  readonly scope: Scope;
+  readonly notice: (round: number) => Notice;
+  /** By default, all servers of the scope. */
+  readonly parties?: readonly Party[];
+  /** Identifies the round instead of its number. */
+  readonly name?: string;
+}
+
+export interface RoundResult {
+  readonly outcome: "agreed" | "refused" | "expired";
+  /** The clusters of the servers that have responded. */
+  readonly clusters: readonly string[];
+}
+
+interface Round {
+  readonly awaited: Set<Party>;
+  readonly clusters: Set<string>;
+  readonly timer: Disposable;
+  readonly end: (outcome: RoundResult["outcome"]) => void;
+}
+
+export class Rounds implements Disposable {
+  readonly #deps: HoldingDeps;
+  readonly #notices: Notices;
+  readonly #open: Map<number | string, Round> = new Map();
+  #last = 0;
+
+  constructor(deps: HoldingDeps, notices: Notices) {
+    this.#deps = deps;
+    this.#notices = notices;
+  }
+
+  /** Calls `onDone` once. An agreement is reported in a later turn, when the messages before the responses have been delivered. */
+  ask(request: RoundRequest, onDone: (result: RoundResult) => void): void {
+    const { timers, isSilent, maxRoundTripMillis } = this.#deps;
+    const notice = request.notice(++this.#last);
+    const { scope, parties = this.#notices.serversOf(scope), name = this.#last } = request;
+    const round: Round = {
+      awaited: new Set(parties.filter((party) => typeof party !== "string" || !isSilent(party))),
+      clusters: new Set(),
+      timer: timers.after(maxConfirmMillis + 2 * maxRoundTripMillis(), () => round.end("expired")),
+      end: (outcome) => {
+        if (this.#open.get(name) === round) {
+          this.#open.delete(name);
+          round.timer[Symbol.dispose]();
+          onDone({ outcome, clusters: [...round.clusters] });
+        }
+      },
+    };
+    assert(round.awaited.size > 0 && !this.#open.has(name), "a round has a party and its own name");
+    this.#open.set(name, round);
+    this.#notices.send(
+      scope,
+      notice,
+      parties.filter((party) => typeof party === "string"),
+    );
+    if (!parties.every((party) => typeof party === "string" || sendOnLink(party, notice))) {
+      round.end("refused");
+    }
+  }
+
+  /** The last messages of another cluster may still be on the route from the server at which they entered this one. */
+  onResponse(name: number | string, party: Party, agrees: boolean, cluster?: string): void {
+    const { timers, flushLinks, self } = this.#deps;
+    const round = this.#open.get(name);
+    if (cluster !== undefined) {
+      round?.clusters.add(cluster);
+    }
+    if (round?.awaited.delete(party) && (round.awaited.size === 0 || !agrees)) {
+      const end = (): unknown => timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
+      const isFar = round.clusters.values().some((one) => one !== self().cluster);
+      agrees && isFar ? flushLinks(null, end) : end();
+    }
+  }
+
+  /** No round waits for this server any longer. */
+  onLost(server: string): void {
+    for (const name of this.#open.keys()) {
+      this.onResponse(name, server, true);
+    }
+  }
+
+  /** Returns whether the round was open. */
+  expire(name: string): boolean {
+    const round = this.#open.get(name);
+    round?.end("expired");
+    return round !== undefined;
+  }
+
+  [Symbol.dispose](): void {
+    for (const { timer } of this.#open.values()) {
+      timer[Symbol.dispose]();
+    }
+    this.#open.clear();
+  }
+}
