@@ -228,6 +228,10 @@ export class PlannedRun {
 
   async #checkConvergence(): Promise<void> {
     await untilReplicasAgree(this.#cluster, "S");
+    if ((await this.#placement()).replicas?.some(({ current }) => !current)) {
+      // The deletion of an inactive watch may be in flight.
+      await this.#cluster.pause(100);
+    }
     const { replicas = [] } = await this.#placement();
     if (replicas.filter(({ current }) => current).length !== 2) {
       throw new Error(`an idle stream lacks two current followers: ${JSON.stringify(replicas)}`);
