@@ -10,7 +10,7 @@ import type { ChunkPosition } from "../../storage/file/chunked-file.ts";
 import { readCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import { type LogCheckpoint, LogRecovery } from "../../storage/log/log-recovery.ts";
 import type { RecoveryVisitor } from "../../storage/log/log-walk.ts";
-import { fieldOffset } from "../../storage/log/record.ts";
+import { fieldOffset, recordOverhead } from "../../storage/log/record.ts";
 import { truncateReplayableTail } from "../../storage/log/replayable-tail.ts";
 import { isBefore, type LogPosition, type RewrittenTail } from "../../storage/log-tail.ts";
 import { RecoveryProgress } from "../../storage/recovery-progress.ts";
@@ -241,7 +241,9 @@ function* finish(
     return true;
   });
   lost.reconcile(index, recovery.damagedBytes);
-  logDamage(context, lost, recovery.damagedBytes, remote);
+  // Beyond the checkpoint, nothing shows which of the missing sequences were live.
+  const unknown = missing.size - missing.countBetween(0, expected?.index.state.lastSequence ?? 0);
+  logDamage(context, lost, recovery.damagedBytes, remote, unknown);
   return {
     index,
     lost,
@@ -467,11 +469,13 @@ function logDamage(
   { all }: LostList,
   damagedBytes: number,
   remote: RemoteMessages | null,
+  unknown: number,
 ): void {
+  const mayBeFewer = unknown * recordOverhead > damagedBytes;
   const count = all.size - all.countBetween(0, remote?.uploadedSequence ?? 0);
   if (damagedBytes > 0 || all.size > 0) {
     context.deps.log.error(
-      `JetStream: ${context.name}: ${damagedBytes} damaged bytes in ${context.directory}, ${count} messages are lost`,
+      `JetStream: ${context.name}: ${damagedBytes} damaged bytes in ${context.directory}, ${count} messages are lost${mayBeFewer ? " or had been removed" : ""}`,
     );
   }
 }
