@@ -11,7 +11,7 @@ import (
 )
 
 // ballastFactor makes a server with ballast busier than one that leads both of the readers' streams.
-const ballastFactor = 6
+const ballastFactor = 9
 
 // balance pins a busy stream to the leaders of JOBS and KV_STATE, so that only moving these two can even out the load.
 func balance(r *round) {

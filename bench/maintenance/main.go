@@ -22,7 +22,7 @@ var (
 	savePath    = flag.String("save", "", "add the results to this baseline file, replacing the same rows")
 	comparePath = flag.String("compare", "", "judge each row by this baseline instead of the bounds")
 	tolerance   = flag.Duration("tolerance", time.Second, "by how much a pause may exceed the baseline's; the rests of the feeds are part of every pause")
-	load        = flag.Int("load", 200, "the messages per second that the event balance adds to each of the readers' streams")
+	load        = flag.Int("load", 120, "the messages per second that the event balance adds to each of the readers' streams")
 	observe     = flag.Duration("observe", 3*time.Second, "how long a round lasts at least, from the start of its event")
 	rounds      = flag.Int("rounds", 3, "how often each event happens, each time to the next server")
 	speed       = flag.Float64("speed", 1, "multiplies the pace of the applications: more hits rare moments, 0.5 suits a busy machine")
