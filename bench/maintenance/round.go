@@ -101,7 +101,7 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 		}
 	}
 	for _, one := range r.clients {
-		if *rateLimit == "" && !within(*patience, one.hasSucceeded.Load) {
+		if *rateLimit == "" && !within(2*time.Minute, one.hasSucceeded.Load) {
 			giveUp(one.name, "does not work even before the event; -v shows its errors")
 		}
 	}
