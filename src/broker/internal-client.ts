@@ -183,6 +183,11 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.subscribe(subject, subscriber, "", interestSource.leafOnly);
   }
 
+  /** Joins a queue group without advertising that on any link. */
+  subscribeUnadvertised(subject: string, subscriber: Subscriber, queue: string): Disposable {
+    return this.subscribe(subject, subscriber, queue, interestSource.unshared);
+  }
+
   /**
    * Subscribes, including to stream imports, until the result is disposed of. `source` controls whether the interest is
    * advertised to other servers.

@@ -37,6 +37,8 @@ export interface AccountClient {
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
   /** Like `subscribe`, but the interest is not advertised to the other servers of the cluster. */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable;
+  /** Like `subscribe`, but the interest is not advertised on any link. A client without links may omit it. */
+  subscribeUnadvertised?(subject: string, subscriber: Subscriber, queue: string): Disposable;
   request(
     subject: string,
     body: Uint8Array | string,

@@ -16,6 +16,8 @@ const maxStaleWaitMillis = 250;
 
 /** A replica that is to be removed keeps serving this long and three round trips as a follower, until a new leader has subscribed. */
 const leaveMillis = 200;
+/** It then withdraws its subscription interest, and serves the gets that were on their way for this long. */
+const lastGetsMillis = 100;
 
 /** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */
 const bucketPauseMillis = 30_000;
@@ -100,6 +102,7 @@ export class ReplicaReads implements ReadGate {
     this.#isServing = true;
     this.#isSuspended = false;
     this.checkVerified();
+    this.#stream.direct.advertise(true);
     this.#stream.direct.serveOrigin("");
   }
 
@@ -119,10 +122,14 @@ export class ReplicaReads implements ReadGate {
   #stopIfLeaving(): void {
     if (this.#isLeaving) {
       const millis = leaveMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
-      this.#stream.timers.after(millis, () => {
-        if (this.#isLeaving && this.#queue.group?.isLeading !== true) {
+      const { timers, direct } = this.#stream;
+      const mustStop = (): boolean => this.#isLeaving && this.#queue.group?.isLeading !== true;
+      timers.after(millis, () => mustStop() && direct.advertise(false));
+      timers.after(millis + lastGetsMillis, () => {
+        if (mustStop()) {
           this.stop();
         }
+        direct.advertise(true);
       });
     }
   }

@@ -62,6 +62,7 @@ export class DirectGet {
   #own: Disposable | null = null;
   #isOwnWanted = false;
   #isWithheld = false;
+  #isAdvertised = true;
   #hasEnded = false;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
   /** The requests of this turn that must wait for the read gate. */
@@ -90,6 +91,16 @@ export class DirectGet {
   withhold(isWithheld: boolean): void {
     this.#isWithheld = isWithheld;
     this.serveOwnName(this.#isOwnWanted);
+  }
+
+  /** Without advertised interest, other servers send no more requests, and those that are on their way are still served. */
+  advertise(isAdvertised: boolean): void {
+    if (isAdvertised !== this.#isAdvertised) {
+      this.#isAdvertised = isAdvertised;
+      this.#own?.[Symbol.dispose]();
+      this.#own = null;
+      this.serveOwnName(this.#isOwnWanted);
+    }
   }
 
   /** On a follower of a mirror, serves requests under the origin's name. An empty name stops that. */
@@ -141,7 +152,11 @@ export class DirectGet {
           take(passing, lastOfStart);
         }
       };
-      subscriptions.use(accountClient.subscribe(subject, { deliver }, reservedQueue));
+      subscriptions.use(
+        this.#isAdvertised || stream !== this.#stream.name
+          ? accountClient.subscribe(subject, { deliver }, reservedQueue)
+          : accountClient.subscribeUnadvertised?.(subject, { deliver }, reservedQueue),
+      );
     };
     for (const prefix of prefixes) {
       subscribe(`${prefix}${stream}`, 0);
