@@ -48,7 +48,7 @@ export interface OriginConsumer {
   readonly name: string;
   readonly deliverSubject: string;
   readonly ackPolicy: string;
-  /** The last stream sequence that the consumer has delivered. */
+  /** The last stream sequence that the consumer has delivered, not counting unacknowledged messages. */
   readonly deliveredSequence: number;
   /** The number of messages that the consumer has yet to deliver. */
   readonly pending: number;
@@ -152,7 +152,10 @@ export function parseResponse(body: Uint8Array): OriginResponse | null {
     return null;
   }
   const configured = new Fields(config);
-  const delivered = fields.object("delivered");
+  // The response to a repeated request can overtake the deliveries that it counts.
+  const delivered = fields.object(
+    fields.integer("num_ack_pending", 0) > 0 ? "ack_floor" : "delivered",
+  );
   const consumer = {
     name,
     deliverSubject: configured.string("deliver_subject", ""),
