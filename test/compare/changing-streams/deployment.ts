@@ -26,7 +26,7 @@ export interface Publish {
 export interface Reply {
   readonly error?: { readonly code: number };
   readonly state: Record<
-    "messages" | "bytes" | "first_seq" | "last_seq" | "num_subjects",
+    "consumer_count" | "messages" | "bytes" | "first_seq" | "last_seq" | "num_subjects",
     number
   > & {
     readonly first_ts: string;

@@ -3,12 +3,21 @@
 import { createInbox, type Msg } from "@nats-io/transport-node";
 import { waitUntil } from "../../support/wait-until.ts";
 import { type Deployment, patienceMillis, retried } from "./deployment.ts";
-import { keyOf, messageOf, type OperationName, oldMessages, type Plan } from "./plan.ts";
+import {
+  keyOf,
+  largeMessages,
+  messageOf,
+  type OperationName,
+  oldMessages,
+  type Plan,
+} from "./plan.ts";
 
 export interface Context {
   readonly on: Deployment;
   readonly plan: Plan;
   readonly variant: number;
+  /** False if a failure or the publishes of the change would make the result of a publish vary. */
+  readonly mayPublish: boolean;
   /** Causes the step's failure, if it has one, and resolves when the servers have recovered. Later calls only wait for that. */
   readonly fail: () => Promise<void>;
 }
@@ -84,6 +93,18 @@ export function contents(on: Deployment, config: object): Promise<unknown> {
       pending === 0 ? [] : await pull(on, "reader", Math.min(pending, maxRead), on.timeoutMillis);
     return { pending, messages: digestOf(messages) };
   });
+}
+
+/** Reads a message that was stored before the consumer was created. In a large stream, it also reads some that arrive afterwards. */
+async function rareConsumer({ on, plan, variant, mayPublish }: Context): Promise<unknown> {
+  const seen = [await contents(on, { filter_subject: "s.*.lost" })];
+  for (const round of mayPublish && plan.messages >= largeMessages ? [1, 2, 3, 4, 5, 6] : []) {
+    await on.api("CONSUMER.DELETE.S.reader");
+    await createConsumer(on, "reader", { filter_subject: `s.*.new${variant}-${round}` });
+    await on.request({ subject: `s.7.new${variant}-${round}` });
+    seen.push(digestOf(await pull(on, "reader", 1, patienceMillis)));
+  }
+  return seen.length === 1 ? seen[0] : seen;
 }
 
 async function rareSource({ on, plan }: Context): Promise<unknown> {
@@ -195,10 +216,7 @@ async function expiry({ on, plan, variant, fail }: Context): Promise<unknown> {
 }
 
 export const operations: Readonly<Record<OperationName, Operation>> = {
-  "rare consumer": {
-    isSearch: true,
-    run: ({ on }) => contents(on, { filter_subject: "s.*.lost" }),
-  },
+  "rare consumer": { isSearch: true, run: rareConsumer },
   "rare source": { isSearch: true, run: rareSource },
   watch: { isSearch: true, run: watch },
   counts: { isSearch: true, run: counts },

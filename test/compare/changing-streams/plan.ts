@@ -28,6 +28,7 @@ export interface Plan {
   readonly steps: readonly Step[];
 }
 
+export const largeMessages = 250_000;
 /** Each step has this many old keys with this many messages each, and its change removes one key at a time. */
 export const oldKeys = 200;
 export const revisions = 20;
@@ -40,7 +41,7 @@ export function planOf(seed: number): Plan {
   const replicas = seed % 10 === 5 ? 3 : 1;
   const storage = random.isOne(5) ? "memory" : "file";
   // With the old messages, every stream exceeds the thresholds of 32,768 and 65,536 messages in docs/internals/limits.md.
-  const messages = isLarge ? 250_000 : 56_000;
+  const messages = isLarge ? largeMessages : 56_000;
   const failures: Step["failure"][] =
     replicas > 1 ? [null, "step-down", "kill leader"] : [null, null, null, null];
   failures.push(storage === "file" ? "kill all" : null);
@@ -60,7 +61,11 @@ export function planOf(seed: number): Plan {
   });
   const acks = steps.some(({ operation }) => operation === "ack all");
   const retention = random.below(4) < (acks ? 3 : 1) ? "interest" : "limits";
-  const keys = isLarge ? messages : random.pick([50, 5000, messages]);
+  // With several messages per key, a count uses the subject tree, and leaves the search for the first match to the delivery.
+  const largeKeys = steps.some(({ operation }) => operation === "rare consumer")
+    ? 40_000
+    : messages;
+  const keys = isLarge ? largeKeys : random.pick([50, 5000, messages]);
   return {
     replicas,
     storage,

@@ -1,6 +1,7 @@
 // Plays a plan on real servers of one executable, and records the result and the CPU time of each step.
 
-import { Deployment, type Publish } from "./deployment.ts";
+import { waitUntil } from "../../support/wait-until.ts";
+import { Deployment, type Publish, patienceMillis } from "./deployment.ts";
 import { contents, createConsumer, duplicates, operations } from "./operations.ts";
 import {
   configOf,
@@ -106,6 +107,7 @@ class Player {
   async step({ operation, change, failure, variant }: Step, at: number): Promise<unknown> {
     const on = this.#on;
     const { isSearch, run } = operations[operation];
+    const mayPublish = change !== "rollups" && this.#plan.steps[at]?.failure === null;
     let failing: Promise<void> | null = null;
     const fail = (): Promise<void> => (failing ??= this.#fail(failure));
     let isRunning = this.#isDisturbed;
@@ -113,7 +115,7 @@ class Player {
       try {
         await Bun.sleep(4 * changeMillis);
         const [seen] = await Promise.all([
-          run({ on, plan: this.#plan, variant, fail }),
+          run({ on, plan: this.#plan, variant, mayPublish, fail }),
           isSearch && fail(),
         ]);
         return seen;
@@ -136,6 +138,10 @@ class Player {
     }
     await on.api("CONSUMER.DELETE.S.reader", undefined, 404);
     await on.api("STREAM.DELETE.SIDE", undefined, 404);
+    // A source's consumer is deleted in the background. The next source would inherit it if a failure interrupted that.
+    const isClean = async (): Promise<boolean> =>
+      (await on.api("STREAM.INFO.S")).state.consumer_count === 2;
+    await waitUntil("the deletion of the step's consumers", isClean, patienceMillis, 250);
     on.isFailingOver = false;
     return seen;
   }
