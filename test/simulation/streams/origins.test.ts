@@ -275,3 +275,22 @@ test("an origin's name and filters may have non-ASCII characters", async () => {
     expect((await infoOf(cluster, "M")).state.messages).toBe(2);
   });
 });
+
+test("deleting a replicated mirror or sourcing stream deletes its durable consumer on the origin", async () => {
+  const cluster = new StreamCluster(1);
+  const create = (name: string, config: object): Promise<true> =>
+    cluster.ask(0, `$JS.API.STREAM.CREATE.${name}`, { name, ...replicated, ...config }, success);
+  const consumers = async (): Promise<number> => {
+    await cluster.pause(3000);
+    return cluster.ask(0, "$JS.API.CONSUMER.NAMES.O", "", ({ body }) => JSON.parse(body).total);
+  };
+  await cluster.play(async () => {
+    await create("O", { retention: "interest" });
+    await create("M", { mirror: { name: "O" } });
+    await create("S", { sources: [{ name: "O" }] });
+    expect(await consumers()).toBe(2);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.M", "", success);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+    expect(await consumers()).toBe(0);
+  });
+});

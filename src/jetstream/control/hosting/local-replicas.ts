@@ -258,7 +258,9 @@ export class LocalReplicas implements ReplicaHost {
     for (const id of meta.state?.erasingAt(replicator.peer) ?? []) {
       const state = this.#registry.all.get(id)?.state;
       if (state !== undefined && "local" in state) {
-        state.local.stream?.stop();
+        // A stopped stream no longer knows its consumers on its origins. A stream that only moves still needs them.
+        const isDeleted = meta.state?.streams.has(meta.state.erasing.get(id) ?? "") === false;
+        isDeleted ? state.local.stream?.abandon() : state.local.stream?.stop();
       }
     }
   }
