@@ -18,7 +18,7 @@ const maxDepartureMillis = 3500;
 const maxHeldWaitMillis = 4500;
 /** A stopping server waits this long for the responses to requests that it has passed through a service import. */
 const maxResponseWaitMillis = 1000;
-/** A stopping server waits this long, twice, for the other servers to confirm that they have read its links. */
+/** A stopping server waits this long, plus a round trip, for the other servers to confirm that they have read its links. */
 const maxFlushMillis = 300;
 /** A stopping server waits this long for the last messages of a link that moves, and for their release if they are held. */
 const maxLastInputMillis = 1000;
@@ -100,8 +100,7 @@ export class ShutdownDrain implements Disposable {
     await this.#until(() => false, 1);
     this.#nextFlush = null;
     const links = this.#links.filter(isCoordinated);
-    const maxMillis = Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links));
-    const unconfirmed = await this.#flush(links, maxMillis);
+    const unconfirmed = await this.#flush(links);
     await this.#until(() => links.every(({ kind }) => kind === "route"), hubSpreadMillis);
     return unconfirmed;
   }
@@ -189,16 +188,13 @@ export class ShutdownDrain implements Disposable {
   }
 
   /** Resolves to the links that have not confirmed yet. */
-  async #flush(
-    links: readonly LinkSession[] = this.#links,
-    maxMillis: number = maxFlushMillis,
-  ): Promise<ReadonlySet<LinkSession>> {
+  async #flush(links: readonly LinkSession[] = this.#links): Promise<ReadonlySet<LinkSession>> {
     const waiting = new Set(links);
     for (const link of [...waiting]) {
       link.flush(() => waiting.delete(link));
     }
     const isDone = (): boolean => waiting.values().every(({ connection }) => connection.isClosed);
-    await this.#until(isDone, maxMillis);
+    await this.#until(isDone, Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links)));
     return waiting;
   }
 

@@ -235,11 +235,13 @@ const restarts = [
   ["hub", "on a leaf node that may only respond", hub],
 ] as const;
 
-test.each(
-  Object.entries(lines).flatMap(([name, line]) =>
-    restarts.map(([side, place, restarted]) => [side, place, name, { restarted, line }] as const),
-  ),
-)(
+const cases = Object.entries(lines).flatMap(([name, line]) =>
+  restarts.map(([side, place, restarted]) => [side, place, name, { restarted, line }] as const),
+);
+/** Several API requests are still on their way to a stopping server of the leaf cluster when a near hub would have confirmed its move. */
+const farLeaves = { restarted: outer, line: { roundTripMillis: 500 } };
+
+test.each([...cases, ["outer cluster", "in a leaf cluster", "very long", farLeaves] as const])(
   "a restart of the %s loses and repeats no response or delivery of a stream %s, on a %s line",
   async (_side, place, _name, { restarted, line }) => {
     for (const seed of seeds(line === null ? 2 : 1)) {
