@@ -202,7 +202,10 @@ describe.skipIf(process.platform !== "linux")("within its memory budget, a serve
         ["doctor", `http://127.0.0.1:${server.monitoringPort}`],
         server.directory,
       );
-      expect(doctor.stdout).toMatch(/error: memory: .* of 512.00 MB are used \(memory_streams /);
+      expect(doctor.stdout).toMatch(/error: stream '\$G > large': .* rejected .* memory budget/);
+      expect(doctor.stdout).toMatch(/warning: memory: .* of 512.00 MB are used \(memory_streams /);
+      await manager.streams.add({ name: "small" });
+      expect(await jetstream(client).publish("small")).toMatchObject({ seq: 1 });
       const anonymous = /^RssAnon:\s+(\d+)/m.exec(
         readFileSync(`/proc/${server.pid}/status`, "utf8"),
       );

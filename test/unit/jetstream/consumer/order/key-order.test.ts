@@ -280,22 +280,24 @@ describe("held-back messages", () => {
   test("at 16 MiB the consumer reads no further and reports that, until messages leave", () => {
     const workers = new Workers().publish("a");
     const { stream, store } = workers.rig.rig;
-    // A span of 65,536 sequences takes 8 KiB once a message has left from between two others.
-    for (let span = 1; span <= 2048; span++) {
+    // Each span of 65,536 sequences with a held-back message takes over 100 bytes.
+    const spans = Math.ceil((16 * 1024 * 1024) / 100);
+    for (let span = 1; span <= spans; span++) {
       stream.skipTo(span * 65_536);
-      workers.publish("aaa").rig.time.advance(1);
-      stream.removeMessage(store.state.lastSequence - 1, false, () => undefined);
+      workers.publish("a");
     }
+    workers.rig.time.advance(100);
     expect(workers.take()).toEqual([1]);
     const last = store.state.lastSequence + 4098;
     expect(workers.publish(`${"a".repeat(4097)}b`).take()).toEqual([]);
     expect(workers.status.keyOrder?.limit).toContain("held-back messages takes 16777216 bytes");
-    expect(workers.status.pending).toBe(2 * 2048 + 4098);
+    expect(workers.status.pending).toBe(spans + 4098);
     expect(workers.reply(1)).toEqual([65_536]);
 
-    stream.purge({ filter: "", sequence: 64 * 65_536, keep: 0 }, () => undefined);
+    const kept = (spans - 64) * 65_536;
+    stream.purge({ filter: "", sequence: kept, keep: 0 }, () => undefined);
     workers.rig.time.advance(100);
-    expect(workers.take().toSorted((one, other) => one - other)).toEqual([64 * 65_536, last]);
+    expect(workers.take().toSorted((one, other) => one - other)).toEqual([kept, last]);
     expect(workers.status.keyOrder?.limit).toBe("");
   });
 
