@@ -17,6 +17,7 @@ import { describedTraitsOf, headerTrait } from "./header-traits.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
+import { endOfRange } from "./purge-plan.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { Removed, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
@@ -24,8 +25,10 @@ import { TtlDeadlines } from "./ttl-deadlines.ts";
 
 /** The minimum timer delay. Messages that expire within it are removed together. */
 const minWaitMillis = 25;
-/** The most messages that are checked and removed individually in one turn. */
-const maxPerTurn = 500;
+/** The most messages that are checked and removed individually in one step. */
+const maxCheckedRemovals = 500;
+/** While expiry is behind, a step is extended by the messages stored since the last one, but by no more than this. */
+const maxExtraRemovals = 8192;
 /**
  * The most messages removed in one step without being read. The limit rises with the number stored since the last step, so that
  * publishers cannot outpace expiry.
@@ -63,7 +66,7 @@ export class Expiry {
   /** All messages below this sequence have `Nats-TTL: never`. */
   #agesFrom = 1;
   #maxAgeMicros = 0;
-  /** The stream's last sequence at the previous max_age check. */
+  /** The stream's last sequence at the previous step. */
   #lastSeen = 0;
   /** When the held messages were last checked. */
   #checkedMicros = 0;
@@ -178,15 +181,14 @@ export class Expiry {
       this.#timer = this.#continueSoon();
       return;
     }
-    this.#timer = this.#deps.timers.after(
-      Math.max(minWaitMillis, Math.ceil(wait)),
-      this.#run.bind(this),
+    this.#timer = this.#deps.timers.after(Math.max(minWaitMillis, Math.ceil(wait)), () =>
+      this.#run(),
     );
   }
 
   /** Continues expiry in the next turn that has time for background work. */
   #continueSoon(): Disposable {
-    return this.#deps.longWork.add("expiry", () => this.#run());
+    return this.#deps.longWork.add("expiry", () => this.#run(true));
   }
 
   #disarm(): void {
@@ -196,7 +198,7 @@ export class Expiry {
     this.#dueMicros = Number.POSITIVE_INFINITY;
   }
 
-  #run(): void {
+  #run(isContinued = false): void {
     this.#disarm();
     const { store, view, committer } = this.#deps;
     if (store.failure !== null) {
@@ -211,7 +213,7 @@ export class Expiry {
     const { proposed } = committer;
     this.#isUnreadable = false;
     this.#hasRemoved = false;
-    const result = attemptRead(() => this.#expireDue(this.#now()));
+    const result = attemptRead(() => this.#expireDue(this.#now(), isContinued));
     view.forgetExpired();
     if (result === "unavailable") {
       this.#retryLater();
@@ -224,18 +226,22 @@ export class Expiry {
   }
 
   /** Throws UnreadableError. */
-  #expireDue(now: number): void {
-    const { view, held } = this.#deps;
+  #expireDue(now: number, isContinued: boolean): void {
+    const { store, view, held } = this.#deps;
+    // A replicated stream takes one step per commit, which may store thousands of messages.
+    const stored = store.index.countBetween(this.#lastSeen + 1, store.state.lastSequence);
+    const maxChecked = maxCheckedRemovals + (isContinued ? Math.min(stored, maxExtraRemovals) : 0);
+    this.#lastSeen = store.state.lastSequence;
     this.#reviewAges(now);
     if (held.size > 0 && now - this.#checkedMicros >= recheckMicros) {
       this.#checkedMicros = now;
       this.#expireHeld(held.sequences);
     }
     if (this.#maxAgeMicros > 0) {
-      this.#expireAges(now);
+      this.#expireAges(now, maxChecked, Math.max(maxUncheckedRemovals, 2 * stored));
     }
     if (view.config.allowMessageTtl) {
-      for (const sequence of this.#ttls.expired(now, maxPerTurn + held.size)) {
+      for (const sequence of this.#ttls.expired(now, maxChecked + held.size)) {
         if (held.isFull || this.#isUnreadable) {
           break;
         }
@@ -331,19 +337,19 @@ export class Expiry {
       : next;
   }
 
-  #expireAges(now: number): void {
+  #expireAges(now: number, maxChecked: number, maxUnchecked: number): void {
     const { ages, view, held } = this.#deps;
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const isGuarded = held.hasGuards || held.size > 0;
     if (!this.#mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
-      this.#clearBelow(ages.firstSince(before));
+      this.#clearBelow(ages.firstSince(before), maxUnchecked);
       return;
     }
     // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
     let from = 0;
-    for (let done = 0; done < maxPerTurn && !held.isFull && this.#nextAged(from); done++) {
+    for (let done = 0; done < maxChecked && !held.isFull && this.#nextAged(from); done++) {
       const { sequence, timeMicros } = this.#message;
       if (ages.agesFrom(sequence, timeMicros) >= before || this.#isUnreadable) {
         return;
@@ -353,18 +359,16 @@ export class Expiry {
     }
   }
 
-  #clearBelow(below: number): void {
+  #clearBelow(below: number, max: number): void {
     const { store, commit } = this.#deps;
     const { firstSequence, lastSequence } = store.state;
-    const max = Math.max(maxUncheckedRemovals, (lastSequence - this.#lastSeen) * 2);
-    this.#lastSeen = lastSequence;
     if (lastSequence === 0) {
       return;
     }
     if (below > lastSequence) {
       commit({ kind: "purge", filter: "", below, isFew: false }, this.#onRemoved);
     } else if (below > firstSequence) {
-      const some = Math.min(below, firstSequence + max);
+      const some = endOfRange(store, firstSequence, max, below);
       commit({ kind: "purge", filter: "", below: some, isFew: false }, this.#onRemoved);
     }
   }

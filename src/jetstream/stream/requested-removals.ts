@@ -13,7 +13,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import { cutBehind, firstKept } from "./purge-plan.ts";
+import { cutBehind, endOfRange, firstKept } from "./purge-plan.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
@@ -219,15 +219,6 @@ class WidePurge {
       yield;
     }
   }
-}
-
-/** Returns the end of a range from `from` that holds at most `count` messages. Where the stream has gaps, the range is longer. */
-function endOfRange({ index }: MessageStore, from: number, count: number, limit: number): number {
-  let length = count;
-  while (from + length < limit && index.countBetween(from, from + 2 * length - 1) <= count) {
-    length *= 2;
-  }
-  return Math.min(limit, from + length);
 }
 
 /** Whether one step of a walk finds all matching subjects, and one step can remove their messages. */

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
 const second = 1_000_000_000n;
@@ -24,6 +24,20 @@ describe("max_age", () => {
     rig.time.advance(100);
     expect(rig.sequences).toEqual([]);
     expect(rig.store.state.firstSequence).toBe(4);
+  });
+
+  test("removes a few messages in one step, however far apart their sequences are", () => {
+    const rig = new StreamRig();
+    for (let key = 1; key <= 100; key++) {
+      rig.stream.skipTo(key * 1_000_000);
+      rig.publish("s.a");
+    }
+    rig.time.advance(2000);
+    rig.publish("s.b");
+    using steps = spyOn(rig.store, "removeBelow");
+    rig.stream.update({ ...rig.stream.config, maxAgeNanos: second });
+    rig.time.advance(100);
+    expect([rig.store.state.messages, steps.mock.calls.length]).toEqual([1, 1]);
   });
 
   test("notifies consumers", () => {
@@ -57,6 +71,29 @@ describe("Nats-TTL", () => {
     expect(rig.sequences).toEqual([1, 3]);
     rig.time.advance(1000);
     expect(rig.sequences).toEqual([3]);
+  });
+
+  test("removes more messages in a turn than publishers store, while it is behind", () => {
+    const rig = new StreamRig({ allowMessageTtl: true });
+    const message = { subject: "s.a", body: "", reply: "", headers: { "Nats-TTL": "1s" } };
+    rig.askTogether(Array.from({ length: 6000 }, () => message));
+    const { store, time } = rig;
+    const publish = (): void => {
+      rig.askTogether(Array.from({ length: 1000 }, () => message));
+      if (store.state.firstSequence <= 6000) {
+        time.endOfTurn(publish);
+      }
+    };
+    const remove = store.remove.bind(store);
+    store.remove = (sequence, erases): boolean => {
+      if (sequence === 2) {
+        time.endOfTurn(publish);
+      }
+      return remove(sequence, erases);
+    };
+    time.advance(1050);
+    expect(store.state.firstSequence).toBe(6001);
+    expect(store.state.messages).toBeLessThanOrEqual(6000);
   });
 
   test("is honoured when very many messages expire together, without blocking other work", () => {
