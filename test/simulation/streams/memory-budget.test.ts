@@ -134,7 +134,18 @@ test("a growing memory stream is stopped before it exhausts the memory of other 
   const publish = async (stream: string): Promise<number> =>
     JSON.parse((await cluster.client(0).request(stream, body))?.body ?? "").error?.err_code ?? 0;
   await cluster.play(async () => {
-    await createStream(cluster, "LARGE", { storage: "memory" });
+    await createStream(cluster, "LARGE", {
+      storage: "memory",
+      subjects: ["large", "key"],
+      allow_rollup_hdrs: true,
+    });
+    const rollUp = async (value: string): Promise<unknown> => {
+      const reply = await cluster
+        .client(0)
+        .request("key", value, "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n");
+      return JSON.parse(reply?.body ?? "").error?.err_code ?? 0;
+    };
+    await rollUp("old");
     await createStream(cluster, "SMALL", { storage: "memory" });
     await createStream(cluster, "FILE", {});
     const server = cluster.server(0);
@@ -152,6 +163,7 @@ test("a growing memory stream is stopped before it exhausts the memory of other 
     }
     expect(stored * body.length).toBeWithin(2 * mebibyte, 3.5 * mebibyte);
     expect(await Promise.all(["large", "small", "file"].map(publish))).toEqual([10028, 0, 0]);
+    expect([await rollUp("larger"), await rollUp("new"), await rollUp("")]).toEqual([10028, 0, 0]);
     await cluster.ask(0, "$JS.API.STREAM.PURGE.LARGE", { keep: 20 }, succeeded);
     expect(await publish("large")).toBe(0);
   });

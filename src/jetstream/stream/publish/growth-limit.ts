@@ -2,16 +2,19 @@
 
 import type { MemoryBudget } from "../../../base/memory-budget.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import { MessageView } from "../../store/message-view.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { DuplicateWindow } from "./duplicate-window.ts";
+import type { MessageDraft } from "./message-draft.ts";
+import { natsHeader } from "./nats-headers.ts";
 
 /** A stream whose messages replace older ones varies in size. Up to this fraction of its reserve does not count as growth. */
 const toleratedShare = 1 / 8;
 
 export interface GrowingStream {
-  readonly config: Pick<StreamConfig, "storage">;
+  readonly config: Pick<StreamConfig, "storage" | "maxMessagesPerSubject" | "subjectTransform">;
   readonly settings: { readonly memory: MemoryBudget };
-  readonly store: Pick<MessageStore, "state" | "memoryBytes">;
+  readonly store: MessageStore;
   readonly ids: { readonly duplicates: DuplicateWindow };
 }
 
@@ -46,5 +49,22 @@ export class GrowthLimit {
           : Math.min(this.#maxBytes, bytes + reserve * toleratedShare);
     }
     return this.#indexBytes + messageBytes > this.#maxBytes;
+  }
+
+  /** Whether the first message replaces one whose body takes as much memory. A full bucket must still take updates, deletes and purges. */
+  isExempt(draft: MessageDraft): boolean {
+    const { config, store } = this.#stream;
+    const messages = store.index.messagesOf(draft.subjectBytes);
+    const replaces =
+      messages === config.maxMessagesPerSubject || draft.headers.hasValue(natsHeader.rollup);
+    if (messages === 0 || !replaces || draft.hasId || config.subjectTransform !== null) {
+      return false;
+    }
+    const oldest = new MessageView();
+    return (
+      config.storage === "file" ||
+      (store.describe(store.firstAbove(draft.subjectBytes, 0), oldest) &&
+        draft.bodyLength <= oldest.bodyLength)
+    );
   }
 }

@@ -111,11 +111,7 @@ export class Publishing implements Backlog {
 
   get #isOverBudget(): boolean {
     const { memory } = this.#stream.settings;
-    return this.#lacksMemory || this.#backlogBytes > memory.maxBacklogBytes;
-  }
-
-  get #lacksMemory(): boolean {
-    return this.#stream.settings.memory.isExhausted || this.#growth.isExceeded;
+    return memory.isExhausted || this.#backlogBytes > memory.maxBacklogBytes;
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
@@ -237,7 +233,7 @@ export class Publishing implements Backlog {
 
   /** Like `storeFromOrigin`, for a message that its origin can send again when the server has memory for it. */
   storeCopy(draft: MessageDraft): ApiError | null {
-    return this.#isOverBudget
+    return this.#isOverBudget || this.#growth.isExceeded
       ? apiErrors.streamStoreFailed("the memory budget is used up")
       : this.storeFromOrigin(draft);
   }
@@ -280,12 +276,14 @@ export class Publishing implements Backlog {
     const waiting = Math.max(waitingMessages + committer.waitingMessages, this.#queue.size);
     const messages = settings.maxBufferedMessages - waiting - this.waiting.size;
     const bytes = settings.maxBufferedBytes - waitingBytes - this.waiting.bytes;
+    const isStopped = this.#growth.isExceeded;
     if (
       failure !== null ||
       refusal === "full" ||
       messages <= 0 ||
       bytes <= 0 ||
-      this.#isOverBudget
+      this.#isOverBudget ||
+      (isStopped && !this.#growth.isExempt(draft))
     ) {
       return 0;
     }
@@ -293,13 +291,13 @@ export class Publishing implements Backlog {
       // A publisher that expects no reply would not retry.
       return this.#wantsReply(draft) ? 0 : 1;
     }
-    return Math.min(messages, draft.countWithin(config.storage, bytes));
+    return Math.min(isStopped ? 1 : messages, draft.countWithin(config.storage, bytes));
   }
 
   /** Replies at once, because the queue must not grow. */
   #replyBusy(draft: MessageDraft): void {
-    const { failure, committer, events } = this.#stream;
-    const isExhausted = this.#lacksMemory;
+    const { failure, committer, events, settings } = this.#stream;
+    const isExhausted = settings.memory.isExhausted || this.#growth.isExceeded;
     if (failure === null && committer.refusal !== "leaving") {
       events.onRejected?.(isExhausted ? "serverMemory" : "publishBacklog");
     }
