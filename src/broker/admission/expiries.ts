@@ -1,16 +1,16 @@
 // Calls back at given wall times, with one timer for any number of deadlines.
 
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
 /** The longest single wait, because timers have a maximum delay. */
 const longestWaitMillis = 24 * 60 * 60 * 1000;
-const maxPerTurn = 1000;
 
 export interface ExpiriesDeps {
   readonly clock: Pick<Clock, "wallMillis">;
-  readonly timers: Pick<Timers, "after">;
+  readonly timers: Pick<Timers, "after" | "scheduler">;
   /** The deadline has already been removed when this is called. */
   readonly onDue: (id: number) => void;
 }
@@ -52,15 +52,24 @@ export class Expiries implements Disposable {
     this.#timer?.[Symbol.dispose]();
     this.#armedFor = next;
     const wait = Math.min(longestWaitMillis, Math.max(0, next - this.#deps.clock.wallMillis()));
-    this.#timer = this.#deps.timers.after(wait, () => this.#fire());
+    const { timers } = this.#deps;
+    this.#timer = timers.after(wait, () =>
+      timers.scheduler.connections.run("expired credentials", this.#fire()),
+    );
   }
 
-  #fire(): void {
-    this.#timer = null;
-    for (const id of this.#queue.due(this.#deps.clock.wallMillis(), maxPerTurn)) {
+  *#fire(): Gradual<void> {
+    for (;;) {
+      const [id] = this.#queue.due(this.#deps.clock.wallMillis(), 1);
+      if (id === undefined) {
+        break;
+      }
       this.#deadlines.delete(id);
       this.#deps.onDue(id);
+      yield;
     }
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = null;
     this.#arm();
   }
 }

@@ -1,6 +1,7 @@
 // Disconnects the clients and accepted links of a stopping server without losing what is in flight. Each connection first stops
 // getting the messages of queue groups, is then half-closed at a quiet moment, and is read until its peer closes it.
 
+import type { Gradual } from "../../base/gradual.ts";
 import type { Host } from "../../ports/host.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
@@ -25,8 +26,6 @@ const maxRequestWaitMillis = 600;
 const maxCloseWaitMillis = 1000;
 /** The same for an idle connection. */
 const idleCloseWaitMillis = 50;
-/** Connections that are half-closed in one turn, which takes a system call for each. */
-const maxStepsPerTurn = 500;
 
 interface Departure {
   readonly opened: OpenConnection;
@@ -54,6 +53,7 @@ export class Departures implements Disposable {
   readonly #inboxes: KeptInboxes;
   readonly #leaving: Map<number, Departure> = new Map();
   #timer: Disposable | null = null;
+  #isAdvancing = false;
 
   constructor(deps: DeparturesDeps) {
     this.#deps = deps;
@@ -86,19 +86,24 @@ export class Departures implements Disposable {
   }
 
   #tick(): void {
-    const now = this.#deps.clock.monotonicMillis();
-    let steps = 0;
+    if (!this.#isAdvancing) {
+      this.#isAdvancing = true;
+      this.#deps.timers.scheduler.connections.run("drain", this.#advanceAll());
+    }
+  }
+
+  *#advanceAll(): Gradual<void> {
+    const { clock } = this.#deps;
+    let now = clock.monotonicMillis();
     for (const [cid, departure] of this.#leaving) {
       if (departure.opened.connection.isClosed) {
         this.#leaving.delete(cid);
-      } else if (
-        !departure.isPreparing &&
-        this.#advance(departure, now) &&
-        ++steps === maxStepsPerTurn
-      ) {
-        break;
+      } else if (!departure.isPreparing && this.#advance(departure, now)) {
+        yield;
+        now = clock.monotonicMillis();
       }
     }
+    this.#isAdvancing = false;
     this.#inboxes.expire(now);
     if (this.#leaving.size === 0 && this.#inboxes.isEmpty) {
       this.#timer?.[Symbol.dispose]();
