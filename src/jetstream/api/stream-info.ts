@@ -149,8 +149,14 @@ export function* countSubjects(
     total += 1;
     return true;
   };
+  // The tree has at most two nodes per subject, so a longer walk is following new subjects.
+  let oldNodes = 2 * store.state.subjects;
+  let { addedSubjects } = store.index;
   while (call.check(call.account.stream(name) === stream, apiErrors.streamNotFound)) {
-    store.eachSubject(filter, visit, position.allow(subjectBatchSize));
+    const newNodes = oldNodes < 0 ? 2 * (store.index.addedSubjects - addedSubjects) : 0;
+    addedSubjects = store.index.addedSubjects;
+    oldNodes -= subjectBatchSize;
+    store.eachSubject(filter, visit, position.allow(subjectBatchSize + newNodes));
     if (members.length > 0) {
       parts.push(members.join());
       members = [];

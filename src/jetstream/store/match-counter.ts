@@ -1,14 +1,13 @@
 // Counts the messages that match a filter, in steps and by the cheapest method: the totals in the subject tree, the back links of
-// the subjects with messages on both sides of the start, or a scan of the records before or after it.
+// the subjects with messages on both sides of the start, or a scan of the records before it, after it, or between it and a kept count.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
+import type { KeptCount } from "./kept-counts.ts";
 import type { BoundsVisit } from "./message-index.ts";
 import type { MessageSource } from "./message-source.ts";
-import { MessageView } from "./message-view.ts";
-import { RecentResults } from "./recent-results.ts";
-import { RunningCount, RunningCounts } from "./running-counts.ts";
+import { RunningCount, type RunningCounts } from "./running-counts.ts";
 import {
   averageRecordCost,
   linkCost,
@@ -18,14 +17,6 @@ import {
 } from "./search-costs.ts";
 import { followChain } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-
-interface Counted {
-  readonly from: number;
-  readonly upTo: number;
-  readonly count: number;
-  /** `MessageIndex.gaps` at that time. */
-  readonly gaps: number;
-}
 
 /** What one count has found out about its costs. */
 interface Effort {
@@ -48,12 +39,11 @@ export class MatchCounter {
   readonly #onFound: OnFound;
   readonly #source: MessageSource;
   readonly #running: RunningCounts;
-  readonly #recent: RecentResults<Counted> = new RecentResults();
 
-  constructor(source: MessageSource, onFound: OnFound) {
+  constructor(source: MessageSource, running: RunningCounts, onFound: OnFound) {
     this.#onFound = onFound;
     this.#source = source;
-    this.#running = new RunningCounts(source);
+    this.#running = running;
   }
 
   /** See `StoreSearch.count`. */
@@ -62,20 +52,18 @@ export class MatchCounter {
     const effort: Effort = { divided: 0, cost: 0, hasPaused: false, mustScan: false };
     for (;;) {
       const start = Math.max(from, index.state.firstSequence);
-      const known = index.countAtOnce(filter, start) ?? this.#fromRecent(filter, start);
+      const known = index.countAtOnce(filter, start);
       if (known !== null) {
         return known;
       }
       const count = new RunningCount(filter, start);
-      this.#running.add(count);
-      try {
-        yield* this.#measure(count, effort);
-      } finally {
-        this.#running.remove(count);
-      }
+      using _running = this.#running.add(count);
+      const kept = this.#running.kept.nearest(filter, start);
+      const near = this.#costFrom(kept, start) <= maxStepCost ? kept : undefined;
+      yield* near === undefined ? this.#measure(count, effort) : this.#scan(count, effort, near);
       if (!count.isStale) {
-        if (effort.hasPaused) {
-          this.#remember(filter, Math.max(start, index.state.firstSequence), count.value);
+        if (effort.hasPaused || near !== undefined) {
+          this.#running.kept.keep(filter, { from: start, value: count.value }, near);
         }
         return count.value;
       }
@@ -104,12 +92,18 @@ export class MatchCounter {
       // Counts that begin in the same turn can share a pass, so the method is chosen after them.
       yield* pause(effort);
     }
-    if (!effort.mustScan && chainCost < Math.min(costAfter, costBefore) / this.#running.size) {
+    const kept = this.#running.kept.nearest(count.filter, from);
+    const keptCost = this.#costFrom(kept, from);
+    const scanCost = Math.min(costAfter, costBefore, keptCost);
+    if (!effort.mustScan && chainCost < scanCost / this.#running.size) {
       if (!(yield* this.#followChains(count, effort))) {
-        yield* this.#scan(count, effort, false);
+        yield* this.#scan(count, effort);
       }
+    } else if (scanCost === costAfter) {
+      yield* this.#scan(count, effort);
     } else {
-      yield* this.#scan(count, effort, costBefore < costAfter);
+      const whole = { from: Math.min(state.firstSequence, from), value: count.total };
+      yield* this.#scan(count, effort, scanCost === keptCost ? kept : whole);
     }
   }
 
@@ -129,12 +123,14 @@ export class MatchCounter {
     };
     count.walk = walk;
     effort.divided = 0;
+    const { lastSequence } = index.state;
     for (let nodes = maxStepNodes; !count.isStale; nodes += maxStepNodes) {
       index.eachBounds(filter, walk.allow(maxStepNodes), visit);
       if (walk.isComplete) {
         return true;
       }
-      const scanCost = this.#scanCost(from, index.state.lastSequence);
+      const keptCost = this.#costFrom(this.#running.kept.nearest(filter, from), from);
+      const scanCost = Math.min(this.#scanCost(from, lastSequence), keptCost);
       // If the whole tree costs more than the scan, the walk is less likely to be of use.
       const share = this.#running.size * (index.state.subjects * nodeCost > scanCost ? 8 : 1);
       if (nodes * nodeCost * share > scanCost) {
@@ -192,14 +188,14 @@ export class MatchCounter {
     return isWhole;
   }
 
-  /** Scans the records after the start, or subtracts those before it from the total. */
-  *#scan(count: RunningCount, effort: Effort, isBefore: boolean): Gradual<void> {
-    const { state } = this.#source.index;
+  /** Scans the records between the start and that of a known count, or else all after the start. */
+  *#scan(count: RunningCount, effort: Effort, known?: KeptCount): Gradual<void> {
+    const end = known?.from ?? this.#source.index.state.lastSequence + 1;
     count.walk = null;
-    count.value = isBefore ? count.total : 0;
-    count.next = isBefore ? Math.min(state.firstSequence, count.from) : count.from;
-    count.below = isBefore ? count.from : state.lastSequence + 1;
-    count.found = isBefore ? null : [];
+    count.value = known?.value ?? 0;
+    count.next = Math.min(count.from, end);
+    count.below = Math.max(count.from, end);
+    count.found = known === undefined ? [] : null;
     if (count.isScanning && this.#scanCost(count.next, count.below - 1) <= maxStepCost) {
       this.#running.scan([count], count.next, count.below);
     }
@@ -233,40 +229,10 @@ export class MatchCounter {
     return Math.max(0, readCost) + whole.length * ranges.subjects.length;
   }
 
-  #remember(filter: SubjectFilter, from: number, count: number): void {
-    const { gaps, state } = this.#source.index;
-    this.#recent.set(filter, { from, upTo: state.lastSequence, count, gaps });
-  }
-
-  /** Derives the count from an earlier one, if that takes one step. Clients that read in batches repeat a count for each. */
-  #fromRecent(filter: SubjectFilter, from: number): number | null {
-    const { gaps, state } = this.#source.index;
-    const known = this.#recent.get(filter);
-    if (known?.gaps !== gaps || known.from < state.firstSequence) {
-      return null;
-    }
-    const [low, high] = [Math.min(from, known.from), Math.max(from, known.from) - 1];
-    const { lastSequence } = state;
-    if (this.#scanCost(low, high) + this.#scanCost(known.upTo + 1, lastSequence) > maxStepCost) {
-      return null;
-    }
-    const between = this.#countIn(filter, low, high);
-    const added = this.#countIn(filter, known.upTo + 1, lastSequence);
-    const count = known.count + (from < known.from ? between : -between) + added;
-    this.#recent.set(filter, { from, upTo: lastSequence, count, gaps });
-    return count;
-  }
-
-  #countIn(filter: SubjectFilter, first: number, last: number): number {
-    const { index } = this.#source;
-    const view = new MessageView();
-    let count = 0;
-    for (let at = index.nextPresent(first); at <= last; at = index.nextPresent(at + 1)) {
-      const isRead = this.#source.describePresent(at, view);
-      count +=
-        isRead && filter.matchesAt(view.bytes, view.subjectStart, view.subjectLength) ? 1 : 0;
-    }
-    return count;
+  #costFrom(known: KeptCount | undefined, from: number): number {
+    return known === undefined
+      ? Number.POSITIVE_INFINITY
+      : this.#passCost(Math.min(from, known.from), Math.max(from, known.from) - 1);
   }
 }
 

@@ -31,8 +31,10 @@ export interface IndexedStore {
   lastOf(subject: TextBytes, from: number, to: number): number;
 }
 
-/** Follows the changes of the index while counts are under way. */
+/** Follows the changes of the index for counts and searches. */
 export interface IndexObserver {
+  /** The number of unfinished counts, which `invalidated` would restart. */
+  readonly size: number;
   /** `delta` messages of the subject, all from `first` to `last`, were added or removed. */
   changed(subject: string, first: number, last: number, delta: number): void;
   /** Messages of unknown subjects have changed. */
@@ -70,8 +72,7 @@ export class MessageIndex implements StoreIndex {
   observer: IndexObserver | null = null;
   onRemoved: ((message: MessageView) => void) | null = null;
   unobservedChanges = 0;
-  /** The number of interior deletes and restored messages so far. */
-  gaps = 0;
+  addedSubjects = 0;
   /** The number of restored messages so far. A search that has passed their sequences must begin again. */
   restorations = 0;
   readonly #expiry: DeadlineQueue = new DeadlineQueue((sequence) => this.isPresent(sequence));
@@ -224,7 +225,7 @@ export class MessageIndex implements StoreIndex {
 
   /** Whether unfinished work follows each removed message, so that `uncountBelow` must not be used. */
   get isObserved(): boolean {
-    return this.observer !== null || this.onRemoved !== null || this.recount !== null;
+    return (this.observer?.size ?? 0) > 0 || this.onRemoved !== null || this.recount !== null;
   }
 
   /** Subtracts a subject's `count` messages below `below`. `removedBelow` must follow, after all subjects that have any. */
@@ -233,6 +234,7 @@ export class MessageIndex implements StoreIndex {
     const entry = subjects.findBytes(subject);
     assert(entry !== 0, "the subject of a message is not in the index");
     assert(!this.isObserved, "messages were removed in bulk from an observed index");
+    this.observer?.invalidated();
     const messages = subjects.messages(entry) - count;
     if (messages === 0) {
       subjects.removeAt(subject.bytes, subject.start, subject.length);
@@ -294,7 +296,6 @@ export class MessageIndex implements StoreIndex {
     }
     this.times.restored(sequence, timeMicros);
     this.#deletes.remove(sequence);
-    this.gaps++;
     this.restorations++;
     this.unobservedChanges++;
     this.ranges.clear();
@@ -316,7 +317,6 @@ export class MessageIndex implements StoreIndex {
   adopt(recount: MessageIndex): void {
     this.#subjects = recount.#subjects;
     this.unobservedChanges++;
-    this.gaps++;
     this.observer?.invalidated();
     this.state.bytes = recount.state.bytes;
     this.state.subjects = recount.state.subjects;
@@ -535,7 +535,6 @@ export class MessageIndex implements StoreIndex {
     } else {
       this.#deletes.add(sequence);
       this.ranges.invalidate(sequence);
-      this.gaps++;
     }
     state.deleted = this.#deletes.size;
     return isFirst;
@@ -579,6 +578,7 @@ export class MessageIndex implements StoreIndex {
     const last = sequence + count - 1;
     if (messages === 0) {
       subjects.set(entry, count, sequence, last);
+      this.addedSubjects++;
       this.state.subjects = subjects.size;
       return 0;
     }

@@ -2,8 +2,10 @@
 // search alternates between a scan of the records and a walk of the subject tree, and so costs about as much as the cheaper one.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
+import type { OnChanged } from "./kept-counts.ts";
 import { firstStepCost, lowerBound, upperBound } from "./match-bounds.ts";
 import { MatchCounter } from "./match-counter.ts";
 import { hopCost, MatchPositions, PositionRing } from "./match-positions.ts";
@@ -12,7 +14,15 @@ import type { MessageSource, RemoteSearch, SubjectMatcher } from "./message-sour
 import type { StoreSearch } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { RecentResults } from "./recent-results.ts";
-import { linkCost, maxStepCost, maxStepNodes, recordCost } from "./search-costs.ts";
+import { RunningCounts } from "./running-counts.ts";
+import {
+  averageRecordCost,
+  linkCost,
+  maxStepCost,
+  maxStepNodes,
+  nodeCost,
+  recordCost,
+} from "./search-costs.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
 
@@ -42,6 +52,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
   readonly #view: MessageView = new MessageView();
   #counter: MatchCounter | null = null;
+  #runningCounts: RunningCounts | null = null;
 
   constructor(source: MessageSource) {
     this.#source = source;
@@ -50,7 +61,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   next(filter: SubjectFilter, from: number, into: MessageView, upTo: number = none): boolean {
     let found = this.#nearby(filter, from, upTo, into);
     if (found === 0) {
-      found = atOnce(this.seekNext(filter, from, upTo));
+      found = atOnce(this.#seekBetween(filter, from, upTo));
       return found === none ? absent(into) : this.#source.describePresent(found, into);
     }
     return found !== none || absent(into);
@@ -60,7 +71,34 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#nearby(filter, from, none, this.#view);
   }
 
-  *seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
+  seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
+    return upTo === none ? this.#seekToEnd(filter, from) : this.#seekBetween(filter, from, upTo);
+  }
+
+  /** A scan might never catch up with the publishers, so their matches are noted as they are stored. */
+  *#seekToEnd(filter: SubjectFilter, from: number): Gradual<number> {
+    const { index } = this.#source;
+    const end = index.state.lastSequence;
+    const added = new SequenceSet();
+    using _watch = this.watch(filter, (_subject, first, last, delta) =>
+      delta > 0 ? added.addRange(first, last) : added.removeRange(first, last),
+    );
+    const found = yield* this.#seekBetween(filter, from, end);
+    const later = added.nextPresent(Math.max(from, index.state.firstSequence));
+    // The watch does not report a message that is lost.
+    return found !== none || later < 0 ? found : yield* this.#seekBetween(filter, later, none);
+  }
+
+  watch(filter: SubjectFilter, onChanged: OnChanged): Disposable {
+    return this.#running.watch(filter, onChanged);
+  }
+
+  get #running(): RunningCounts {
+    this.#runningCounts ??= new RunningCounts(this.#source);
+    return this.#runningCounts;
+  }
+
+  *#seekBetween(filter: SubjectFilter, from: number, upTo: number): Gradual<number> {
     const { index } = this.#source;
     let { restorations } = index;
     let sequence = yield* this.#skipToSubject(filter, from, upTo);
@@ -114,7 +152,45 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     }
   }
 
-  *eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void> {
+  *walkOrScan(
+    walk: Gradual<void>,
+    filter: SubjectFilter,
+    visit: (message: MessageView) => boolean,
+  ): Gradual<void> {
+    const { index } = this.#source;
+    const { lastSequence, messages } = index.state;
+    const maxAdded = index.addedSubjects + (messages * averageRecordCost(index.state)) / nodeCost;
+    while (index.addedSubjects <= maxAdded) {
+      if (walk.next().done === true) {
+        return;
+      }
+      yield;
+    }
+    const view = new MessageView();
+    for (
+      let [at, cost] = [index.nextPresent(1), 0];
+      at <= lastSequence;
+      at = index.nextPresent(at + 1)
+    ) {
+      if (this.#isWanted(filter, at, view) && !visit(view)) {
+        return;
+      }
+      cost += recordCost(view);
+      if (cost >= maxStepCost) {
+        cost = 0;
+        yield;
+      }
+    }
+  }
+
+  eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void> {
+    return this.walkOrScan(this.#walkLasts(filter, visit), filter, (message) => {
+      visit(this.#source.index.lastAt(message.bytes, message.subjectStart, message.subjectLength));
+      return true;
+    });
+  }
+
+  *#walkLasts(filter: SubjectFilter, visit: (last: number) => void): Gradual<void> {
     const { index } = this.#source;
     const position = new WalkPosition();
     index.eachLast(filter, position.allow(maxStepNodes), visit);
@@ -125,7 +201,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   count(filter: SubjectFilter, from: number): Gradual<number> {
-    this.#counter ??= new MatchCounter(this.#source, ({ key }, start, sequences) =>
+    this.#counter ??= new MatchCounter(this.#source, this.#running, ({ key }, start, sequences) =>
       this.#positions.learn(key, start, sequences),
     );
     return this.#counter.count(filter, from);

@@ -9,6 +9,7 @@ import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
+import type { OnChanged } from "./kept-counts.ts";
 import type { MessageView } from "./message-view.ts";
 import type { StoreCheckpoints } from "./store-checkpoints.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
@@ -125,6 +126,8 @@ export interface StoreIndex {
   onRemoved: ((message: MessageView) => void) | null;
   /** Counts the changes that `onRemoved` misses: emptying the store at once, and losing or restoring a message. */
   readonly unobservedChanges: number;
+  /** Counts the subjects that have got their first message, each of which can lengthen a walk of the subjects. */
+  readonly addedSubjects: number;
   /** Returns the first sequence at or after `from` that holds no message. */
   nextAbsent(from: number): number;
   /** Returns the number of messages from `first` to `last` inclusive. */
@@ -152,8 +155,19 @@ export interface StoreIndex {
  * result is right for the moment of the last step. All throw UnreadableError, and none downloads.
  */
 export interface StoreSearch {
-  /** Visits the last sequence of each matching subject, without creating a string for it. */
+  /** Visits the last sequence of each matching subject at least once, unless it is stored after the first step. */
   eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void>;
+  /**
+   * Runs a walk of the subjects. New subjects can keep it from ever ending, so once they have added more work than a scan takes, it is
+   * abandoned. `visit` then gets each matching message that was stored before the first step, until it returns false.
+   */
+  walkOrScan(
+    walk: Gradual<void>,
+    filter: SubjectFilter,
+    visit: (message: MessageView) => boolean,
+  ): Gradual<void>;
+  /** Reports the matching messages that are stored, or removed one by one, until the result is disposed of. `onChanged` must not use the store. */
+  watch(filter: SubjectFilter, onChanged: OnChanged): Disposable;
   /** The work of all searches so far (search-costs.ts), including those that a removal needs. It does not include counts. */
   readonly cost: number;
   /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */

@@ -1,4 +1,4 @@
-// Remembers the result of the last long search or count for recent filters, so that a similar one only examines the difference.
+// Remembers the result of the last long search for recent filters, so that a similar one only examines the difference.
 
 import type { SubjectFilter } from "./subject-filter.ts";
 

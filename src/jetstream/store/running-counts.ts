@@ -1,9 +1,11 @@
-// Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass.
+// Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass. It
+// also reports the changes to searches and kept counts, so that a message is matched once for all of them.
 
 import { required } from "../../base/assert.ts";
 import { ByteTextCache } from "../../base/byte-text-cache.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
+import { KeptCounts, type OnChanged } from "./kept-counts.ts";
 import { maxPositions } from "./match-positions.ts";
 import type { IndexObserver } from "./message-index.ts";
 import type { MessageSource, RemoteSearch } from "./message-source.ts";
@@ -68,16 +70,17 @@ export class RunningCount {
   }
 }
 
-/** The counts with the same filter. */
+/** The counts and other watchers with the same filter. */
 interface Group {
   readonly filter: SubjectFilter;
-  readonly counts: Set<RunningCount>;
+  readonly watchers: Set<OnChanged>;
   /** The matches in the current step of the pass, and their sequences if a count wants them. */
   matches: number;
   found: number[] | null;
 }
 
 export class RunningCounts implements IndexObserver {
+  readonly kept: KeptCounts = new KeptCounts(this);
   readonly #source: MessageSource;
   readonly #counts: Set<RunningCount> = new Set();
   readonly #groups: Map<string, Group> = new Map();
@@ -95,47 +98,59 @@ export class RunningCounts implements IndexObserver {
     return this.#counts.size;
   }
 
-  add(count: RunningCount): void {
-    const { filter } = count;
+  /** The count runs until the result is disposed of. */
+  add(count: RunningCount): Disposable {
+    const watch = this.watch(count.filter, count.changed.bind(count));
+    this.#counts.add(count);
+    return {
+      [Symbol.dispose]: (): void => {
+        watch[Symbol.dispose]();
+        this.#counts.delete(count);
+        this.#position = this.#counts.size === 0 ? 0 : this.#position;
+      },
+    };
+  }
+
+  /** See `StoreSearch.watch`. */
+  watch(filter: SubjectFilter, onChanged: OnChanged): Disposable {
     let group = this.#groups.get(filter.key);
     if (group === undefined) {
-      group = { filter, counts: new Set(), matches: 0, found: null };
+      group = { filter, watchers: new Set(), matches: 0, found: null };
       this.#groups.set(filter.key, group);
-      for (const pattern of filter.patterns) {
+      for (const pattern of patternsOf(filter)) {
         this.#patterns.add(pattern, group);
       }
       this.#matched.clear();
     }
-    group.counts.add(count);
-    this.#counts.add(count);
+    group.watchers.add(onChanged);
     this.#source.index.observer = this;
+    return { [Symbol.dispose]: () => this.#unwatch(group, onChanged) };
   }
 
-  remove(count: RunningCount): void {
-    const group = this.#groups.get(count.filter.key);
-    this.#counts.delete(count);
-    if (group?.counts.delete(count) && group.counts.size === 0) {
-      this.#groups.delete(count.filter.key);
-      for (const pattern of group.filter.patterns) {
+  #unwatch(group: Group, onChanged: OnChanged): void {
+    if (group.watchers.delete(onChanged) && group.watchers.size === 0) {
+      this.#groups.delete(group.filter.key);
+      for (const pattern of patternsOf(group.filter)) {
         this.#patterns.remove(pattern, group);
       }
       this.#matched.clear();
     }
-    if (this.#counts.size === 0) {
+    if (this.#groups.size === 0) {
       this.#source.index.observer = null;
-      this.#position = 0;
     }
   }
 
   changed(subject: string, first: number, last: number, delta: number): void {
     for (const group of this.#matching(subject)) {
-      for (const count of group.counts) {
-        count.changed(subject, first, last, delta);
+      for (const onChanged of group.watchers) {
+        onChanged(subject, first, last, delta);
       }
     }
+    this.kept.age();
   }
 
   invalidated(): void {
+    this.kept.trim(0);
     for (const count of this.#counts) {
       count.isStale = true;
     }
@@ -266,6 +281,10 @@ export class RunningCounts implements IndexObserver {
     }
     return groups;
   }
+}
+
+function patternsOf({ isAll, patterns }: SubjectFilter): readonly string[] {
+  return isAll ? [">"] : patterns;
 }
 
 function lowest(sequences: readonly number[]): number {

@@ -28,6 +28,9 @@ export class Scans {
   readonly #work: Pick<JobQueue, "add" | "isSpent"> | null;
   /** In the order of their next steps, each with its `onDone`. */
   readonly #scans: Map<Scan, OnScanned<never>> = new Map();
+  /** The same scans, oldest first. The oldest gets every other step; in strict rotation, a burst of requests would all time out together. */
+  readonly #byAge: Set<Scan> = new Set();
+  #isOldestNext = false;
   #isScheduled = false;
   /** Set by `failAll`. Work that pauses between its scans must then stop. */
   isEnded = false;
@@ -94,6 +97,8 @@ export class Scans {
         const isUnfinished = scans.delete(scan) && step();
         if (isUnfinished) {
           scans.set(scan, onDone);
+        } else {
+          this.#byAge.delete(scan);
         }
         return isUnfinished;
       },
@@ -102,10 +107,12 @@ export class Scans {
       },
       [Symbol.dispose]: (): void => {
         scans.delete(scan);
+        this.#byAge.delete(scan);
         work.return(undefined);
       },
     };
     scans.set(scan, onDone);
+    this.#byAge.add(scan);
     return scan;
   }
 
@@ -115,13 +122,11 @@ export class Scans {
     }
     this.#isScheduled = true;
     work.add("search", () => {
-      // A scan that is put back is visited again by this loop.
-      for (const scan of this.#scans.keys()) {
-        scan.advance();
-        if (work.isSpent) {
-          break;
-        }
-      }
+      do {
+        this.#isOldestNext = !this.#isOldestNext;
+        const [scan] = this.#isOldestNext ? this.#byAge : this.#scans.keys();
+        scan?.advance();
+      } while (this.#scans.size > 0 && !work.isSpent);
       this.#isScheduled = this.#scans.size > 0;
       return this.#isScheduled;
     });

@@ -3,15 +3,11 @@
 import type { Gradual } from "../../../base/gradual.ts";
 import { WalkPosition } from "../../../subjects/subject-walk.ts";
 import type { MessageStore, SubjectTotals } from "../../store/message-store.ts";
-import { MessageView } from "../../store/message-view.ts";
 import { maxStepNodes } from "../../store/search-costs.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { locateNext } from "./located-get.ts";
 
 /** The most messages that a `multi_last` request may match. */
 const maxLastMessages = 1024;
-/** Each of these messages may be a short search away from the previous one. */
-const maxFoundAtOnce = 32;
 
 export interface LastMessages {
   /** In ascending order. */
@@ -29,10 +25,22 @@ export function* findLastMessages(
   patterns: readonly string[],
   ceiling: number | null,
 ): Gradual<LastMessages | null> {
-  const walkedUpTo = store.state.lastSequence;
-  const subjects = yield* matchingSubjects(store, patterns, ceiling);
-  if (ceiling === null || ceiling > walkedUpTo) {
-    yield* addLaterSubjects(store, new SubjectFilter(patterns), walkedUpTo + 1, subjects);
+  const filter = new SubjectFilter(patterns);
+  const subjects = new Set<string>();
+  const add = (subject: string, sequence: number): boolean => {
+    if (subjects.size <= maxLastMessages * 2 && (ceiling === null || sequence <= ceiling)) {
+      subjects.add(subject);
+    }
+    return subjects.size <= maxLastMessages * 2;
+  };
+  const walk = walkSubjects(store, patterns, ceiling, subjects);
+  if (walk.next().done !== true) {
+    // The walk may have passed the subject of a message that is stored meanwhile.
+    using _watch = store.search.watch(
+      filter,
+      (subject, first, _last, delta) => delta > 0 && add(subject, first),
+    );
+    yield* store.search.walkOrScan(walk, filter, ({ subject, sequence }) => add(subject, sequence));
   }
   if (subjects.size > maxLastMessages * 2) {
     return null;
@@ -53,12 +61,12 @@ export function* findLastMessages(
   return found.size > maxLastMessages ? null : { sequences, upTo };
 }
 
-function* matchingSubjects(
+function* walkSubjects(
   store: MessageStore,
   patterns: readonly string[],
   ceiling: number | null,
-): Gradual<Set<string>> {
-  const subjects = new Set<string>();
+  subjects: Set<string>,
+): Gradual<void> {
   let nodes = 0;
   const visit = (subject: string, totals: SubjectTotals): boolean => {
     if (ceiling === null || totals.last <= ceiling || totals.first <= ceiling) {
@@ -76,30 +84,6 @@ function* matchingSubjects(
       }
       store.eachSubject(filter, visit, position.allow(maxStepNodes));
       nodes += maxStepNodes - position.nodesLeft + 1;
-    }
-  }
-  return subjects;
-}
-
-/** Adds the subjects of the messages that were stored during the walk, which may have passed them. */
-function* addLaterSubjects(
-  store: MessageStore,
-  filter: SubjectFilter,
-  from: number,
-  subjects: Set<string>,
-): Gradual<void> {
-  const view = new MessageView();
-  for (let [next, left] = [from, maxFoundAtOnce]; subjects.size <= maxLastMessages * 2; ) {
-    if (!store.describe(yield* locateNext(store, filter, next), view)) {
-      return;
-    }
-    subjects.add(view.subject);
-    next = view.sequence + 1;
-    if (--left === 0) {
-      const { lastSequence } = store.state;
-      yield;
-      // New messages extend the step, so that the rest shrinks at any publish rate.
-      left = maxFoundAtOnce + store.index.countBetween(lastSequence + 1, store.state.lastSequence);
     }
   }
 }

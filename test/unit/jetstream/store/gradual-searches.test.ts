@@ -1,10 +1,12 @@
 // Counts and searches that run in steps are exact, whatever is stored or removed between the steps.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import type { Gradual } from "../../../../src/base/gradual.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
+import { RunningCounts } from "../../../../src/jetstream/store/running-counts.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
+import { findLastMessages } from "../../../../src/jetstream/stream/read/last-messages.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
@@ -50,7 +52,7 @@ class Stage {
     this.random = new SimulatedRandom(seed);
     this.store = open(storage, this.random);
     while (this.#subjects.length <= size) {
-      this.#append();
+      this.append();
     }
   }
 
@@ -64,7 +66,7 @@ class Stage {
   change(): void {
     const { random, store } = this;
     for (let left = 4; left > 0; left--) {
-      this.#append(random.isOne(8) ? "slow.1.x" : undefined);
+      this.append(random.isOne(8) ? "slow.1.x" : undefined);
       const near = random.below(this.#subjects.length);
       const slow = random.isOne(16) ? this.#subjects.indexOf("slow.1.x", near) : -1;
       const sequence = random.isOne(4) ? store.state.firstSequence : Math.max(near, slow);
@@ -73,7 +75,7 @@ class Stage {
     }
   }
 
-  #append(subject: string = this.#pick()): void {
+  append(subject: string = this.#pick()): void {
     const sequence = this.#subjects.push(subject) - 1;
     this.store.append(runOfOne(newMessage({ sequence, subject })));
   }
@@ -136,4 +138,75 @@ test.each([
     }
   }
   expect(pauses).toBeGreaterThan(60);
+});
+
+/** Calls `between` after each step but the last. */
+function finish<Result>(work: Gradual<Result>, maxSteps: number, between: () => void): Result {
+  for (let steps = 1; ; steps++) {
+    const part = work.next();
+    if (part.done === true) {
+      return part.value;
+    }
+    expect(steps).toBeLessThan(maxSteps);
+    between();
+  }
+}
+
+test.each(["file", "memory"])(
+  "two readers of a changing %s store count only the distance from their last batches",
+  (storage) => {
+    const stage = new Stage(storage, 1);
+    const filter = new SubjectFilter(["*.*.x"]);
+    for (const [batch, offset] of [0, 500, 1000, 700, 3000, 3100].entries()) {
+      for (const from of [1 + offset, size / 2 + offset]) {
+        const maxSteps = batch === 0 ? 100 : offset === 3000 ? 4 : 1;
+        const count = finish(stage.store.search.count(filter, from), maxSteps, () =>
+          stage.change(),
+        );
+        expect(count).toBe(stage.matches(filter).filter((sequence) => sequence >= from).length);
+        stage.change();
+      }
+    }
+    for (let left = 40_000; left > 0; left--) {
+      stage.append("hot.1.x");
+    }
+    using changed = spyOn(RunningCounts.prototype, "changed");
+    stage.change();
+    expect(changed).not.toHaveBeenCalled();
+  },
+);
+
+/** Stores more ascending subjects after each step than the step has visited. */
+function outrun<Result>(stage: Stage, work: Gradual<Result>, atFirstPause: string): Result {
+  let key = 1e6;
+  return finish(work, 30, () => {
+    for (let left = 2500; left > 0; left--) {
+      stage.append(++key === 1e6 + 2000 ? atFirstPause : `one.z${key}.x`);
+    }
+  });
+}
+
+test("new subjects do not outrun a listing of the last messages", () => {
+  const stage = new Stage("memory", 1);
+  const expected: number[] = [];
+  stage.store.eachSubject(SubjectFilter.all, (_subject, { last }) => expected.push(last) > 0);
+  const lasts = new Set<number>();
+  const visit = (last: number): unknown => last <= size && lasts.add(last);
+  outrun(stage, stage.store.search.eachLast(SubjectFilter.all, visit), "a.a.x");
+  expect(lasts).toEqual(new Set(expected));
+});
+
+test("new subjects do not outrun a multi_last get, which includes one that its walk has passed", () => {
+  const stage = new Stage("memory", 1);
+  const found = outrun(stage, findLastMessages(stage.store, ["*.*.rare"], null), "a.a.rare");
+  expect(found?.sequences).toEqual(stage.matches(new SubjectFilter(["*.*.rare"])));
+});
+
+test.each([
+  ["a.a.late", size + 2000],
+  ["a.a.x", Infinity],
+])("new subjects that include %s do not outrun a search", (subject, expected) => {
+  const stage = new Stage("memory", 1);
+  const work = stage.store.search.seekNext(new SubjectFilter(["*.*.late"]), 1);
+  expect(outrun(stage, work, subject)).toBe(expected);
 });

@@ -8,6 +8,7 @@ import { MessageIndex } from "../../../../src/jetstream/store/message-index.ts";
 import type { MessageSource } from "../../../../src/jetstream/store/message-source.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { rangeSequences } from "../../../../src/jetstream/store/range-totals.ts";
+import { RunningCounts } from "../../../../src/jetstream/store/running-counts.ts";
 import { noRecord } from "../../../../src/jetstream/store/subject-chains.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
@@ -58,7 +59,10 @@ class Source implements MessageSource {
   /** Returns the number of records that the count has read. */
   expectExact(from: number, betweenSteps?: () => void): number {
     this.reads = 0;
-    const count = new MatchCounter(this, () => undefined).count(filter, from);
+    const count = new MatchCounter(this, new RunningCounts(this), () => undefined).count(
+      filter,
+      from,
+    );
     let step = count.next();
     for (; step.done !== true; step = count.next()) {
       betweenSteps?.();
