@@ -129,6 +129,7 @@ export {
   startAdvertising,
 } from "./delivery/links";
 export { setRemoteAccountName } from "./delivery/renamed-accounts";
+export { closeTally, openTally } from "./delivery/tallies";
 export {
   setLogsTraffic,
   trafficLogBytes,

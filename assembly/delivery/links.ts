@@ -333,11 +333,11 @@ function takeWrappedResponse(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON) {
     return 0;
   }
+  unwrapReply();
+  splitReply();
   if (message.account.logsTraffic != 0) {
     logArrived(isOfMesh(slot));
   }
-  unwrapReply();
-  splitReply();
   rememberReply();
   if (slot.kind == KIND_ROUTE && hasStandby(message.subject, message.subjectLength)) {
     // The requester may have reconnected to the server that has passed the response on.

@@ -2,13 +2,14 @@
 // TypeScript reads the log only after a stream has lost its leader. It has two halves, and a full half replaces the older one.
 
 import { alloc } from "../memory/arena";
-import { copyBytes, equalBytes } from "../memory/copy";
+import { copyBytes } from "../memory/copy";
 import { Account } from "../subject/account";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { Subscription } from "../subject/subscription";
 import { entersHere } from "./holds";
 import { KIND_GATEWAY, KIND_HUB, KIND_ROUTE } from "./hops";
 import { message } from "./message";
+import { tallyArrived } from "./tallies";
 
 /** The size of one half. It must match `maxTrafficLogBytes` in src/base/holds.ts. */
 const HALF_BYTES: u32 = 1024 * 1024;
@@ -57,7 +58,6 @@ let currentBytes: u32 = 0;
 let older: usize = 0;
 let olderBytes: u32 = 0;
 let total: u64 = 0;
-let latest: Entry | null = null;
 
 /** One bit for each byte with which the reply subject of a logged JetStream request has begun. Clients choose their inbox prefixes. */
 const inboxInitials: usize = memory.data(32);
@@ -108,7 +108,6 @@ function add(replyLength: usize, bodyLength: u32, kind: u32): void {
     currentBytes = 0;
   }
   const entry = changetype<Entry>(current + currentBytes);
-  latest = entry;
   currentBytes += bytes;
   total += bytes;
   entry.millis = message.nowMillis;
@@ -206,24 +205,6 @@ function mayBeInbox(): bool {
   );
 }
 
-/** A consumer's delivery to an inbox responds to a pull request. One entry is enough for consecutive ones. */
-function logDelivery(): void {
-  const subject = message.subject;
-  if (!mayBeInbox() || !isAcknowledgement(message.reply, message.replyLength)) {
-    return;
-  }
-  const last = latest;
-  const isRepeated =
-    last != null &&
-    (last.kind == 1 || last.kind == 2) &&
-    last.account == message.account.index &&
-    <usize>last.subjectLength == message.subjectLength &&
-    equalBytes(changetype<usize>(last) + offsetof<Entry>(), subject, message.subjectLength);
-  if (!isRepeated) {
-    add(0, 0, 1);
-  }
-}
-
 /** The current message came from a link. A stream responds with JSON, or to an inbox with headers or an empty body. */
 export function logArrived(isFromMesh: bool): void {
   if (
@@ -232,8 +213,8 @@ export function logArrived(isFromMesh: bool): void {
   ) {
     return;
   }
+  tallyArrived();
   if (message.replyLength > 0) {
-    logDelivery();
     return;
   }
   const bodyLength = message.payloadLength - message.headerLength;

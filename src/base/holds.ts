@@ -69,3 +69,16 @@ export interface LoggedMessage {
   /** Empty except for an acknowledgement or a direct get. */
   readonly body: string;
 }
+
+/** A tally keeps this much of the end of an acknowledgement subject, which includes its sequences. */
+export const maxTalliedAckBytes = 80;
+
+/** What a consumer on another server owes to a reply subject. The caller adds requests; the fabric subtracts deliveries and final statuses. */
+export interface Tally {
+  messages: number;
+  bytes: number;
+  /** The end of the last delivery's acknowledgement subject, or "". */
+  readonly lastAck: string;
+  readonly deliveredMillis: number;
+  close(): void;
+}

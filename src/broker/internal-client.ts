@@ -4,7 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
-import { holdRole, type LoggedMessage } from "../base/holds.ts";
+import { holdRole, type LoggedMessage, type Tally } from "../base/holds.ts";
 import { newNuid } from "../base/ids.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
@@ -252,6 +252,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     holds.setLogsTraffic(this.account, true);
     resources.defer(() => holds.setLogsTraffic(this.account, false));
     return resources;
+  }
+
+  openTally(reply: string): Tally | null {
+    return this.#delivery.fabric.holds.openTally(this.account, reply);
   }
 
   get logPosition(): number {

@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../raft/members.ts";
 import type { Paths } from "../raft/paths.ts";
-import type { PeerPath } from "./peer-channel.ts";
+import { type PeerPath, responseLaneOf } from "./peer-channel.ts";
 import { raftTickMillis } from "./ticker.ts";
 
 export interface MemberPaths {
@@ -25,6 +25,10 @@ export class GroupPaths implements Paths {
 
   to(id: MemberId): PeerPath {
     return this.#owner.pathTo(id);
+  }
+
+  hasQueuedResponses(id: MemberId): boolean {
+    return this.to(id).freeBytes(responseLaneOf(this.#group.name)) === 0;
   }
 
   /** The current round trip to the slowest member. */

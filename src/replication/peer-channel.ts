@@ -134,8 +134,7 @@ export class PeerChannel implements PeerPath {
 
   post(item: GroupItem): void {
     const bytes = this.#isPaced ? bulkBytesOf(item) : unordered;
-    // A repair must not delay the log of its own group. No group has a space in its name.
-    const lane = item.kind === "response" ? `${item.group} ` : item.group;
+    const lane = item.kind === "response" ? responseLaneOf(item.group) : item.group;
     const fits = this.#queue.isEmpty && this.#window.freeBytes > 0 && bytes <= this.#stepBytes;
     if (bytes === unordered || fits || (bytes === 0 && !this.#queue.has(lane))) {
       this.#add(item, bytes);
@@ -271,6 +270,11 @@ export class PeerChannel implements PeerPath {
       shortest.current = Math.min(shortest.current, millis);
     }
   }
+}
+
+/** Responses have their own queue, so that a repair does not delay the log of its group. No group has a space in its name. */
+export function responseLaneOf(group: string): string {
+  return `${group} `;
 }
 
 /** Stands for the size of a control item, which may pass the queued items of its group. */

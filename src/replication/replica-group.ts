@@ -279,6 +279,11 @@ export class ReplicaGroup {
     return this.#levels.common;
   }
 
+  /** A member's protocol level, or null while it is down. */
+  levelOf(id: MemberId): number | null {
+    return this.#owner.currentLevelOf(id);
+  }
+
   /** This leader commits the entries from `first` to `last` in one step, so its state never shows only some of them. */
   commitTogether(first: number, last: number): void {
     this.#node.followers?.commitTogether(first, last);

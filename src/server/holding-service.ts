@@ -12,6 +12,7 @@ import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll } from "../links/link-session.ts";
+import { MeshSession } from "../links/mesh-session.ts";
 import { linkKind } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
@@ -58,6 +59,7 @@ export class HoldingService implements Service {
       },
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
+      isMeshLink: (slot) => deps.broker.connections.at(slot)?.session instanceof MeshSession,
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
         return session instanceof LeafnodeSession ? session : null;

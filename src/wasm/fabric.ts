@@ -8,7 +8,7 @@ import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import type { Gradual } from "../base/gradual.ts";
-import type { HoldRole, LoggedMessage } from "../base/holds.ts";
+import type { HoldRole, LoggedMessage, Tally } from "../base/holds.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
@@ -733,6 +733,8 @@ export interface Holds {
   release(message: PublishOptions, key: number, isLocal: boolean): number;
   /** Turns the traffic log, and the observers, on or off for an account. */
   setLogsTraffic(account: AccountIndex, isOn: boolean): void;
+  /** It counts while the account's traffic is logged. Returns null when out of memory. */
+  openTally(account: AccountIndex, reply: string): Tally | null;
   /** The position of the next logged message. */
   readonly logPosition: number;
   /** The account's messages at or after a position that the log has at this call, oldest first. They are decoded as they are read. */

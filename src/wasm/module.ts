@@ -285,6 +285,8 @@ export interface FabricExports {
   trafficLogStart(isOlder: number): number;
   trafficLogBytes(isOlder: number): number;
   trafficLogPosition(): number;
+  openTally(account: number, reply: number, length: number): number;
+  closeTally(tally: number): void;
   subscribeInternal(
     account: number,
     subject: number,

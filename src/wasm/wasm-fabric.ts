@@ -112,7 +112,7 @@ export class WasmFabric implements Fabric {
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
     this.#inside = new InternalMessages(exports, stage);
     const handleOf = (account: AccountIndex): number => this.#account(account);
-    this.holds = new WasmHolds({ exports, bytes, inside: this.#inside, handleOf });
+    this.holds = new WasmHolds({ exports, bytes, stage, inside: this.#inside, handleOf });
     this.#answers = new WasmAnswerTable({ exports, bytes, stage });
     this.op = new WasmOp(exports, bytes, words);
     this.rows = new WasmRows(exports, bytes, words);

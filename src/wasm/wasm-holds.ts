@@ -1,32 +1,37 @@
-// Implements the Holds interface over the WASM module, and reads the traffic log that assembly/delivery/traffic-log.ts writes.
+// Implements the Holds interface over the WASM module, and reads the traffic log and the tallies of assembly/delivery/.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { concatBytes } from "../base/bytes.ts";
-import type { HoldRole, LoggedMessage } from "../base/holds.ts";
+import type { HoldRole, LoggedMessage, Tally } from "../base/holds.ts";
 import { lengthOfAll } from "../base/lists.ts";
 import type { AccountIndex, Holds, PublishOptions, SlotIndex, SubscriptionRef } from "./fabric.ts";
 import type { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, unsigned } from "./module.ts";
+import type { Stage } from "./staged-text.ts";
 
 const entryHeadBytes = 24;
 const responseKind = 1;
 const statusKind = 2;
 const kindBits = 2;
+const tallyOffset = { messages: 0, bytes: 8, deliveredMillis: 16, ackLength: 24, ack: 44 } as const;
 
 export interface WasmHoldsDeps {
   readonly exports: FabricExports;
   readonly bytes: Uint8Array;
+  readonly stage: Stage;
   readonly inside: InternalMessages;
   readonly handleOf: (account: AccountIndex) => number;
 }
 
 export class WasmHolds implements Holds {
   readonly #deps: WasmHoldsDeps;
+  readonly #view: DataView;
   #copy: WeakRef<Uint8Array> | null = null;
   #copiedEnd = 0;
 
   constructor(deps: WasmHoldsDeps) {
     this.#deps = deps;
+    this.#view = new DataView(deps.bytes.buffer);
   }
 
   assign(subscription: SubscriptionRef, role: HoldRole, key: number): void {
@@ -47,6 +52,14 @@ export class WasmHolds implements Holds {
   setLogsTraffic(account: AccountIndex, isOn: boolean): void {
     const { exports, handleOf } = this.#deps;
     exports.setLogsTraffic(handleOf(account) | 0, isOn ? 1 : 0);
+  }
+
+  openTally(account: AccountIndex, reply: string): Tally | null {
+    const { exports, stage } = this.#deps;
+    const { start, length } = stage.text(reply);
+    const address = unsigned(exports.openTally(account, start | 0, length));
+    stage.clear();
+    return address === 0 ? null : new WasmTally(this.#deps, this.#view, address);
   }
 
   get logPosition(): number {
@@ -87,6 +100,47 @@ export class WasmHolds implements Holds {
       const start = unsigned(exports.trafficLogStart(isOlder));
       return bytes.subarray(start, start + exports.trafficLogBytes(isOlder));
     });
+  }
+}
+
+class WasmTally implements Tally {
+  readonly #deps: WasmHoldsDeps;
+  readonly #view: DataView;
+  readonly #address: number;
+
+  constructor(deps: WasmHoldsDeps, view: DataView, address: number) {
+    this.#deps = deps;
+    this.#view = view;
+    this.#address = address;
+  }
+
+  get messages(): number {
+    return this.#view.getFloat64(this.#address + tallyOffset.messages, true);
+  }
+
+  set messages(count: number) {
+    this.#view.setFloat64(this.#address + tallyOffset.messages, count, true);
+  }
+
+  get bytes(): number {
+    return this.#view.getFloat64(this.#address + tallyOffset.bytes, true);
+  }
+
+  set bytes(count: number) {
+    this.#view.setFloat64(this.#address + tallyOffset.bytes, count, true);
+  }
+
+  get deliveredMillis(): number {
+    return this.#view.getFloat64(this.#address + tallyOffset.deliveredMillis, true);
+  }
+
+  get lastAck(): string {
+    const length = this.#view.getUint32(this.#address + tallyOffset.ackLength, true);
+    return byteTextAt(this.#deps.bytes, this.#address + tallyOffset.ack, length);
+  }
+
+  close(): void {
+    this.#deps.exports.closeTally(this.#address | 0);
   }
 }
 

@@ -20,6 +20,7 @@ export function plainHolds(
     get logPosition(): number {
       return state.trafficLog.position;
     },
+    openTally: (account, reply) => state.trafficLog.tallies.open(account, reply),
     firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
     readLog: (account, from) => state.trafficLog.read(account, from),
   };

@@ -7,6 +7,7 @@ import {
   maxLoggedGetBytes,
   maxTrafficLogBytes,
 } from "../../src/base/holds.ts";
+import { PlainTallies } from "./plain-tallies.ts";
 
 const entryHeadBytes = 24;
 const maxSubjectBytes = 1024;
@@ -24,6 +25,7 @@ type Entry = LoggedMessage & { readonly account: number };
 
 export class PlainTrafficLog {
   position = 0;
+  readonly tallies: PlainTallies = new PlainTallies();
   #older: Entry[] = [];
   #current: Entry[] = [];
   readonly #inboxInitials: Set<string> = new Set("_");
@@ -45,13 +47,8 @@ export class PlainTrafficLog {
 
   arrived(message: Seen, millis: number): void {
     const { subject, reply, body } = message;
-    const last = this.#current.at(-1);
-    const isRepeated =
-      last?.isResponse && last.account === message.account && last.subject === subject;
+    this.tallies.arrived(message, millis);
     const mayBeInbox = this.#inboxInitials.has(subject.charAt(0));
-    if (mayBeInbox && /^\$JS\.ACK\../s.test(reply) && !isRepeated) {
-      this.#add({ ...message, reply: "", body: "" }, millis, true);
-    }
     const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
     if (reply === "" && (isJson || ((body === "" || message.headers !== "") && mayBeInbox))) {
       this.#add({ ...message, body: "" }, millis, true, message.headers["NATS/1.0".length] === " ");

@@ -52,6 +52,7 @@ import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
+import type { ReceiverState, Reportable } from "../stream/receiver-state.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
@@ -83,7 +84,7 @@ export class AccountConsumers implements ConsumerChanges {
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   #memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
-  readonly #fence = { isClosed: false };
+  readonly #fence = { isClosed: false, isSuspended: false };
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
 
@@ -112,14 +113,43 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#byName.values();
   }
 
-  expirePulls(hasSuccessor: boolean): void {
+  // --- changes of leader
+
+  expirePulls(onDone: () => void): void {
+    this.#eachInSteps((consumer) => consumer.expirePulls(), onDone);
+  }
+
+  *reportables(): Generator<Reportable> {
     for (const consumer of this.#running.values()) {
-      consumer.expirePulls(hasSuccessor);
+      yield* consumer.reportables;
     }
   }
 
-  expirePullsInSteps(hasSuccessor: boolean, onDone: () => void): void {
-    this.#eachInSteps((consumer) => consumer.expirePulls(hasSuccessor), onDone);
+  get hasUnsent(): boolean {
+    return this.#running.values().some(({ hasUnsent }) => hasUnsent);
+  }
+
+  /** See `Fence.isSuspended`. */
+  setSuspended(isSuspended: boolean): void {
+    this.#fence.isSuspended = isSuspended;
+    if (!isSuspended) {
+      this.#eachInSteps(
+        (consumer) => consumer.wantPump(),
+        () => undefined,
+      );
+    }
+  }
+
+  /** For a stream that is about to stop and to start again on this server, where `attachReceivers` follows. */
+  detachReceivers(): readonly ReceiverState[] {
+    this.setSuspended(true);
+    return [...this.#running.values()].flatMap((consumer) => consumer.detachReceivers());
+  }
+
+  attachReceivers(all: readonly ReceiverState[]): void {
+    for (const [name, states] of Map.groupBy(all, ({ consumer }) => consumer)) {
+      this.#running.get(name)?.inheritReceivers({ states, settleMillis: 0 });
+    }
   }
 
   /** The first step runs at once, and is the only one for most streams. */
@@ -183,8 +213,14 @@ export class AccountConsumers implements ConsumerChanges {
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null,
     pending?: CopiedPending,
+    awaitsReceivers = false,
   ): Consumer {
-    return this.#start(name, withLifetime(config), createdNanos, snapshot, true, pending);
+    const { isSuspended } = this.#fence;
+    // A push consumer must not deliver before it has inherited its flow control window.
+    this.#fence.isSuspended ||= awaitsReceivers;
+    const consumer = this.#start(name, withLifetime(config), createdNanos, snapshot, true, pending);
+    this.#fence.isSuspended = isSuspended;
+    return consumer;
   }
 
   /** Like `adopt`, for a consumer found on disk. Its state is read in steps. */
@@ -496,6 +532,7 @@ export class AccountConsumers implements ConsumerChanges {
       createdNanos,
       isAdopted,
       fence: this.#fence,
+      reporter: this.#deps.log?.reporter,
       openStore: this.#storeOf(name, config, snapshot),
       settings: this.#consumerSettings(accountDeps.settings),
       events: {

@@ -26,7 +26,7 @@ export class AccountStream implements ApiStream {
   readonly #deps: ConsumersDeps;
   readonly #consumers: AccountConsumers;
   /** Null unless the stream has a Raft group. */
-  readonly #leaderConsumers: LeaderConsumers | null;
+  readonly leaderConsumers: LeaderConsumers | null;
 
   constructor(
     deps: ConsumersDeps,
@@ -39,12 +39,12 @@ export class AccountStream implements ApiStream {
     this.budget = budget;
     this.#deps = deps;
     this.#consumers = new AccountConsumers(deps);
-    this.#leaderConsumers = leaderConsumers;
+    this.leaderConsumers = leaderConsumers;
   }
 
   /** The consumers running on this server. A follower has none. */
   get consumerSet(): AccountConsumers {
-    return this.#leaderConsumers?.current ?? this.#consumers;
+    return this.leaderConsumers?.current ?? this.#consumers;
   }
 
   /** Creates the consumer set for one period of leadership, whose state is stored in `log`. */
@@ -54,7 +54,7 @@ export class AccountStream implements ApiStream {
 
   /** Whether the stream has a Raft group. */
   get isReplicated(): boolean {
-    return this.#leaderConsumers !== null;
+    return this.leaderConsumers !== null;
   }
 
   get name(): string {
@@ -153,15 +153,15 @@ export class AccountStream implements ApiStream {
   }
 
   consumer(name: string): ApiConsumer | null {
-    return this.#leaderConsumers?.findFollowed(name) ?? this.consumerSet.find(name);
+    return this.leaderConsumers?.findFollowed(name) ?? this.consumerSet.find(name);
   }
 
   consumers(): Iterable<ApiConsumer> {
-    return this.#leaderConsumers?.followed ?? this.consumerSet.visible();
+    return this.leaderConsumers?.followed ?? this.consumerSet.visible();
   }
 
   get consumerCount(): number {
-    return this.#leaderConsumers?.followedCount ?? this.consumerSet.visibleCount;
+    return this.leaderConsumers?.followedCount ?? this.consumerSet.visibleCount;
   }
 
   /** Stops the stream and its consumers, and closes its files without removing them. */

@@ -1,9 +1,11 @@
 // Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
 // the replicated state, and stops them when it ends.
 
-import { assert } from "../../base/assert.ts";
+import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
@@ -17,14 +19,21 @@ import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/
 import { areAllStored } from "../consumer/state/removals.ts";
 import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
+import { ReceiverCopy } from "../replica/receiver-copy.ts";
+import { decodeReport } from "../replica/receiver-report.ts";
+import { ReceiverReporter } from "../replica/receiver-reporter.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
+import type { Inheritance } from "../stream/receiver-state.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
 /** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
 const startBatchSize = 32;
+/** A handover checks this often whether all consumers have started, and their deferred deliveries have been committed and sent. */
+const unsentPollMillis = 5;
 
 export interface LeaderConsumersDeps {
+  readonly clock: Clock;
   /** Creates an empty consumer set. */
   readonly make: (log: ConsumerLog) => AccountConsumers;
   /** Called when consumers have changes in this turn, which are appended to the log at its end. */
@@ -35,10 +44,14 @@ export interface LeaderConsumersDeps {
 interface Leadership {
   readonly log: LeadershipLog;
   readonly consumers: AccountConsumers;
+  readonly inheritanceOf: (consumer: string) => Inheritance;
+  /** Identifies the running handover, if any. */
+  onHandedOver: (() => void) | null;
 }
 
 export class LeaderConsumers implements ConsumerHost {
-  readonly announced: AnnouncedConsumers;
+  readonly #receivers: ReceiverCopy = new ReceiverCopy();
+  readonly #announced: AnnouncedConsumers;
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
   /** The number of earlier periods of leadership whose consumers are still being stopped. */
@@ -48,7 +61,7 @@ export class LeaderConsumers implements ConsumerHost {
 
   constructor(deps: LeaderConsumersDeps) {
     this.#deps = deps;
-    this.announced = new AnnouncedConsumers({
+    this.#announced = new AnnouncedConsumers({
       group: deps.group,
       isLeading: () => this.#leadership !== null,
       isLogged: (name) => this.replica?.consumers.has(name) === true,
@@ -57,7 +70,9 @@ export class LeaderConsumers implements ConsumerHost {
         const { name } = description;
         const exists = current?.find(name) !== null || this.replica?.consumers.has(name) === true;
         if (current?.closedError === null && !exists) {
-          current.adopt(description, snapshot);
+          current
+            .adopt(description, snapshot)
+            .inheritReceivers(required(this.#leadership, "the leadership").inheritanceOf(name));
         }
       },
     });
@@ -103,11 +118,29 @@ export class LeaderConsumers implements ConsumerHost {
   }
 
   lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease, onStarted: () => void): void {
-    const log = new LeadershipLog(entries, lease, this.announced, this.#deps.onTurnEnded);
-    const consumers = this.#deps.make(log);
-    this.#leadership = { log, consumers };
+    const group = required(this.#deps.group(), "the leader's Raft group");
+    const reporter = new ReceiverReporter({
+      group,
+      clock: this.#deps.clock,
+      timers: replica.stream.timers,
+      ownCopy: this.#receivers,
+      all: () => consumers.reportables(),
+    });
+    const log = new LeadershipLog(
+      entries,
+      { lease, reporter },
+      this.#announced,
+      this.#deps.onTurnEnded,
+    );
+    const consumers: AccountConsumers = this.#deps.make(log);
+    this.#leadership = {
+      log,
+      consumers,
+      inheritanceOf: this.#receivers.take(group),
+      onHandedOver: null,
+    };
     const jobs = replica.stream.timers.scheduler.recovery;
-    const waiting = takeOverAll({ log, consumers }, replica);
+    const waiting = takeOverAll(this.#leadership, replica);
     const firstBatch = replica.consumers.values().take(startBatchSize);
     let untimed = firstBatch.some(({ ledger }) => isLarge(ledger)) ? 0 : startBatchSize;
     const startSome = replica.stream.guarded(() => {
@@ -116,7 +149,8 @@ export class LeaderConsumers implements ConsumerHost {
           return true;
         }
         if (waiting.next().done === true) {
-          this.announced.lead();
+          this.#announced.lead();
+          reporter.start();
           onStarted();
           break;
         }
@@ -126,6 +160,54 @@ export class LeaderConsumers implements ConsumerHost {
     if (startSome() === true) {
       jobs.add("consumer takeover", startSome);
     }
+  }
+
+  /** Suspends the consumers and sends their receiver state to the followers. `onSent` is not called if `resume` or the end of the leadership comes first. */
+  handOver(onSent: () => void): void {
+    const leadership = this.#leadership;
+    if (leadership === null) {
+      onSent();
+      return;
+    }
+    const { consumers, log } = leadership;
+    const proceed = (): void => {
+      if (leadership.onHandedOver === onSent && leadership === this.#leadership) {
+        consumers.hasUnsent || (log.reporter.isStarting && this.replica?.stream.failure === null)
+          ? this.replica?.stream.timers.after(unsentPollMillis, proceed)
+          : log.reporter.handOver(onSent);
+      }
+    };
+    leadership.onHandedOver = onSent;
+    consumers.setSuspended(true);
+    proceed();
+  }
+
+  resume(): void {
+    if (this.#leadership?.onHandedOver) {
+      this.#leadership.onHandedOver = null;
+      this.#leadership.consumers.setSuspended(false);
+      this.#leadership.log.reporter.abandonHandover();
+    }
+  }
+
+  maintain(): void {
+    const group = this.#deps.group();
+    this.#announced.maintain();
+    if (this.#leadership !== null) {
+      this.#leadership.log.reporter.maintain();
+    } else if (group !== null) {
+      this.#receivers.maintain(group);
+    }
+  }
+
+  receive(received: ReplicaMessage): boolean {
+    const message = decodeReport(received.bytes, this.#deps.clock.monotonicMillis());
+    if (message?.kind === "report") {
+      this.#receivers.apply(message);
+    } else if (message !== null) {
+      this.#leadership?.log.reporter.onIncomplete();
+    }
+    return message !== null || this.#announced.receive(received);
   }
 
   stopLeading(): void {
@@ -141,7 +223,7 @@ export class LeaderConsumers implements ConsumerHost {
 
 /** Each step starts a consumer, or copies some of the pending messages of one that has many. */
 function* takeOverAll(
-  { log, consumers }: Leadership,
+  { log, consumers, inheritanceOf }: Leadership,
   { consumers: replicas, clock, stream, hasSentAhead }: StreamReplica,
 ): Gradual<void> {
   for (const replica of replicas.values()) {
@@ -154,9 +236,15 @@ function* takeOverAll(
     // An announced consumer may have been started and logged between two steps.
     if (config !== null && consumers.find(name) === null) {
       log.takenOver = hasSentAhead ? "diverged" : ledger;
-      consumers
-        .adopt({ name, config, createdNanos }, replica.snapshot(pending === undefined), copied)
-        .inherit(replica.activity, replica.movedMillis);
+      const inheritance = inheritanceOf(name);
+      const consumer = consumers.adopt(
+        { name, config, createdNanos },
+        replica.snapshot(pending === undefined),
+        copied,
+        inheritance.states.length > 0,
+      );
+      consumer.inherit(replica.activity, replica.movedMillis);
+      consumer.inheritReceivers(inheritance);
       log.takenOver = null;
     }
     yield;
@@ -237,6 +325,7 @@ export class FollowerConsumer implements ApiConsumer {
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
+  readonly reporter: ReceiverReporter;
   /** The logged state of the consumer that begins next, unless that one is new or its replicas may differ. */
   takenOver: ConsumerLedger | "diverged" | null = null;
   /** Null once the leadership has ended. */
@@ -246,18 +335,20 @@ class LeadershipLog implements ConsumerLog {
 
   constructor(
     log: ConsumerLog,
-    lease: Lease,
+    { lease, reporter }: Pick<LeadershipLog, "lease" | "reporter">,
     announced: AnnouncedConsumers,
     onTurnEnded: () => void,
   ) {
     this.#announced = announced;
     this.lease = lease;
+    this.reporter = reporter;
     this.#log = log;
     this.#onTurnEnded = onTurnEnded;
   }
 
   end(): void {
     this.#log = null;
+    this.reporter.end();
   }
 
   began(consumer: LoggedConsumer): LedgerRecorder {

@@ -66,6 +66,7 @@ export function hostReplica(
       return made.local.consumersWith(log);
     },
     onTurnEnded,
+    clock: deps.clock,
     group: () => replicated.group,
   });
   const replicated: ReplicatedStream = new ReplicatedStream({
@@ -96,7 +97,8 @@ export function hostReplica(
         });
       },
       stopLeading: () => consumers.stopLeading(),
-      announced: consumers.announced,
+      maintain: () => consumers.maintain(),
+      receive: (message) => consumers.receive(message),
     },
     ...replicaDeps,
     onHalted: (reason) => {

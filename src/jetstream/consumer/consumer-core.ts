@@ -116,9 +116,13 @@ export class ConsumerCore implements RemovalObserver {
     this.deps.writeLater(this.deps.stream.guarded(action));
   }
 
-  /** See `ConsumerDeps.fence`. */
+  /** See `Fence`. */
   get isFenced(): boolean {
     return this.deps.fence?.isClosed === true;
+  }
+
+  get isSuspended(): boolean {
+    return this.deps.fence?.isSuspended === true;
   }
 
   /** Monotonic time in milliseconds. */

@@ -6,8 +6,10 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { Reporter } from "../stream/receiver-state.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
+import type { Fence } from "./one-shot-timer.ts";
 import type { InterestWatch } from "./receive/interest-watch.ts";
 import type { SharedWindows } from "./receive/shared-window.ts";
 import type { OpenConsumerStore } from "./state/consumer-store.ts";
@@ -37,8 +39,9 @@ export interface ConsumerEvents {
 }
 
 export interface ConsumerDeps {
-  /** Once it is closed, the consumer is about to be stopped. It then ignores messages and timers, and sends nothing. */
-  readonly fence?: { readonly isClosed: boolean };
+  readonly fence?: Fence;
+  /** Absent unless the stream is replicated. */
+  readonly reporter?: Reporter | undefined;
   readonly stream: StreamAccess;
   /** Already validated, with defaults filled in by consumer-defaults.ts. */
   readonly config: ConsumerConfig;

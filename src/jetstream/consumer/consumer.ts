@@ -7,6 +7,12 @@ import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import {
+  type Inheritance,
+  type ReceiverState,
+  type Reportable,
+  statesOf,
+} from "../stream/receiver-state.ts";
 import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
@@ -207,22 +213,39 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Ends the waiting pull requests, so that their clients send them again, or passes them on to the next leader. */
-  expirePulls(hasSuccessor: boolean): void {
-    this.#pull?.expireAll(hasSuccessor ? nextSubject(this.#deps.stream.name, this.name) : null);
+  /** See `PullReceiver.expireAll`. */
+  expirePulls(): void {
+    this.#pull?.expireAll();
   }
 
-  /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */
+  get reportables(): readonly Reportable[] {
+    return this.#receiver.reportables;
+  }
+
+  /** Whether deliveries wait for their commit. */
+  get hasUnsent(): boolean {
+    return this.#core.sender.deferred?.isEmpty === false;
+  }
+
+  /** Gives up the receiver state, for an instance that continues on this server. */
+  detachReceivers(): readonly ReceiverState[] {
+    return this.#pull?.detach() ?? statesOf(this.reportables);
+  }
+
+  inheritReceivers(inheritance: Inheritance): void {
+    this.#receiver.inherit(inheritance);
+    if (inheritance.states.length > 0) {
+      this.wantPump();
+    }
+  }
+
+  /** Stops the consumer and persists its state. */
   stop(reason: StopReason = "none"): Promise<void> {
     const { sender, stateStore } = this.#core;
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
-    if (reason === "leadership") {
-      this.#pull?.expireWhenServed(nextSubject(this.#deps.stream.name, this.name), unserved);
-    } else if (reason !== "none") {
-      this.#pull?.endAll(reason, unserved);
-    }
+    this.#pull?.endAll(reason, unserved);
     return this.#end();
   }
 
@@ -317,13 +340,20 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Takes over the times of activity under the previous stream leader. `movedMillis` is when the consumer was last created or reset. */
   inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity, movedMillis: number): void {
-    this.#acks.expectLostDeliveries(movedMillis);
+    this.#noteMove(movedMillis);
     this.#core.lastDelivered ||= lastDelivered;
     this.#core.lastAcknowledged ||= lastAcknowledged;
   }
 
   advanceCount(): boolean {
     return this.#core.cursor.advanceCount();
+  }
+
+  #noteMove(millis: number): void {
+    this.#acks.expectLostDeliveries(millis);
+    if (this.#pull?.position) {
+      this.#pull.position.movedAt = millis;
+    }
   }
 
   whenCounted(onCounted: (isStopped: boolean) => void): void {
@@ -386,7 +416,7 @@ export class Consumer implements StreamListener, CoreOwner {
       return;
     }
     const { firstNeeded } = core.ledger;
-    this.#acks.expectLostDeliveries(core.now);
+    this.#noteMove(core.now);
     core.ledger.startAt(start);
     core.cursor.moveTo(start, 0);
     core.lastDelivered = 0;

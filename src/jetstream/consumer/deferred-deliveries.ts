@@ -6,6 +6,8 @@ import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import type { Reporter } from "../stream/receiver-state.ts";
+import type { PullRequest } from "./receive/pull-queue.ts";
 
 /** While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more. */
 const maxDeferredBytes = 1024 * 1024;
@@ -15,8 +17,11 @@ const maxDeferredStatuses = 4096;
 /** The messages of one turn. */
 interface Group {
   readonly messages: VarintWriter;
-  /** The subjects that they are sent to, as byte text, with the number of deliveries to each. */
-  readonly destinations: Map<string, number>;
+  /** The subjects that they are sent to, as byte text. */
+  readonly destinations: Set<string>;
+  /** The pull request and the size of each delivery. */
+  readonly requests: PullRequest[];
+  readonly sizes: number[];
   statuses: number;
 }
 
@@ -25,6 +30,7 @@ const outgoing: OutgoingMessage = new OutgoingMessage();
 
 export class DeferredDeliveries {
   readonly #accountClient: AccountClient;
+  readonly #reporter: Reporter | undefined;
   /** Oldest first. */
   readonly #groups: Group[] = [];
   /** The last group, until its turn ends. */
@@ -33,8 +39,13 @@ export class DeferredDeliveries {
   /** True while messages are being sent. A subscriber inside the server may call the consumer meanwhile. */
   #isSending = false;
 
-  constructor(accountClient: AccountClient) {
+  constructor(accountClient: AccountClient, reporter: Reporter | undefined) {
+    this.#reporter = reporter;
     this.#accountClient = accountClient;
+  }
+
+  get isEmpty(): boolean {
+    return this.#groups.length === 0;
   }
 
   /** Whether further deliveries must wait until earlier ones are sent. */
@@ -49,12 +60,26 @@ export class DeferredDeliveries {
       return false;
     }
     if (this.#open === null) {
-      this.#open = { messages: new VarintWriter(), destinations: new Map(), statuses: 0 };
+      this.#open = {
+        messages: new VarintWriter(),
+        destinations: new Set(),
+        requests: [],
+        sizes: [],
+        statuses: 0,
+      };
       this.#groups.push(this.#open);
     }
-    this.#open.destinations.set(destination, (this.#open.destinations.get(destination) ?? 0) + 1);
+    this.#open.destinations.add(destination);
     this.#write(this.#open, message);
     return true;
+  }
+
+  /** The message that was just added is for this request. */
+  charge(request: PullRequest, size: number): void {
+    request.unsent++;
+    request.unsentBytes += size;
+    this.#open?.requests.push(request);
+    this.#open?.sizes.push(size);
   }
 
   /** Keeps a status if it would otherwise overtake a message to the same subject. Returns whether it was kept. */
@@ -92,21 +117,17 @@ export class DeferredDeliveries {
   }
 
   /**
-   * Drops all deliveries, and returns how many there were for each subject. The statuses that end pull requests are still sent,
+   * Drops all deliveries, and returns the pull request of each. The statuses that end pull requests are still sent,
    * because their clients would otherwise wait for the rest of the batch.
    */
-  discard(): Map<string, number> {
+  discard(): readonly PullRequest[] {
     this.#open = null;
     this.#bytes = 0;
-    const counts: Map<string, number> = new Map();
     const groups = this.#groups.splice(0);
-    for (const [destination, count] of groups.flatMap(({ destinations }) => [...destinations])) {
-      counts.set(destination, (counts.get(destination) ?? 0) + count);
-    }
     for (const group of groups.filter(({ statuses }) => statuses > 0)) {
       this.#deliver(group, isEndOfRequest);
     }
-    return counts;
+    return groups.flatMap(({ requests }) => requests);
   }
 
   #write({ messages }: Group, message: OutgoingMessage): void {
@@ -124,6 +145,12 @@ export class DeferredDeliveries {
     for (const group of this.#groups.splice(0, groupCount)) {
       this.#bytes -= group.messages.length;
       this.#deliver(group, null);
+      let at = 0;
+      for (const request of group.requests) {
+        request.unsent--;
+        request.unsentBytes -= group.sizes[at++] ?? 0;
+        this.#reporter?.changed(request, request.isUrgent);
+      }
     }
     this.#isSending = false;
   }

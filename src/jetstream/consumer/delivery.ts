@@ -81,7 +81,7 @@ export class Delivery {
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
-    if (this.#core.isFenced) {
+    if (this.#core.isFenced || this.#core.isSuspended) {
       return;
     }
     if (this.isPaused && this.#isRunning) {
@@ -254,7 +254,7 @@ export class Delivery {
     const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);
     if (size >= 0) {
       this.#record(index, now);
-      this.#receiver.delivered(size, now);
+      this.#receiver.delivered(size, now, this.#isDeferring);
     }
     return size;
   }
@@ -295,7 +295,10 @@ export class Delivery {
     if (receiver.pinId !== "") {
       size = sender.addPin(receiver.pinId);
     }
-    if ((this.#isDeferring ? sender.defer(to, receiver.destination) : sender.send(to)) === 0) {
+    const receivers = this.#isDeferring
+      ? sender.defer(to, receiver.destination, core.deps.reporter)
+      : sender.send(to);
+    if (receivers === 0) {
       receiver.lost();
       return outcome.again;
     }

@@ -4,6 +4,7 @@
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageView } from "../store/message-view.ts";
+import type { Reporter } from "../stream/receiver-state.ts";
 import { AckSubject, type AckSubjectNames } from "./ack/ack-subject.ts";
 import { DeferredDeliveries } from "./deferred-deliveries.ts";
 import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/status-headers.ts";
@@ -70,9 +71,9 @@ export class MessageSender {
   }
 
   /** Keeps the prepared message to send it later. `destination` is `to` as byte text. Returns 0 if it has no subscriber. */
-  defer(to: Uint8Array, destination: string): number {
+  defer(to: Uint8Array, destination: string, reporter: Reporter | undefined): number {
     this.#address(to);
-    this.deferred ??= new DeferredDeliveries(this.#accountClient);
+    this.deferred ??= new DeferredDeliveries(this.#accountClient, reporter);
     return this.deferred.add(message, destination) ? 1 : 0;
   }
 

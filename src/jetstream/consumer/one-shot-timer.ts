@@ -5,12 +5,20 @@ import type { Timers } from "../../ports/timers.ts";
 
 /** The shortest delay, so that deadlines that are close together are handled at once. */
 const minMillis = 1;
+const suspendedMillis = 50;
+
+/** Silences all consumers of a stream at once. */
+export interface Fence {
+  /** The consumers are about to be stopped. They ignore messages and timers, and send nothing. */
+  readonly isClosed: boolean;
+  /** The consumers are being handed over. They deliver nothing and their timers wait, so their reported state stays true. */
+  readonly isSuspended: boolean;
+}
 
 export interface TimerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** See `ConsumerDeps.fence`. */
-  readonly fence?: { readonly isClosed: boolean };
+  readonly fence?: Fence;
 }
 
 export class OneShotTimer {
@@ -32,8 +40,9 @@ export class OneShotTimer {
     this.#timer = this.#deps.timers.after(Math.max(minMillis, millis), () => {
       this.#timer = null;
       this.due = Number.POSITIVE_INFINITY;
-      if (this.#deps.fence?.isClosed !== true) {
-        action();
+      const { fence, clock } = this.#deps;
+      if (fence?.isClosed !== true) {
+        fence?.isSuspended ? this.at(clock.monotonicMillis() + suspendedMillis, action) : action();
       }
     });
   }

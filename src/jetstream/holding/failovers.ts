@@ -1,11 +1,10 @@
 // Makes up for what failed stream leaders have lost. Publishes without a response are never repeated, because they may be
-// stored. Recent acknowledgements are repeated, and waiting pull requests end so that their clients pull again.
+// stored. Recent acknowledgements are repeated.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
-import type { ForwardedPulls } from "./forwarded-pulls.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { type LostTenure, lostRequests, stepEntries } from "./lost-requests.ts";
 import { failPublish } from "./refusals.ts";
@@ -14,10 +13,11 @@ import { failPublish } from "./refusals.ts";
 export const graceMillis = 200;
 
 export interface Failover extends LostTenure {
-  readonly pulls: ForwardedPulls | null;
   /** Whether the failover has become unnecessary. */
   readonly isSettled: () => boolean;
   readonly repeat: (ack: KeptMessage, sentMillis: number, client: InternalClient) => void;
+  /** Called afterwards, also if there was nothing to do. */
+  readonly onDone: () => void;
 }
 
 export class Failovers implements Disposable {
@@ -31,9 +31,11 @@ export class Failovers implements Disposable {
   }
 
   add(failover: Failover): void {
-    if (!failover.isSettled() && (failover.pulls !== null || failover.until > failover.from)) {
+    if (!failover.isSettled() && failover.until > failover.from) {
       this.#waiting.push(failover);
       this.#timer ??= this.#deps.timers.after(graceMillis, () => this.#run());
+    } else {
+      failover.onDone();
     }
   }
 
@@ -42,11 +44,11 @@ export class Failovers implements Disposable {
     const { clock, timers } = this.#deps;
     const now = clock.monotonicMillis();
     const isDue = ({ noticedMillis }: Failover): boolean => now - noticedMillis >= graceMillis / 2;
-    const due = this.#waiting.filter((one) => isDue(one) && !one.isSettled());
+    const due = this.#waiting.filter(isDue);
     this.#waiting = this.#waiting.filter((one) => !isDue(one));
     this.#timer = this.#waiting.length === 0 ? null : timers.after(graceMillis, () => this.#run());
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
-      this.#deps.recover(account, (client) => makeUp(failovers, client, this.#deps));
+      this.#deps.recover(account, (client) => makeUp(failovers, client));
     }
   }
 
@@ -56,25 +58,18 @@ export class Failovers implements Disposable {
   }
 }
 
-/** The acknowledgements come first, so that the new pull requests do not get their messages again. */
-function* makeUp(
-  failovers: readonly Failover[],
-  client: InternalClient,
-  deps: HoldingDeps,
-): Gradual<void> {
-  const unanswered: Map<string, string> = new Map();
-  const lost = yield* lostRequests(client, failovers);
+function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradual<void> {
+  const unsettled = failovers.filter((one) => !one.isSettled());
+  const lost = unsettled.length === 0 ? [] : yield* lostRequests(client, unsettled);
   yield* forEachInBatches(lost, stepEntries, ({ kind, tenure, logged }) => {
     const { subject, reply, body, millis } = logged;
     if (kind === "publish") {
       failPublish(client, tenure.stream, reply);
-    } else if (kind === "pull") {
-      unanswered.set(reply, subject);
     } else {
       tenure.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
     }
   });
-  for (const { pulls, noticedMillis, stream } of failovers) {
-    pulls?.expire(noticedMillis, deps, stream.account, unanswered);
+  for (const { onDone } of failovers) {
+    onDone();
   }
 }

@@ -1,181 +1,265 @@
-// Remembers the pull requests that this server has forwarded to a stream's leader, so that it can end them if that leader fails.
-// It does not see their deliveries, so some of them are already complete. Clients tolerate a status for those.
+// Remembers the pull requests that this server has forwarded to one stream's leader, and resumes the open ones at the next leader if
+// that one fails. The fabric counts their deliveries and statuses, so a complete request is left alone.
 
-import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import type { Tally } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
+import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import {
-  PullRequestReader,
-  type PullSpec,
-  repeatedPull,
-} from "../consumer/receive/pull-request.ts";
+  lastDeliveryMessage,
+  type ResumedPull,
+  type ResumeMessage,
+  resumeMessage,
+  resumptionOf,
+} from "../consumer/receive/resumed-pull.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 
-/** Per stream. A sweep begins at this size at the latest, and keeps at most the newer half. */
-const maxForwardedPulls = 131_072;
-/** The forwarded pull requests of one stream that are checked, and that are ended, in one turn. */
-const maxExpiredPerTurn = 1024;
-/** A client that gives each request its own reply subject under one wildcard has only its latest requests ended. */
-const maxPullsPerWildcard = 8;
-const minPrunedPulls = 64;
-/** While a sweep runs, each new request checks this many. */
+/** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
+const maxForwardedInboxes = 65_536;
+/** The open pull requests that an entry server remembers for one reply subject. It is the default of `max_waiting`. */
+const maxPullsPerInbox = 512;
+const minSweptInboxes = 64;
+/** While a sweep runs, each new request checks this many reply subjects. */
 const sweptPerPull = 4;
-/** A request may have waited this long before it reached the leader. */
-const graceMillis = 1000;
+const stepInboxes = 128;
+/** The time in which a leader's failure is noticed and the next one is elected. */
+const failoverMillis = 5000;
 
 const reader: PullRequestReader = new PullRequestReader();
 
 interface Pull {
+  readonly subject: string;
   readonly wanted: PullSpec;
   readonly sinceMillis: number;
 }
 
-export class ForwardedPulls {
-  readonly #client: InternalClient;
-  /** By reply subject, oldest first. */
-  #pulls: Map<string, Pull> = new Map();
-  #pruneAt = minPrunedPulls;
-  #sweeping: Gradual<void> | null = null;
-  /** True while `expireReachable` is looking for the requests to end. */
-  #isSorting = false;
+interface Inbox {
+  readonly tally: Tally;
+  /** Oldest first, and never empty. What the tally still expects belongs to the newest ones. */
+  readonly pulls: Pull[];
+  /** The sum of their batch sizes. */
+  requested: number;
+}
 
-  constructor(client: InternalClient) {
+type Deps = Pick<HoldingDeps, "clock" | "isMeshLink">;
+
+export class ForwardedPulls implements Disposable {
+  readonly #client: InternalClient;
+  readonly #deps: Deps;
+  /** By reply subject, least recently used first. */
+  readonly #inboxes: Map<string, Inbox> = new Map();
+  /** The requests with heartbeats that got "no responders" from this server. */
+  readonly #refused: Map<string, Pull> = new Map();
+  #sweepAt = minSweptInboxes;
+  #sweeping: Gradual<void> | null = null;
+
+  constructor(client: InternalClient, deps: Deps) {
     this.#client = client;
+    this.#deps = deps;
   }
 
-  /** The request's body is the given range of `bytes`. */
-  add(reply: string, bytes: Uint8Array, start: number, length: number, nowMillis: number): void {
-    const parsed = reader.read(bytes, start, length);
-    if (reply === "" || !parsed.ok) {
+  add(request: PassingMessage, subject: string): void {
+    const { reply, bytes, bodyStart, bodyLength, headerLength } = request;
+    const parsed = reader.read(bytes, bodyStart, bodyLength);
+    if (
+      reply === "" ||
+      !parsed.ok ||
+      (headerLength > 0 && resumptionOf(request.headers) !== null)
+    ) {
       return;
     }
-    this.#pulls.delete(reply);
-    this.#pulls.set(reply, { wanted: parsed.value, sinceMillis: nowMillis });
-    if (this.#pulls.size >= this.#pruneAt) {
-      this.#sweeping ??= this.#sweep(this.#pulls, nowMillis, sweptPerPull);
+    const known = this.#inboxes.get(reply);
+    const tally = known?.tally ?? this.#client.openTally(reply);
+    if (tally === null) {
+      return;
+    }
+    const inbox = known ?? { tally, pulls: [], requested: 0 };
+    append(inbox, {
+      subject,
+      wanted: parsed.value,
+      sinceMillis: this.#deps.clock.monotonicMillis(),
+    });
+    this.#inboxes.delete(reply);
+    this.#inboxes.set(reply, inbox);
+    if (this.#inboxes.size > maxForwardedInboxes) {
+      this.#forget(this.#inboxes.keys().next().value ?? "");
+    }
+    if (this.#inboxes.size >= this.#sweepAt) {
+      this.#sweeping ??= this.#sweep();
     }
     if (this.#sweeping?.next().done === true) {
       this.#sweeping = null;
-      this.#pruneAt = Math.max(minPrunedPulls, 2 * this.#pulls.size);
+      this.#sweepAt = Math.min(
+        Math.max(minSweptInboxes, 2 * this.#inboxes.size),
+        maxForwardedInboxes,
+      );
     }
   }
 
-  /** Like `expire`, but keeps the requests whose reply subjects have no subscription interest yet. */
-  expireReachable(nowMillis: number, deps: HoldingDeps, account: string): void {
-    if (!this.#isSorting) {
-      this.#run(this.#expireReachable(nowMillis, deps.clock), deps, account);
+  /** After "no responders", a client that consumes continuously pulls again only when it misses heartbeats or gets a timeout status. */
+  addRefused({ subject, reply, body }: KeptMessage): void {
+    const parsed = reader.read(body, 0, body.length);
+    if (parsed.ok && parsed.value.heartbeatMillis > 0) {
+      const [oldest = ""] = this.#refused.size < maxForwardedInboxes ? [] : this.#refused.keys();
+      this.#refused.delete(oldest);
+      this.#refused.set(reply, {
+        subject,
+        wanted: parsed.value,
+        sinceMillis: this.#deps.clock.monotonicMillis(),
+      });
     }
   }
 
-  *#expireReachable(nowMillis: number, clock: HoldingDeps["clock"]): Gradual<void> {
-    const taken = new Map<string, Pull>();
-    const pulls = this.#pulls;
-    this.#isSorting = true;
-    yield* forEachInBatches(pulls, maxExpiredPerTurn, ([reply, pull]) => {
-      if (this.#client.hasInterest(reply)) {
-        pulls.delete(reply);
-        taken.set(reply, pull);
+  /** Call this when the stream has a leader again, before any newer request is forwarded. `isLost` means that there was no handover. */
+  *resume(key: number, isLost: boolean): Gradual<void> {
+    const client = this.#client;
+    const send = (subject: string, { reply, body, headers }: ResumeMessage): unknown =>
+      client.release({ ...client.messageOf(subject, reply, body), headers }, key, false);
+    const inboxes = isLost ? this.#inboxes : new Map<string, Inbox>();
+    // A position must arrive before the requests that are served from it.
+    yield* this.#each(inboxes, (_, { tally, pulls }, now) => {
+      if (tally.lastAck !== "") {
+        send(
+          pulls.at(-1)?.subject ?? "",
+          lastDeliveryMessage(tally.lastAck, now - tally.deliveredMillis),
+        );
       }
     });
-    this.#isSorting = false;
-    yield* this.#expire(taken, nowMillis, clock, new Map());
-  }
-
-  /**
-   * Ends the requests as if they had expired, after which clients pull again at once. A request for one message is repeated instead, if
-   * `unanswered` has its subject under its reply subject.
-   */
-  expire(
-    nowMillis: number,
-    deps: HoldingDeps,
-    account: string,
-    unanswered: ReadonlyMap<string, string> = new Map(),
-  ): void {
-    const steps = this.#expire(this.#pulls, nowMillis, deps.clock, unanswered);
-    this.#pulls = new Map();
-    this.#sweeping = null;
-    this.#run(steps, deps, account);
-  }
-
-  #run(steps: Gradual<void>, { timers, clientOf }: HoldingDeps, account: string): void {
-    const step = (): void => {
-      if (steps.next().done !== true) {
-        // The account may be closed meanwhile.
-        timers.after(0, () => clientOf(account) === this.#client && step());
+    yield* this.#each(inboxes, (reply, inbox, now) => {
+      const open =
+        inbox.tally.messages > 0 && this.#seesDeliveriesTo(reply)
+          ? openPullsOf(reply, inbox, now)
+          : [];
+      for (const [at, [subject, pull]] of open.entries()) {
+        send(subject, resumeMessage(pull, "entry", at === 0, now));
       }
-    };
-    step();
+    });
+    yield* this.#each(this.#refused, (reply, pull, now) => {
+      const { batch, maxBytes } = pull.wanted;
+      this.#refused.delete(reply);
+      if (!isOver(pull, now)) {
+        client.publish(reply, "", {
+          headers: endOfRequest("408 Request Timeout", batch, maxBytes),
+        });
+      }
+    });
   }
 
-  *#expire(
-    pulls: Map<string, Pull>,
-    nowMillis: number,
-    clock: HoldingDeps["clock"],
-    unanswered: ReadonlyMap<string, string>,
+  /** Visits the entries that exist now and are not removed meanwhile. */
+  *#each<T>(
+    map: Map<string, T>,
+    visit: (reply: string, value: T, now: number) => void,
   ): Gradual<void> {
-    yield* this.#sweep(pulls, nowMillis, maxExpiredPerTurn);
-    let ended = 0;
-    for (const [reply, { wanted, sinceMillis }] of pulls) {
-      const subject = unanswered.get(reply);
-      const body = repeatedPull(
-        wanted,
-        sinceMillis + wanted.expiresMillis - clock.monotonicMillis(),
-      );
-      if (
-        subject === undefined ||
-        body === null ||
-        this.#client.publish(subject, body, { reply }) === 0
-      ) {
-        const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
-        this.#client.publish(reply, "", { headers });
+    for (const [at, reply] of [...map.keys()].entries()) {
+      const value = map.get(reply);
+      if (value !== undefined) {
+        visit(reply, value, this.#deps.clock.monotonicMillis());
       }
-      if (++ended % maxExpiredPerTurn === 0) {
+      if (at % stepInboxes === stepInboxes - 1) {
         yield;
       }
     }
   }
 
-  /** Deletes the requests that no longer wait. Requests may be added and removed between its steps. */
-  *#sweep(pulls: Map<string, Pull>, nowMillis: number, perStep: number): Gradual<void> {
-    const latest: Map<string, [string, Pull][]> = new Map();
+  /** The tally of a subscriber on another server is wrong. The next leader has its own copy of those requests. */
+  #seesDeliveriesTo(reply: string): boolean {
+    const { fabric, account } = this.#client;
+    return fabric.match(account, reply).some(({ slot }) => !this.#deps.isMeshLink(slot));
+  }
+
+  /** Forgets the reply subjects that no longer wait, except for the one with each consumer's last delivery. */
+  *#sweep(): Gradual<void> {
+    const lastOf: Map<string, readonly [string, Pull]> = new Map();
     let checked = 0;
-    for (const entry of pulls) {
-      const [reply, { wanted, sinceMillis }] = entry;
-      const isEndless = wanted.expiresMillis === 0 && !wanted.noWait;
-      const isLive = isEndless || nowMillis < sinceMillis + wanted.expiresMillis + graceMillis;
-      const hasListener = isLive && this.#client.hasListener(reply);
-      if (!isLive || !(hasListener || this.#client.hasInterest(reply))) {
-        pulls.delete(reply);
-      } else if (!hasListener) {
-        keepLatest(pulls, latest, entry);
+    for (const [reply, { tally, pulls }] of this.#inboxes) {
+      const now = this.#deps.clock.monotonicMillis();
+      const last = pulls.at(-1);
+      if (last === undefined) {
+        this.#forget(reply);
+      } else if (
+        tally.messages === 0 &&
+        now < tally.deliveredMillis + failoverMillis &&
+        tally.deliveredMillis > 0
+      ) {
+        const [earlier = "", itsLast] = lastOf.get(last.subject) ?? [];
+        lastOf.set(last.subject, [reply, last]);
+        if (this.#inboxes.get(earlier)?.pulls.at(-1) === itsLast) {
+          this.#forget(earlier);
+        }
+      } else if (tally.messages === 0 || isOver(last, now) || !this.#client.hasInterest(reply)) {
+        this.#forget(reply);
       }
-      if (++checked % perStep === 0) {
+      if (++checked % sweptPerPull === 0) {
         yield;
       }
     }
-    for (const reply of pulls.keys()) {
-      if (pulls.size <= maxForwardedPulls / 2) {
-        return;
-      }
-      pulls.delete(reply);
-      if (++checked % perStep === 0) {
-        yield;
-      }
+  }
+
+  #forget(reply: string): void {
+    this.#inboxes.get(reply)?.tally.close();
+    this.#inboxes.delete(reply);
+  }
+
+  [Symbol.dispose](): void {
+    this.#refused.clear();
+    for (const reply of this.#inboxes.keys()) {
+      this.#forget(reply);
     }
   }
 }
 
-/** Adds a request to the latest ones of its wildcard, and deletes the one that it displaces unless that was renewed meanwhile. */
-function keepLatest(
-  pulls: Map<string, Pull>,
-  latest: Map<string, [string, Pull][]>,
-  entry: [string, Pull],
-): void {
-  const inbox = entry[0].slice(0, entry[0].lastIndexOf(".") + 1);
-  const kept = (latest.get(inbox) ?? []).filter(([reply, pull]) => pulls.get(reply) === pull);
-  latest.set(inbox, kept);
-  const displaced = kept.push(entry) > maxPullsPerWildcard ? kept.shift() : undefined;
-  if (displaced !== undefined) {
-    pulls.delete(displaced[0]);
+function batchOf({ wanted }: Pull): number {
+  return Math.max(1, wanted.batch);
+}
+
+function isOver({ wanted, sinceMillis }: Pull, now: number): boolean {
+  return wanted.expiresMillis !== 0 && now >= sinceMillis + wanted.expiresMillis + failoverMillis;
+}
+
+/** Drops the oldest requests that are complete, or whose end this server has missed, and adds a new one. */
+function append(inbox: Inbox, pull: Pull): void {
+  const { tally, pulls } = inbox;
+  for (let oldest = pulls[0]; oldest !== undefined; oldest = pulls[0]) {
+    const rest = inbox.requested - batchOf(oldest);
+    if (
+      tally.messages > rest &&
+      !isOver(oldest, pull.sinceMillis) &&
+      pulls.length < maxPullsPerInbox
+    ) {
+      break;
+    }
+    pulls.shift();
+    inbox.requested = pulls.length === 0 ? 0 : rest;
   }
+  tally.messages = Math.min(tally.messages, inbox.requested) + batchOf(pull);
+  tally.bytes = (pulls.length === 0 ? 0 : tally.bytes) + Math.max(0, pull.wanted.maxBytes);
+  inbox.requested += batchOf(pull);
+  pulls.push(pull);
+}
+
+/** The rest of each open request with the subject that it was sent to, oldest first. */
+function openPullsOf(
+  reply: string,
+  { tally, pulls }: Inbox,
+  now: number,
+): readonly (readonly [string, ResumedPull])[] {
+  const open: [string, ResumedPull][] = [];
+  let { messages, bytes } = tally;
+  for (const pull of pulls.toReversed()) {
+    const { subject, wanted, sinceMillis } = pull;
+    const batch = Math.min(messages, batchOf(pull));
+    const maxBytes = Math.min(bytes, Math.max(0, wanted.maxBytes));
+    messages -= batch;
+    bytes -= maxBytes;
+    // The client of an old `no_wait` request no longer expects messages, but may still wait for a status.
+    const isStale = wanted.noWait && now >= sinceMillis + failoverMillis;
+    const expiresAt =
+      sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
+    if (batch > 0 && (maxBytes > 0 || wanted.maxBytes <= 0)) {
+      open.unshift([subject, { ...wanted, reply, batch, maxBytes, expiresAt }]);
+    }
+  }
+  return open;
 }

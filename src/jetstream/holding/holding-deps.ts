@@ -25,6 +25,8 @@ export interface HoldingDeps {
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
   readonly isFedByHub: (account: string) => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
+  /** Whether the connection is a route or a gateway. */
+  readonly isMeshLink: (slot: PassingMessage["origin"]) => boolean;
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
   /** False for a local client that has not enabled `no_responders`. It would take the status for an empty response. */

@@ -10,13 +10,13 @@ import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { Holds } from "./holds.ts";
 import { KnownStreams } from "./known-streams.ts";
-import { LinkedPulls } from "./leaf/linked-pulls.ts";
 import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, type HoldOutcome, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
 import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
 import { linkFormat } from "./notice-formats.ts";
 import { type NoticeListener, Notices } from "./notices.ts";
+import { OrphanedPulls } from "./orphaned-pulls.ts";
 import { Rounds } from "./rounds.ts";
 
 const reviewMillis = 1000;
@@ -24,7 +24,7 @@ const reviewMillis = 1000;
 const maxReopenMillis = 30_000;
 
 export class Holding implements NoticeListener, Disposable {
-  readonly linkedPulls: LinkedPulls;
+  readonly orphanedPulls: OrphanedPulls;
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
@@ -46,12 +46,11 @@ export class Holding implements NoticeListener, Disposable {
     this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
     this.#lostGets = this.#resources.use(new LostGets(deps));
-    this.linkedPulls = this.#resources.use(new LinkedPulls(deps));
+    this.orphanedPulls = this.#resources.use(new OrphanedPulls(deps));
   }
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
-    this.linkedPulls.listen(systemClient);
     this.#notices.listen(systemClient);
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
   }
@@ -124,7 +123,6 @@ export class Holding implements NoticeListener, Disposable {
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
     this.#known.dropAccount(name, client);
-    this.linkedPulls.dropAccount(name);
     this.#holds.dropAccount(name, client);
   }
 
@@ -183,6 +181,7 @@ export class Holding implements NoticeListener, Disposable {
   onLost(server: string, scope: Scope = "mesh"): void {
     this.#rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
+      this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
       this.#lostGets.serverLost(this.#known.loggedAccounts);
       this.#known.lost(server);
     }
@@ -214,7 +213,6 @@ export class Holding implements NoticeListener, Disposable {
         this.#notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
     switch (notice.kind) {
       case "leading":
-        this.linkedPulls.leading(from.id, idOf(notice.stream));
         // The stream's own notice is early if it only resumes in order to be reopened.
         return this.#reopening.has(idOf(notice.stream)) && from.id === this.#deps.self().id
           ? null
@@ -243,11 +241,9 @@ export class Holding implements NoticeListener, Disposable {
       case "cancel":
         return this.#release(scope, notice.id);
       case "left":
-        this.linkedPulls.left(from.id, notice.id);
         this.#known.left(from, notice.id, notice.tenure);
         return null;
       case "gone":
-        this.linkedPulls.left(from.id, notice.id);
         this.#known.gone(from, notice.id);
         return null;
       case "wanted":

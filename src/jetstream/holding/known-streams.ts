@@ -2,6 +2,7 @@
 // leader has failed, it makes up for what that leader lost (failovers.ts).
 
 import { readableText } from "../../base/byte-text.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -33,6 +34,12 @@ interface Tenure {
   isSettled: boolean;
 }
 
+interface Loss {
+  readonly tenure: Tenure;
+  /** Null once the acknowledgements are repeated. Pull requests wait for that, or they would get those messages again. */
+  onRepeated: (() => void) | null;
+}
+
 interface Known {
   readonly id: string;
   stream: HeldStream;
@@ -41,7 +48,8 @@ interface Known {
   former: Tenure | null;
   hold: StreamHold | null;
   pulls: ForwardedPulls | null;
-  refusedPulls: ForwardedPulls | null;
+  /** Set from a leader's failure until its pull requests are resumed. */
+  loss: Loss | null;
   /** Counts the events that make the stream wait for a leader. */
   outages: number;
 }
@@ -102,15 +110,36 @@ export class KnownStreams implements Disposable {
         this.#forget(other);
       }
     }
-    if (hold === null) {
-      return null;
-    }
-    return () => {
-      if (known.outages === outages) {
-        this.#expireRefusedPulls(known);
+    const isCurrent = (): boolean => known.outages === outages;
+    const proceed = (): void => {
+      if (known.pulls === null && isCurrent()) {
+        known.loss = null;
         known.hold?.forward();
+      } else if (known.loss?.onRepeated) {
+        known.loss.onRepeated = proceed;
+      } else if (isCurrent()) {
+        this.#deps.recover(stream.account, () => this.#resumePulls(known, isCurrent));
       }
     };
+    return hold === null && known.loss === null ? null : proceed;
+  }
+
+  *#resumePulls(known: Known, isCurrent: () => boolean): Gradual<void> {
+    const { pulls, loss, stream } = known;
+    known.loss = null;
+    yield* pulls?.resume(holdKeyOf(stream), loss?.tenure.isSettled === false) ?? [];
+    if (known.tenure.leader.id === this.#deps.self().id) {
+      // The fabric counts only deliveries from other servers.
+      this.#dropPulls(known);
+    }
+    if (isCurrent()) {
+      known.hold?.forward();
+    }
+  }
+
+  #dropPulls(known: Known): void {
+    known.pulls?.[Symbol.dispose]();
+    known.pulls = null;
   }
 
   leaving(leader: Sender, stream: HeldStream, number: number): void {
@@ -129,7 +158,6 @@ export class KnownStreams implements Disposable {
     if (known !== undefined && tenure) {
       tenure.isSettled = true;
       if (tenure === known.tenure) {
-        known.pulls = null;
         known.hold?.renew();
       }
     }
@@ -171,7 +199,7 @@ export class KnownStreams implements Disposable {
   #failed(known: Known): void {
     this.#hold(known, false);
     known.hold?.leaderFailed();
-    this.#failOver(known);
+    this.#failOver(known, true);
     known.tenure.logFrom = this.#logPosition(known);
   }
 
@@ -216,12 +244,13 @@ export class KnownStreams implements Disposable {
       former: null,
       hold: null,
       pulls: null,
-      refusedPulls: null,
+      loss: null,
       outages: 0,
     };
     this.#known.set(id, known);
     if (known.tenure.leader.id !== leader.id || known.tenure.number !== number) {
-      this.#failOver(known);
+      // With a hold, the leader has either announced a handover or is known to have failed.
+      this.#failOver(known, known.hold === null);
       known.hold?.extend();
       known.former = known.tenure;
       known.tenure = tenure;
@@ -235,20 +264,27 @@ export class KnownStreams implements Disposable {
     return this.#deps.clientOf(stream.account)?.logPosition ?? 0;
   }
 
-  #failOver(known: Known): void {
-    const { stream, tenure, pulls } = known;
+  #failOver(known: Known, isLost: boolean): void {
+    const { stream, tenure } = known;
     const { clock } = this.#deps;
-    known.pulls = null;
     if (tenure.leader.id === this.#deps.self().id) {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
       return;
+    }
+    const loss: Loss = { tenure, onRepeated: () => undefined };
+    if (isLost && known.loss?.tenure.isSettled !== false) {
+      known.loss = loss;
     }
     this.#failovers.add({
       stream,
       from: tenure.logFrom,
       until: this.#logPosition(known),
       noticedMillis: clock.monotonicMillis(),
-      pulls,
+      onDone: () => {
+        const { onRepeated } = loss;
+        loss.onRepeated = null;
+        onRepeated?.();
+      },
       isSettled: () => tenure.isSettled || this.#known.get(known.id) !== known,
       repeat: (ack, sentMillis, client) =>
         known.hold === null
@@ -284,14 +320,8 @@ export class KnownStreams implements Disposable {
     const { subject } = pull;
     const known = streams.get(subject.slice(pullPrefix.length, subject.lastIndexOf(".")));
     if (known !== undefined) {
-      known.pulls ??= new ForwardedPulls(client);
-      known.pulls.add(
-        pull.reply,
-        pull.bytes,
-        pull.bodyStart,
-        pull.bodyLength,
-        this.#deps.clock.monotonicMillis(),
-      );
+      known.pulls ??= new ForwardedPulls(client, this.#deps);
+      known.pulls.add(pull, subject);
     }
   }
 
@@ -311,9 +341,9 @@ export class KnownStreams implements Disposable {
       stream,
       key: holdKeyOf(stream),
       isReopening,
-      onPullRefused: ({ reply, body }) => {
-        known.refusedPulls ??= new ForwardedPulls(client);
-        known.refusedPulls.add(reply, body, 0, body.length, this.#deps.clock.monotonicMillis());
+      onPullRefused: (request) => {
+        known.pulls ??= new ForwardedPulls(client, this.#deps);
+        known.pulls.addRefused(request);
       },
       onTick: (ticks) => this.#review(known, ticks),
       onEnded: () => {
@@ -321,13 +351,6 @@ export class KnownStreams implements Disposable {
         this.#holding.delete(known);
       },
     });
-  }
-
-  /** After "no responders", some clients pull again only when they miss heartbeats. */
-  #expireRefusedPulls(known: Known): void {
-    const pulls = known.refusedPulls;
-    known.refusedPulls = null;
-    pulls?.expire(this.#deps.clock.monotonicMillis(), this.#deps, known.stream.account);
   }
 
   #review(known: Known, ticks: number): void {
@@ -347,6 +370,7 @@ export class KnownStreams implements Disposable {
     this.#known.delete(known.id);
     this.#watch(known, false);
     known.hold?.abandon();
+    this.#dropPulls(known);
   }
 
   [Symbol.dispose](): void {

@@ -1,11 +1,11 @@
-// Finds, in the fabric's traffic log, what this server had sent to stream leaders that failed: publishes and pull requests without a
+// Finds, in the fabric's traffic log, what this server had sent to stream leaders that failed: publishes without a
 // response, and acknowledgements that may not have been replicated.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LoggedMessage } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
-import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
+import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 
 /** Acknowledgements and direct gets are repeated from this long before the failure was noticed, which takes up to three seconds. */
 export const maxRepeatedMillis = 4000;
@@ -23,7 +23,7 @@ export interface LostTenure {
 }
 
 export interface LostRequest<Tenure> {
-  readonly kind: "publish" | "ack" | "pull";
+  readonly kind: "publish" | "ack";
   readonly tenure: Tenure;
   readonly logged: LoggedMessage;
 }
@@ -40,7 +40,6 @@ export function* lostRequests<Tenure extends LostTenure>(
     for (const pattern of tenure.stream.subjects) {
       wanted.add(pattern, { kind: "publish", tenure });
     }
-    wanted.add(pullPatternOf(tenure.stream), { kind: "pull", tenure });
     for (const pattern of ackPatternsOf(tenure.stream)) {
       wanted.add(pattern, { kind: "ack", tenure });
     }
@@ -77,9 +76,6 @@ export function* unansweredRequests(
 function isLost({ kind, tenure, logged }: LostRequest<LostTenure>): boolean {
   if (logged.position < tenure.from || logged.position >= tenure.until) {
     return false;
-  }
-  if (kind === "pull") {
-    return true;
   }
   // Most messages of a fast batch get no response of their own.
   return kind === "publish"

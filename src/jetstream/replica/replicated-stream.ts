@@ -26,7 +26,6 @@ import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
-import type { AnnouncedConsumers } from "./announced-consumers.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
 import {
   changesLevel,
@@ -51,7 +50,10 @@ export interface ConsumerHost {
   lead(replica: StreamReplica, log: ConsumerLog, lease: Lease, onStarted: () => void): void;
   /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
-  readonly announced?: AnnouncedConsumers;
+  /** Called once a second. */
+  maintain?(): void;
+  /** Returns false if the message is not about consumers. */
+  receive?(message: ReplicaMessage): boolean;
 }
 
 export interface ReplicatedStreamDeps {
@@ -178,7 +180,7 @@ export class ReplicatedStream implements ReplicatedState {
     this.stream.ages.compareClocks();
     this.#bytesUntilSave -= savedBytesPerSecond;
     this.#repair?.tick();
-    this.#deps.consumers.announced?.maintain();
+    this.#deps.consumers.maintain?.();
     this.#reads.checkVerified();
     if (!this.#isLeading) {
       this.#reads.maintain(this.group);
@@ -475,7 +477,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   receive(received: ReplicaMessage): void {
-    if (this.#deps.consumers.announced?.receive(received) !== true) {
+    if (this.#deps.consumers.receive?.(received) !== true) {
       this.#repair?.receive(received);
     }
   }

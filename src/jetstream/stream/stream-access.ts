@@ -1,6 +1,5 @@
 // Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
 
-import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -8,6 +7,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
+import type { PullCluster } from "./receiver-state.ts";
 import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import type { TierStatus } from "./tier/tier-status.ts";
@@ -74,8 +74,8 @@ export interface StreamAccess {
   whenDurable?(onDone: OnStreamDone): void;
   /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
   purge(request: PurgeRequest, onDone: OnPurged): void;
-  /** Called for each pull request to one of the stream's consumers. */
-  readonly onPull?: ((request: PassingMessage) => void) | null;
+  /** Absent or null on a standalone server. */
+  readonly pullCluster?: PullCluster | null;
 }
 
 /** `failure` is null on success. */

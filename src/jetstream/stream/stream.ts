@@ -6,7 +6,6 @@ import { atOnce } from "../../base/gradual.ts";
 import { haltReason, traceUnlessFatal } from "../../base/input-guard.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
-import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
@@ -39,6 +38,7 @@ import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
+import type { PullCluster } from "./receiver-state.ts";
 import { type RecoveredStream, recoverStreamState } from "./recovery.ts";
 import { Removal } from "./removal.ts";
 import { purgeRequested, removeRequested } from "./requested-removals.ts";
@@ -74,7 +74,7 @@ export class Stream implements StreamCore {
   readonly assignments: StreamCore["assignments"];
   /** Replaced by the stream's replica, if it has a Raft group. */
   readGate: ReadGate = unreplicatedGate(this);
-  onPull: ((request: PassingMessage) => void) | null = null;
+  pullCluster: PullCluster | null = null;
   readonly batches: Batches;
   readonly origins: Origins;
   #tiering: StreamTiering | null = null;

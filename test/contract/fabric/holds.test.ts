@@ -1,6 +1,7 @@
 // Tests the holding of a stream's messages: what a gate takes, how frames mark it, who gets a released message, and the traffic log.
 
 import { beforeEach, expect, test } from "bun:test";
+import { required } from "../../../src/base/assert.ts";
 import {
   type HoldRole,
   holdRole,
@@ -244,17 +245,37 @@ describeFabrics("holds", ({ create }) => {
     },
   );
 
-  test("the log has one entry for consecutive deliveries to an inbox", () => {
+  test("a tally counts the deliveries and final statuses of its reply subject", () => {
     const { holds } = here.fabric;
     holds.setLogsTraffic(here.account, true);
     here.client().send("SUB * 1\r\n");
-    const frames = ["_a", "_a", "c", "_b", "_a"].map((to) => `RMSG A ${to} $JS.ACK.x 1\r\nx\r\n`);
-    link(route).send(frames.join(""));
-    expect([...holds.readLog(here.account, 0)].map(({ subject }) => subject)).toEqual([
-      "_a",
-      "_b",
-      "_a",
-    ]);
+    const other = link(route);
+    const tallies = Array.from({ length: 300 }, (_, at) =>
+      required(holds.openTally(here.account, `r${at}`), "a tally"),
+    );
+    const tally = Object.assign(required(tallies[7], "a tally"), { messages: 30, bytes: 1000 });
+    const owedAfter = (frame: string): readonly number[] => {
+      other.send(frame);
+      return [tally.messages, tally.bytes];
+    };
+    const status = (lines: string): string => {
+      const header = `NATS/1.0 ${lines}\r\n\r\n`;
+      return `HMSG A r7 ${header.length} ${header.length}\r\n${header}\r\n`;
+    };
+    const ack = `$JS.ACK.S.${"c".repeat(80)}.1.5.4.9.0`;
+    expect(owedAfter(`RMSG A r8 ${ack} 1\r\nx\r\nRMSG A r7 other 1\r\nx\r\n`)).toEqual([30, 1000]);
+    expect(owedAfter(`RMSG A r7 ${ack}@shown 1\r\nx\r\n`)).toEqual([29, 894]);
+    expect(tally.lastAck).toBe(ack.slice(-80));
+    expect(owedAfter(status("100 Idle Heartbeat\r\nNats-Last-Consumer: 4"))).toEqual([29, 894]);
+    expect(
+      owedAfter(
+        status("408 Request Timeout\r\nNats-Pending-Messages: 19\r\nNats-Pending-Bytes: 94"),
+      ),
+    ).toEqual([10, 800]);
+    for (const closed of tallies.filter((one) => one !== tally)) {
+      closed.close();
+    }
+    expect(owedAfter(status("404 No Messages"))).toEqual([0, 0]);
   });
 
   test("an observer sees only forwarded messages, and is no responder", () => {

@@ -38,6 +38,8 @@ export class SimulatedClient {
   language: string | undefined;
   /** The `no_responders` of its next CONNECT. */
   acceptsNoResponders = true;
+  /** The server that it connects to next. */
+  server: TestClientDeps["server"];
   readonly #deps: TestClientDeps;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
   /** Pending requests, with callbacks for the reply and for a lost connection. */
@@ -56,6 +58,7 @@ export class SimulatedClient {
   constructor(name: string, deps: TestClientDeps) {
     this.name = name;
     this.#deps = deps;
+    this.server = deps.server;
     this.#inbox = `_INBOX.${name}`;
     this.subscribe(`${this.#inbox}.*`, (message) => {
       this.#asking.get(message.subject)?.answer(message);
@@ -215,8 +218,8 @@ export class SimulatedClient {
         this.#deps.timers.after(this.reconnectMillis, () => this.#dial());
       }
     };
-    const { network, server } = this.#deps;
-    const address = { ...server, timeoutMillis: dialMillis };
+    const { network } = this.#deps;
+    const address = { ...this.server, timeoutMillis: dialMillis };
     network.dial(address, (socket) => this.#opened(socket, again), again);
   }
 

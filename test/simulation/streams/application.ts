@@ -7,11 +7,14 @@ const stepMillis = 12;
 const timeoutMillis = 5000;
 const minPauseMillis = 1000;
 const batch = 20;
-const pullBody = JSON.stringify({ batch, expires: 30e9 });
+const expiresMillis = 30_000;
+const pullBody = JSON.stringify({ batch, expires: expiresMillis * 1e6 });
 
 export class Application {
   /** Every error, timeout and unexpected status. */
   readonly errors: string[] = [];
+  /** The pull requests that ended before their time. */
+  earlyExpiries = 0;
   /** The bodies of all publishes in order, and the sequences of those that were acknowledged. */
   readonly published: string[] = [];
   readonly acknowledged: Map<string, number> = new Map();
@@ -29,6 +32,7 @@ export class Application {
   readonly #running: Promise<void>;
   #isStopped = false;
   #wanted = 0;
+  #expiresAt = 0;
   #jobMillis: number;
 
   constructor(cluster: StreamCluster, client: SimulatedClient) {
@@ -107,6 +111,7 @@ export class Application {
 
   #pull(): void {
     this.#wanted = batch;
+    this.#expiresAt = this.#now + expiresMillis;
     this.#client.publish(
       "$JS.API.CONSUMER.MSG.NEXT.S.w",
       pullBody,
@@ -127,6 +132,7 @@ export class Application {
         this.#pull();
       }
     } else if (/^NATS\/1\.0 408 .*Nats-Pending-Messages: [1-9]/s.test(message.headers)) {
+      this.earlyExpiries += Number(this.#now < this.#expiresAt);
       this.#pull();
     } else {
       this.errors.push(`pull ${message.headers.slice(9, 12)}`);

@@ -255,7 +255,7 @@ test("the leader that an operator chose stays, and returns after a rolling resta
   });
 }, 120_000);
 
-test("a pull request expires in an automatic transfer, once the next leader accepts a new one", async () => {
+test("a pull request without an expiry is served after an automatic transfer", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
     const [name = ""] = await create(cluster, "R", 1);
@@ -272,23 +272,12 @@ test("a pull request expires in an automatic transfer, once the next leader acce
     await restart(cluster, cluster.at(preferred));
     const received: string[] = [];
     const client = cluster.client(0);
-    const pull = (): void =>
-      client.publish(
-        `${api}.CONSUMER.MSG.NEXT.${name}.D`,
-        '{"batch":7,"expires":90000000000}',
-        "in",
-      );
-    client.subscribe("in", ({ body, headers }) => {
-      received.push(body || headers.split("\r\n").slice(0, 2).join(", "));
-      if (body === "") {
-        pull();
-      }
-    });
-    pull();
+    client.subscribe("in", ({ body, headers }) => received.push(body || headers));
+    client.publish(`${api}.CONSUMER.MSG.NEXT.${name}.D`, '{"batch":7}', "in");
     await cluster.pause(25_000);
     await cluster.ask(0, name, "job", done);
     await cluster.pause(500);
-    expect(received).toEqual(["NATS/1.0 408 Request Timeout, Nats-Pending-Messages: 7", "job"]);
+    expect(received).toEqual(["job"]);
     expect(await leadersOf(cluster, [name])).toEqual([preferred]);
   });
 }, 60_000);

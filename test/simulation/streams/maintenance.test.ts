@@ -59,9 +59,9 @@ async function expectUnnoticed(
   reader.subscribe("s.*", ({ body }) => seen.push(body));
   const applications = await runDuring(cluster, clients, event);
   const stored = await storedBodies(cluster, reader);
-  for (const [index, { errors, published, pauses }] of applications.entries()) {
+  for (const [index, { errors, published, pauses, earlyExpiries }] of applications.entries()) {
     const isOwn = (body: string): boolean => body.startsWith(`${clients[index]?.name} `);
-    expect(errors).toEqual([]);
+    expect({ errors, earlyExpiries }).toEqual({ errors: [], earlyExpiries: 0 });
     expect(stored.filter(isOwn)).toEqual(published);
     expect(seen.filter(isOwn)).toEqual(published);
     expect(pauses).toEqual([]);
@@ -192,7 +192,7 @@ test.each([
   ["a hub", "L", ["C", "L", "L", "L"], 0],
   ["a leaf node", "C", ["C", "C", "C", "L"], 3],
 ])(
-  "a worker at %s pulls again after each crash of a leader across the link",
+  "a worker at %s is served after each crash of a leader across the link",
   async (_, home, regions, at) => {
     const cluster = new StreamCluster(593, [...regions.keys()], {}, regions, "leafnodes");
     await cluster.play(async () => {
@@ -204,13 +204,18 @@ test.each([
         await client.request("$JS.API.STREAM.LEADER.STEPDOWN.S", JSON.stringify({ placement }));
         await cluster.pause(1000);
         expect(await leaderOf(cluster, client)).toBe(leader);
-        const [inbox, statuses] = [`_INBOX.${leader}`, [] as string[]];
-        using _jobs = client.subscribe(inbox, ({ headers }) => statuses.push(headers.slice(9, 12)));
+        const [inbox, received] = [`_INBOX.${leader}`, [] as string[]];
+        using _jobs = client.subscribe(inbox, ({ headers, body, reply }) => {
+          received.push(headers || body);
+          client.publish(reply, "+ACK");
+        });
         client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", '{"batch":9,"expires":30000000000}', inbox);
         await cluster.pause(100);
         cluster.kill(leader);
         await cluster.pause(4000);
-        expect(statuses).toEqual(["408"]);
+        await cluster.ask(client, "s.job", "job", succeeded);
+        await cluster.pause(200);
+        expect(received).toEqual(["job"]);
         cluster.start(leader);
         await untilHealthy(cluster);
       }

@@ -41,7 +41,7 @@ test.each(consumers)("%s consumer serves no pull after its peers saw a reset", (
     await workElsewhere(story, old, 3);
     expect(cluster.simulation.time.monotonicMillis() - began).toBeLessThan(400);
     const received = story.inbox(old, "late");
-    story.pull(old, "late", { batch: 3 });
+    story.pull(old, "late", { batch: 3, expires: 2 * second });
     await story.until(() => received.length > 0);
     await cluster.pause(100);
     expect(bodiesOf(received)).toEqual([]);

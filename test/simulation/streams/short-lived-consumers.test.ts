@@ -74,37 +74,26 @@ for (const [name, change] of Object.entries(plannedChanges)) {
 }
 
 test.each(Object.keys(plannedChanges))(
-  "after %s, a waiting pull request expires and the next one is served",
+  "after %s, a waiting pull request is served without a status",
   (name) =>
     play({}, async (scene) => {
       const { cluster, at, put } = scene;
       const config = { name: "P", ack_policy: "none", num_replicas: 1, mem_storage: true };
       await cluster.ask(at, "$JS.API.CONSUMER.CREATE.S.P", { stream_name: "S", config }, success);
       const client = cluster.client(at);
-      const pull = (): void =>
-        client.publish(
-          "$JS.API.CONSUMER.MSG.NEXT.S.P",
-          '{"batch":5,"expires":30000000000}',
-          "pulled",
-        );
       const received: string[] = [];
-      client.subscribe("pulled", (message) => {
-        received.push(message.headers || message.subject);
-        if (message.headers.includes(" 408 ")) {
-          pull();
-        }
-      });
-      pull();
+      client.subscribe("pulled", ({ headers, subject }) => received.push(headers || subject));
+      client.publish(
+        "$JS.API.CONSUMER.MSG.NEXT.S.P",
+        '{"batch":5,"expires":30000000000}',
+        "pulled",
+      );
       await cluster.pause(10);
       await plannedChanges[name]?.(scene);
       await cluster.pause(1000);
       await put("b");
       await cluster.pause(10);
-      expect(received).toEqual([
-        "k.a",
-        "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: 4\r\nNats-Pending-Bytes: 0\r\n\r\n",
-        "k.b",
-      ]);
+      expect(received).toEqual(["k.a", "k.b"]);
     }),
 );
 

@@ -155,29 +155,6 @@ test("a request is answered once, even if the stream's leader changes later", as
   });
 }, 60_000);
 
-test("a pull request for a batch expires at a leadership change and can be sent to the new leader", async () => {
-  const cluster = new StreamCluster(3);
-  await cluster.play(async () => {
-    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
-    const config = { stream_name: "S", config: durable };
-    await cluster.ask(1, "$JS.API.CONSUMER.CREATE.S.D", config, success);
-    const statuses: string[] = [];
-    const next = "$JS.API.CONSUMER.MSG.NEXT.S.D";
-    const waiting = cluster.client(0).pull(next, '{"batch":2,"expires":9000000000}', (one) => {
-      statuses.push(one.headers.trim());
-      return true;
-    });
-    await cluster.pause(100);
-    await cluster.ask(1, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", success);
-    await waiting;
-    expect(statuses).toEqual([
-      "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: 2\r\nNats-Pending-Bytes: 0",
-    ]);
-    await publish(cluster, 2, 0, 1);
-    expect(await consume(cluster, 0, 1)).toEqual(["m0"]);
-  });
-}, 60_000);
-
 test("a server that lost its disk recovers all its data and counts towards the quorum", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {

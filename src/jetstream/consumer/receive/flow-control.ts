@@ -1,6 +1,8 @@
 // Defines how a push consumer limits its bytes in flight, and implements the flow control of nats-server: one request at a time,
 // and a window that doubles with each response.
 
+import type { FlowState } from "../../stream/receiver-state.ts";
+
 /** The largest flow control window. */
 export const maxWindowBytes: number = 32 * 1024 * 1024;
 const firstWindowBytes: number = maxWindowBytes / 16;
@@ -36,6 +38,22 @@ export class DoublingFlow implements FlowControl {
 
   constructor(owner: FlowOwner) {
     this.#owner = owner;
+  }
+
+  get state(): FlowState {
+    return {
+      windowBytes: this.#windowBytes,
+      bytesInFlight: this.#bytesInFlight,
+      requestBytes: this.#requestBytes,
+      unanswered: this.unanswered,
+    };
+  }
+
+  set state({ windowBytes, bytesInFlight, requestBytes, unanswered }: FlowState) {
+    this.#windowBytes = windowBytes;
+    this.#bytesInFlight = bytesInFlight;
+    this.#requestBytes = requestBytes;
+    this.unanswered = unanswered;
   }
 
   get isOpen(): boolean {

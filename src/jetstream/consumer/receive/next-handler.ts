@@ -5,8 +5,10 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
 import { PullRequestReader } from "./pull-request.ts";
+import { lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
@@ -34,12 +36,21 @@ export class NextHandler implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
-    this.#core.deps.stream.onPull?.(message);
-    this.take(message, message.bodyStart, message.bodyLength);
+    const { deps } = this.#core;
+    if (message.hasReply) {
+      const isForwarded =
+        deps.reporter !== undefined && deps.stream.pullCluster?.isForwarded(message);
+      this.take(message, message.bodyStart, message.bodyLength, isForwarded);
+      return;
+    }
+    const delivery = lastDeliveryOf(message.headers, deps.name, this.#core.now);
+    if (delivery !== null) {
+      this.#pull?.position?.advanceTo(delivery);
+    }
   }
 
   /** Handles a request whose body is the given byte range of the message. */
-  take(message: PassingMessage, bodyStart: number, bodyLength: number): void {
+  take(message: PassingMessage, bodyStart: number, bodyLength: number, isForwarded = false): void {
     if (!message.hasReply) {
       return;
     }
@@ -60,7 +71,13 @@ export class NextHandler implements Subscriber {
         this.#core.deps.log.error(`JetStream pull request: ${parsed.refusal}`);
       }
       sender.sendStatus(to, block(`400 Bad Request - ${withoutDetails(parsed.refusal)}`));
-    } else if (pull.take(to, message.reply, parsed.value)) {
+      return;
+    }
+    const { deps, now } = this.#core;
+    const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
+    const resumption = message.headerLength > 0 ? resumptionOf(message.headers) : null;
+    request.isForwarded = isForwarded && resumption?.source !== "leader";
+    if (pull.take(request, parsed.value, resumption)) {
       this.#core.owner.onRequest();
     }
   }

@@ -1,19 +1,21 @@
 // Holds the waiting pull requests in the order in which they are served: round robin or by priority. The caller passes in the
 // time.
 
-import type { PullPriority, PullSpec } from "./pull-request.ts";
+import { assert } from "../../../base/assert.ts";
+import type { OpenPull, PullPriority, Reportable } from "../../stream/receiver-state.ts";
+import type { PullSpec } from "./pull-request.ts";
 
 const noPriority = Number.MAX_SAFE_INTEGER;
 const never = Number.POSITIVE_INFINITY;
 
-export class PullRequest {
+export class PullRequest implements Reportable {
+  readonly consumer: string;
   /** The reply subject, as bytes and as byte text. */
   readonly to: Uint8Array;
   readonly reply: string;
-  readonly wanted: PullSpec;
   readonly noWait: boolean;
   /** Infinity if the request does not expire. */
-  readonly expiresAt: number;
+  expiresAt: number;
   readonly heartbeatMillis: number;
   readonly priority: PullPriority | null;
   /** The pin ID that the request carried or was assigned, or "". */
@@ -25,13 +27,26 @@ export class PullRequest {
   bytesLeft: number;
   /** Infinity if no heartbeats were requested. */
   heartbeatAt: number;
+  /** The deliveries that are counted above, but are deferred until their commit. */
+  unsent = 0;
+  unsentBytes = 0;
+  readonly #limitsBytes: boolean;
+  /** See `PullCluster.isForwarded`. */
+  isForwarded = false;
+  /** It was sent to an earlier leader. */
+  isInherited = false;
+  /** An open request is either queued or parked. */
+  isOpen = true;
+  isQueued = false;
+  reportId = 0;
   next: PullRequest | null = null;
   previous: PullRequest | null = null;
 
-  constructor(to: Uint8Array, reply: string, wanted: PullSpec, now: number) {
+  constructor(consumer: string, to: Uint8Array, reply: string, wanted: PullSpec, now: number) {
+    this.consumer = consumer;
+    this.#limitsBytes = wanted.maxBytes > 0;
     this.to = to;
     this.reply = reply;
-    this.wanted = wanted;
     this.left = wanted.batch;
     this.bytesLeft = Math.max(0, wanted.maxBytes);
     this.noWait = wanted.noWait;
@@ -40,6 +55,33 @@ export class PullRequest {
     this.heartbeatAt = wanted.heartbeatMillis === 0 ? never : now + wanted.heartbeatMillis;
     this.priority = wanted.priority;
     this.pinId = wanted.priority?.id ?? "";
+  }
+
+  /** Whether the followers need a change at once. An entry server counts deliveries itself, but does not report a request's end. */
+  get isUrgent(): boolean {
+    return !(this.isForwarded && this.isOpen);
+  }
+
+  get hasState(): boolean {
+    return this.isOpen || this.unsent > 0;
+  }
+
+  /** What the client still expects. */
+  get state(): OpenPull {
+    const { consumer, reply, noWait, expiresAt, heartbeatMillis, heartbeatAt, isOpen } = this;
+    return {
+      kind: "pull",
+      consumer,
+      reply,
+      batch: this.unsent + (isOpen ? Math.max(1, this.left) : 0),
+      maxBytes: this.#limitsBytes ? this.unsentBytes + (isOpen ? this.bytesLeft : 0) : 0,
+      delivered: this.delivered - this.unsent,
+      noWait,
+      expiresAt,
+      heartbeatMillis,
+      heartbeatAt,
+      priority: this.priority && { ...this.priority, id: this.pinId },
+    };
   }
 
   postponeHeartbeat(now: number): void {
@@ -89,6 +131,8 @@ export class PullQueue {
   }
 
   add(request: PullRequest): void {
+    assert(request.isOpen && !request.isQueued, "a pull request is queued twice, or after its end");
+    request.isQueued = true;
     this.#size++;
     if (request.noWait) {
       this.#noWaits++;
@@ -97,6 +141,8 @@ export class PullQueue {
   }
 
   remove(request: PullRequest): void {
+    assert(request.isQueued, "the pull request is not queued");
+    request.isQueued = false;
     this.#size--;
     if (request.noWait) {
       this.#noWaits--;
@@ -124,12 +170,13 @@ export class PullQueue {
     return false;
   }
 
-  /** Removes and yields all requests in order. */
-  *drain(): Iterable<PullRequest> {
-    for (let request = this.#head; request !== null; request = this.#head) {
-      this.remove(request);
-      yield request;
+  /** A copy of the queue, in order. */
+  get all(): readonly PullRequest[] {
+    const all: PullRequest[] = [];
+    for (let request = this.#head; request !== null; request = request.next) {
+      all.push(request);
     }
+    return all;
   }
 
   #link(request: PullRequest): void {

@@ -4,45 +4,62 @@
 // A priority group replaces round-robin delivery with a policy: overflow (a client only gets messages when there is a backlog),
 // pinned client (one client gets all messages until it goes idle) or prioritized.
 
-import { byteTextBytes, byteTextOf } from "../../../base/byte-text.ts";
 import {
   type DeliveryBatch,
   maxAllowanceBytes,
   maxBatchTargets,
 } from "../../../base/delivery-batch.ts";
-import { newNuid } from "../../../base/ids.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
+import type { PullPriority } from "../../stream/receiver-state.ts";
+import {
+  type Inheritance,
+  type OpenPull,
+  type ReceiverState,
+  type Reportable,
+  statesOf,
+} from "../../stream/receiver-state.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
-import { PullQueue, PullRequest } from "./pull-queue.ts";
-import { type PullPriority, type PullSpec, repeatedPull } from "./pull-request.ts";
+import { isShortLived } from "../state/consumer-store.ts";
+import { OrderedPosition } from "./ordered-position.ts";
+import { maxReconnectMillis, ParkedPulls } from "./parked-pulls.ts";
+import { PinnedClient } from "./pinned-client.ts";
+import { PullQueue, type PullRequest } from "./pull-queue.ts";
+import type { PullSpec } from "./pull-request.ts";
+import { PullTakeover, type TakeoverTarget } from "./pull-takeover.ts";
 import type { Receiver } from "./receiver.ts";
+import type { Resumption } from "./resumed-pull.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
 const rescanMillis = 1000;
-/** How long the requests are held after a leader change, until the next leader serves the consumer. */
-const maxHandOverMillis = 2000;
-const handOverPollMillis = 20;
+/** A request whose subscriber did not receive a message is parked for at least this long. */
+const retryMillis = 50;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
 const passes = "passes";
 
-/** Selects the status that waiting requests receive when the consumer stops. */
+/** At a shutdown, waiting requests receive a status. After a lost leadership, they continue at the next leader. */
 export type StopReason = "shutdown" | "leadership" | "none";
 
 const lowestPriority = 9;
 
-export class PullReceiver implements Receiver {
+export class PullReceiver implements Receiver, TakeoverTarget {
   /** Null unless the priority policy is "pinned_client". */
   pin: PinnedClient | null = null;
+  /** Null unless this is an ordered consumer of a replicated stream. */
+  readonly position: OrderedPosition | null;
   readonly #core: ConsumerCore;
   readonly #queue: PullQueue;
   readonly #timer: OneShotTimer;
+  #parked: ParkedPulls | null = null;
+  #takeover: PullTakeover | null = null;
   #chosen: PullRequest | null = null;
+  /** The size of the chosen message without its pin header. */
+  #chosenBytes = 0;
   #scannedAt = Number.NEGATIVE_INFINITY;
   /** The last time a request or acknowledgement arrived, a message was delivered or a request ended. */
   lastUsed: number;
@@ -52,6 +69,8 @@ export class PullReceiver implements Receiver {
     this.#queue = new PullQueue(core.config.maxWaiting);
     this.#timer = new OneShotTimer(core.deps);
     this.lastUsed = core.now;
+    this.position =
+      core.deps.reporter && isShortLived(core.config) ? new OrderedPosition(core) : null;
   }
 
   /** Applies the configured priority policy. */
@@ -95,7 +114,11 @@ export class PullReceiver implements Receiver {
   }
 
   /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
-  take(to: Uint8Array, reply: string, wanted: PullSpec): boolean {
+  take(request: PullRequest, wanted: PullSpec, resumption: Resumption | null): boolean {
+    const { to } = request;
+    if (resumption !== null && !this.#ensureTakeover().prepare(request, resumption)) {
+      return false;
+    }
     const exceeded = this.#exceededLimitOf(wanted);
     if (exceeded !== "") {
       this.#core.deps.events.onRejected?.("pullSize");
@@ -113,18 +136,38 @@ export class PullReceiver implements Receiver {
     if (wanted.noWait && !this.#admitsNoWait(to, wanted, now)) {
       return false;
     }
-    if (queue.isFull) {
+    if (queue.isFull || (resumption !== null && !this.#mayPark)) {
       this.#core.deps.events.onRejected?.("waitingPulls");
       if (wanted.heartbeatMillis === 0) {
         this.#core.sender.sendStatus(to, status.exceededMaxWaiting);
       }
       return false;
     }
-    const request = new PullRequest(to, reply, wanted, now);
-    queue.add(request);
+    if (resumption === null) {
+      this.enqueue(request, now);
+      this.#changed(request);
+    } else {
+      this.#takeover?.resume(request, resumption);
+    }
+    return true;
+  }
+
+  enqueue(request: PullRequest, now: number = this.#core.now): void {
+    this.#queue.add(request);
     this.lastUsed = now;
     this.#arm(request.due);
-    return true;
+  }
+
+  close(request: PullRequest): void {
+    if (request.isQueued) {
+      this.#queue.remove(request);
+    }
+    request.isOpen = false;
+    this.#changed(request);
+  }
+
+  #changed(request: PullRequest): void {
+    this.#core.deps.reporter?.changed(request, request.isUrgent);
   }
 
   choose(size: number, now: number): Uint8Array | null {
@@ -133,7 +176,8 @@ export class PullReceiver implements Receiver {
     for (let request = queue.head; request !== null && passed < queue.size; request = queue.head) {
       const result = this.#decide(request, size, now);
       if (result === takes) {
-        this.#charge(request, size);
+        this.#pinIfFree(request);
+        this.#chosenBytes = size;
         this.#chosen = request;
         return request.to;
       }
@@ -147,11 +191,20 @@ export class PullReceiver implements Receiver {
     return null;
   }
 
-  delivered(_size: number, now: number): void {
+  delivered(_size: number, now: number, isDeferred: boolean): void {
     const request = this.#chosen;
     this.#chosen = null;
     this.lastUsed = now;
     if (request !== null) {
+      if (request.bytesLeft > 0) {
+        request.bytesLeft -= this.#chosenBytes;
+        if (request.bytesLeft === 0) {
+          request.left = 1;
+        }
+      }
+      if (isDeferred) {
+        this.#core.sender.deferred?.charge(request, this.#chosenBytes);
+      }
       this.#served(request, now);
     }
   }
@@ -191,6 +244,7 @@ export class PullReceiver implements Receiver {
       if (rounds > 0) {
         request.delivered += rounds;
         request.left -= rounds;
+        this.#changed(request);
         request.postponeHeartbeat(now);
       }
     }
@@ -201,7 +255,18 @@ export class PullReceiver implements Receiver {
   }
 
   #served(request: PullRequest, now: number): void {
-    if (!this.#queue.served(request)) {
+    // A subscriber inside the server may have ended the request during the delivery.
+    if (!request.isQueued) {
+      return;
+    }
+    request.isOpen = !this.#queue.served(request);
+    if (request.unsent === 0) {
+      this.#changed(request);
+    }
+    if (this.position !== null && !request.isForwarded) {
+      this.#core.deps.reporter?.changed(this.position, true);
+    }
+    if (request.isOpen) {
       request.postponeHeartbeat(now);
     } else if (request.bytesLeft > 0) {
       const { left, bytesLeft } = request;
@@ -212,7 +277,7 @@ export class PullReceiver implements Receiver {
 
   lost(): void {
     if (this.#chosen !== null) {
-      this.#queue.remove(this.#chosen);
+      this.#unreachable(this.#chosen);
       this.#chosen = null;
     }
   }
@@ -228,7 +293,7 @@ export class PullReceiver implements Receiver {
       const hasExpiry = request.expiresAt !== Number.POSITIVE_INFINITY;
       if (request.noWait && now < request.expiresAt && (!hasExpiry || request.delivered > 0)) {
         this.#core.sender.sendStatus(request.to, status.noMessages);
-        this.#queue.remove(request);
+        this.close(request);
       }
     });
   }
@@ -240,92 +305,132 @@ export class PullReceiver implements Receiver {
     this.#scannedAt = now;
     let wanted = 0;
     this.#each((request) => {
-      if (now >= request.expiresAt) {
+      if (this.#core.isSuspended) {
+        wanted += request.left;
+      } else if (now >= request.expiresAt) {
         this.#end(request, "408 Request Timeout");
       } else if (this.#core.accountClient.hasInterest(request.reply)) {
         wanted += request.left;
       } else {
-        this.#queue.remove(request);
+        this.#unreachable(request);
       }
     });
     return wanted;
   }
 
-  /**
-   * Ends the waiting requests because the consumer is stopping or was deleted. `unserved` counts, by reply subject, the
-   * messages that will not be sent after all. Their requests get the same status.
-   */
-  endAll(reason: "shutdown" | "deleted", unserved: Map<string, number> = new Map()): void {
-    for (const { to, left, bytesLeft } of this.#takeAll(unserved)) {
-      const header =
-        reason === "shutdown"
-          ? endOfRequest("409 Server Shutdown", left, bytesLeft)
-          : block("409 Consumer Deleted");
-      this.#core.sender.sendStatus(to, header);
+  /** The request's reply subject has no subscriber. Its client may be reconnecting if a server was just lost, or the former leader is stopping. */
+  #unreachable(request: PullRequest): void {
+    const { deps, now } = this.#core;
+    const lostAt = deps.stream.pullCluster?.serverLostAt ?? Number.NEGATIVE_INFINITY;
+    const mayReturn = request.isInherited || now - lostAt < maxReconnectMillis;
+    request.isInherited = false;
+    if (mayReturn && request.isQueued && this.#mayPark) {
+      this.#queue.remove(request);
+      this.parked.add(request, retryMillis);
+    } else {
+      this.close(request);
     }
   }
 
-  /**
-   * Ends the waiting requests as if they had expired, after which clients pull again at once. With `requestSubject`, whose messages must
-   * be held for a next leader, the requests for one message are sent there again instead.
-   */
-  expireAll(requestSubject: string | null): void {
-    const { accountClient, now } = this.#core;
-    const repeated: (readonly [string, string])[] = [];
-    this.#each((request) => {
-      const body = requestSubject && repeatedPull(request.wanted, request.expiresAt - now);
-      if (body) {
-        this.#queue.remove(request);
-        repeated.push([request.reply, body]);
+  get #mayPark(): boolean {
+    return (this.#parked?.size ?? 0) < this.#core.config.maxWaiting;
+  }
+
+  get parked(): ParkedPulls {
+    this.#parked ??= new ParkedPulls(this.#core, (request, isReachable) => {
+      if (isReachable) {
+        request.isForwarded = false;
+        this.#takeover?.onContinued(request);
+        this.enqueue(request);
+        this.#core.owner.wantPump();
       } else {
+        this.close(request);
+      }
+    });
+    return this.#parked;
+  }
+
+  get queued(): readonly PullRequest[] {
+    return this.#queue.all;
+  }
+
+  // --- changes of leader
+
+  get #open(): readonly PullRequest[] {
+    return [...this.queued, ...(this.#parked?.all ?? [])];
+  }
+
+  get reportables(): readonly Reportable[] {
+    return [this.pin, this.position, ...this.#open].filter((one) => one !== null);
+  }
+
+  inherit({ states, settleMillis }: Inheritance): void {
+    const takeover = new PullTakeover(this.#core, this, settleMillis);
+    this.#takeover = takeover;
+    for (const state of states) {
+      if (state.kind === "pull") {
+        takeover.inherit(state);
+      } else if (state.kind === "pin") {
+        // Requests that only renew the pin are not reported.
+        this.pin?.take(settleMillis === 0 ? state : { ...state, lastSeenAt: this.#core.now });
+      } else if (state.kind === "delivery") {
+        this.position?.advanceTo(state);
+      }
+    }
+  }
+
+  /** For a consumer that starts again on this server. Its deferred deliveries are still sent. */
+  detach(): readonly ReceiverState[] {
+    for (const request of this.#open) {
+      request.unsent = 0;
+      request.unsentBytes = 0;
+    }
+    const states = statesOf(this.reportables);
+    this.endAll("none");
+    return states;
+  }
+
+  #ensureTakeover(): PullTakeover {
+    this.#takeover ??= new PullTakeover(this.#core, this, 0);
+    return this.#takeover;
+  }
+
+  /** For a stream that stops without a successor. After this status, clients pull again at once unless their request had no expiry. */
+  expireAll(): void {
+    this.#each((request) => {
+      if (request.expiresAt !== Number.POSITIVE_INFINITY) {
         this.#end(request, "408 Request Timeout");
       }
     });
-    for (const [reply, body] of repeated) {
-      accountClient.publish(requestSubject ?? "", body, { reply });
-    }
   }
 
-  /** Ends the waiting requests as if they had expired, once the next leader accepts requests. For `unserved`, see `endAll`. */
-  expireWhenServed(requestSubject: string, unserved: Map<string, number> = new Map()): void {
-    const { deps, accountClient, sender } = this.#core;
-    const subject = byteTextOf(requestSubject);
-    const requests = this.#takeAll(unserved);
-    const poll = (waitedMillis: number): void => {
-      if (
-        waitedMillis === 0 ||
-        (waitedMillis < maxHandOverMillis && !accountClient.hasListener(subject))
-      ) {
-        deps.timers.after(handOverPollMillis, () => poll(waitedMillis + handOverPollMillis));
-        return;
+  /** Ends all requests because the consumer stops. `unserved` are those whose deferred deliveries were discarded. */
+  endAll(reason: StopReason | "deleted", unserved: readonly PullRequest[] = []): void {
+    const { deps, sender } = this.#core;
+    const passed: OpenPull[] = [];
+    for (const request of new Set([...this.#open, ...unserved])) {
+      const { state, to, reportId } = request;
+      request.unsent = 0;
+      this.#parked?.take(request.reply);
+      this.close(request);
+      if (reason === "shutdown") {
+        sender.sendStatus(to, endOfRequest("409 Server Shutdown", state.batch, state.maxBytes));
+      } else if (reason === "deleted") {
+        sender.sendStatus(to, block("409 Consumer Deleted"));
+      } else if (reason === "leadership" && !(deps.reporter?.hasHandedOver && reportId !== 0)) {
+        passed.push(state);
       }
-      for (const { to, left, bytesLeft } of requests) {
-        sender.sendStatus(to, endOfRequest("408 Request Timeout", left, bytesLeft));
-      }
-    };
-    if (requests.length > 0) {
-      poll(0);
     }
-  }
-
-  /** Clients count the messages that they are owed, and pull again only if the status releases enough of them. */
-  #takeAll(
-    unserved: Map<string, number>,
-  ): readonly Pick<PullRequest, "to" | "left" | "bytesLeft">[] {
-    const waiting = [...this.#queue.drain()].map(({ to, reply, left, bytesLeft }) => {
-      const unsent = unserved.get(reply) ?? 0;
-      unserved.delete(reply);
-      return { to, left: left + unsent, bytesLeft };
-    });
-    return [
-      ...waiting,
-      ...[...unserved].map(([reply, left]) => ({ to: byteTextBytes(reply), left, bytesLeft: 0 })),
-    ];
+    deps.stream.pullCluster?.passOn(deps.stream, passed);
   }
 
   stop(): void {
     this.#timer.stop();
+    this.#parked?.stop();
     this.pin?.clear();
+    if (this.position !== null) {
+      this.#core.deps.reporter?.changed(this.position, true);
+    }
   }
 
   /** Returns `takes` if the request gets the message, `passes` if it is skipped, or the status with which it ends. */
@@ -350,16 +455,11 @@ export class PullReceiver implements Receiver {
       : takes;
   }
 
-  #charge(request: PullRequest, size: number): void {
+  #pinIfFree(request: PullRequest): void {
     const { pin } = this;
     if (pin !== null && pin.id === "" && request.priority !== null) {
       request.pinId = pin.assign(request.priority.group);
-    }
-    if (request.bytesLeft > 0) {
-      request.bytesLeft -= size;
-      if (request.bytesLeft === 0) {
-        request.left = 1;
-      }
+      this.#core.deps.reporter?.changed(request, true);
     }
   }
 
@@ -405,7 +505,7 @@ export class PullReceiver implements Receiver {
     this.lastUsed = Math.max(this.lastUsed, until);
     const header = endOfRequest(statusLine, request.left, request.bytesLeft);
     this.#core.sender.sendStatus(request.to, header);
-    this.#queue.remove(request);
+    this.close(request);
   }
 
   /** `visit` may remove the request that it is called with. */
@@ -435,11 +535,11 @@ export class PullReceiver implements Receiver {
         if (request.noWait && request.delivered > 0) {
           // A partly served `no_wait` request is only blocked by missing acknowledgements, so it ends here.
           sender.sendStatus(request.to, status.noMessages);
-          this.#queue.remove(request);
+          this.close(request);
           return;
         }
         if (this.#core.sendHeartbeat(request.to) === 0) {
-          this.#queue.remove(request);
+          this.#unreachable(request);
           return;
         }
         request.postponeHeartbeat(now);
@@ -490,59 +590,4 @@ function mayTake(wanted: PullPriority | null, core: ConsumerCore): boolean {
     (wanted.minPending > 0 && wanted.minPending <= core.cursor.pending) ||
     (wanted.minAckPending > 0 && wanted.minAckPending <= core.ledger.pending.size)
   );
-}
-
-/** Tracks the client that receives all messages of a priority group until it stops sending requests. */
-class PinnedClient {
-  /** "" if no client is pinned. */
-  id = "";
-  pinnedNanos: bigint | null = null;
-  readonly #core: ConsumerCore;
-  readonly #timer: OneShotTimer;
-  #lastSeenAt = 0;
-
-  constructor(core: ConsumerCore) {
-    this.#core = core;
-    this.#timer = new OneShotTimer(core.deps);
-  }
-
-  /** Creates a pin and returns its ID, or "" if the request names no group. */
-  assign(group: string): string {
-    if (group === "") {
-      return "";
-    }
-    const core = this.#core;
-    const id = newNuid(core.deps.random);
-    this.id = id;
-    this.pinnedNanos = core.deps.clock.wallNanos();
-    this.#lastSeenAt = core.now;
-    const timeoutMillis = (): number => Number(core.config.priorityTimeoutNanos) / nanosPerMilli;
-    const millisLeft = (): number => this.#lastSeenAt + timeoutMillis() - core.now;
-    this.#timer.countDown(timeoutMillis(), millisLeft, () => {
-      this.clear();
-      core.advisories.unpinned(group, "timeout");
-      core.owner.wantPump();
-    });
-    // The advisory is deferred because a delivery is in progress, and nothing else may be published until it is sent.
-    core.deps.turns.add("advisory", () => core.advisories.pinned(group, id));
-    return id;
-  }
-
-  /** Whether a request with this pin ID may be queued. A request from the pinned client resets the idle timeout. */
-  admits(wanted: PullPriority): boolean {
-    if (this.id === "" || wanted.id === "") {
-      return true;
-    }
-    if (wanted.id !== this.id) {
-      return false;
-    }
-    this.#lastSeenAt = this.#core.now;
-    return true;
-  }
-
-  clear(): void {
-    this.id = "";
-    this.pinnedNanos = null;
-    this.#timer.stop();
-  }
 }

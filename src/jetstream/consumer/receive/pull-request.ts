@@ -12,6 +12,7 @@ import {
   plainText,
   shape,
 } from "../../../formats/json-kinds.ts";
+import type { PullPriority } from "../../stream/receiver-state.ts";
 
 export interface PullSpec {
   readonly batch: number;
@@ -23,15 +24,6 @@ export interface PullSpec {
   readonly heartbeatMillis: number;
   /** Null if the request was not JSON. */
   readonly priority: PullPriority | null;
-}
-
-export interface PullPriority {
-  readonly group: string;
-  readonly minPending: number;
-  readonly minAckPending: number;
-  /** The pin ID that the client was given. */
-  readonly id: string;
-  readonly priority: number;
 }
 
 const plain: PullSpec = {
@@ -97,26 +89,6 @@ export function parsePullRequest(body: string): ParsedPull {
   }
   const batch = wholeNumber.test(text) ? Number(text) : 1;
   return accepted(Number.isSafeInteger(batch) ? { ...plain, batch } : plain);
-}
-
-/**
- * Returns the body with which a request for one message can continue at the next leader, or null if it must be ended instead. nats.py
- * ignores a status for such a request, and waits until its timeout. A pin does not outlast its leader, and heartbeats would be late.
- */
-export function repeatedPull(wanted: PullSpec, leftMillis: number): string | null {
-  const { batch, maxBytes, noWait, expiresMillis, heartbeatMillis, priority } = wanted;
-  if (batch !== 1 || noWait || expiresMillis <= 0 || heartbeatMillis > 0 || priority?.id !== "") {
-    return null;
-  }
-  return JSON.stringify({
-    batch,
-    expires: Math.round(Math.min(Math.max(leftMillis, 1) * nanosPerMilli, Number.MAX_SAFE_INTEGER)),
-    max_bytes: maxBytes,
-    group: priority.group,
-    min_pending: priority.minPending,
-    min_ack_pending: priority.minAckPending,
-    priority: priority.priority,
-  });
 }
 
 function parseObject(text: string): ParsedPull {

@@ -9,6 +9,7 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import { isReservedDestination } from "../../reserved-destination.ts";
+import type { Inheritance, PushState, Reportable } from "../../stream/receiver-state.ts";
 import { arrivalHeader, readerHeader } from "../../stream/source/source-header.ts";
 import type { AckHandler } from "../ack/ack-handler.ts";
 import { flowControlPrefix } from "../ack/ack-subject.ts";
@@ -27,15 +28,17 @@ const retryMillis = 1000;
 const maxReaderLength = 64;
 const wholeNumber = /^\d+$/;
 
-export class PushReceiver implements Receiver, Subscriber, FlowOwner {
+export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable {
   readonly pinId = "";
   isActive = false;
+  reportId = 0;
   readonly #core: ConsumerCore;
   readonly #acks: AckHandler;
   readonly #heartbeatTimer: OneShotTimer;
   readonly #retryTimer: OneShotTimer;
   #to: Uint8Array;
   #inactiveSince: number;
+  #heartbeatSince = 0;
   #watch: Disposable | null = null;
   #subscription: Disposable | null = null;
   #flow: FlowControl | null;
@@ -67,9 +70,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
     if (config.flowControl) {
       this.#subscription = accountClient.subscribe(`${flowControlPrefix(ackNames)}*`, this);
     }
-    if (config.idleHeartbeatNanos > 0n) {
-      this.#awaitHeartbeat(Number(config.idleHeartbeatNanos) / nanosPerMilli);
-    }
+    this.#awaitHeartbeat(this.#core.now);
   }
 
   /** Switches to the configured deliver subject. */
@@ -107,6 +108,48 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
     this.#subscription?.[Symbol.dispose]();
     this.#heartbeatTimer.stop();
     this.#retryTimer.stop();
+  }
+
+  // --- changes of leader
+
+  get reportables(): readonly Reportable[] {
+    return [this];
+  }
+
+  /** The state changes with every delivery, so it is reported only in a handover. */
+  get hasState(): boolean {
+    return this.#core.isSuspended;
+  }
+
+  get state(): PushState {
+    const flow = this.#flow instanceof DoublingFlow ? this.#flow.state : null;
+    return { kind: "push", consumer: this.#core.deps.name, sentAt: this.#sentAt, flow };
+  }
+
+  inherit({ states: [state] }: Inheritance): void {
+    // Without a handover the last heartbeat may be a whole interval old, and clients wait for only two.
+    const intervalMillis = Number(this.#core.config.idleHeartbeatNanos) / nanosPerMilli;
+    this.#awaitHeartbeat(
+      state?.kind === "push" ? state.sentAt : this.#core.now - intervalMillis / 2,
+    );
+    // A stream that was scaled may have begun a new window already.
+    if (
+      state?.kind === "push" &&
+      state.flow !== null &&
+      this.#flow instanceof DoublingFlow &&
+      this.#flow.state.bytesInFlight === 0
+    ) {
+      const { unanswered } = state.flow;
+      this.#flow.state = state.flow;
+      if (unanswered !== "") {
+        // The response may have gone to the previous leader.
+        this.#core.sender.sendStatus(
+          this.#to,
+          status.flowControlRequest,
+          byteTextBytes(unanswered),
+        );
+      }
+    }
   }
 
   // --- delivery
@@ -204,18 +247,25 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner {
 
   // --- heartbeats and flow control
 
-  /** Sends an idle heartbeat whenever nothing has been sent for `intervalMillis`. */
-  #awaitHeartbeat(intervalMillis: number): void {
+  /** Sends an idle heartbeat whenever nothing has been sent for the configured interval. */
+  #awaitHeartbeat(since: number): void {
     const core = this.#core;
-    const since = core.now;
-    const millisLeft = (): number =>
-      Math.ceil(Math.max(core.lastDelivered, since) + intervalMillis - core.now);
-    this.#heartbeatTimer.countDown(Math.ceil(intervalMillis), millisLeft, () => {
+    const intervalMillis = Number(core.config.idleHeartbeatNanos) / nanosPerMilli;
+    if (intervalMillis <= 0) {
+      return;
+    }
+    this.#heartbeatSince = since;
+    const millisLeft = (): number => Math.ceil(this.#sentAt + intervalMillis - core.now);
+    this.#heartbeatTimer.countDown(millisLeft(), millisLeft, () => {
       if (this.isActive && this.#paced?.replacesHeartbeat() !== true) {
         this.#sendHeartbeat();
       }
-      this.#awaitHeartbeat(intervalMillis);
+      this.#awaitHeartbeat(core.now);
     });
+  }
+
+  get #sentAt(): number {
+    return Math.max(this.#core.lastDelivered, this.#heartbeatSince);
   }
 
   #sendHeartbeat(): void {

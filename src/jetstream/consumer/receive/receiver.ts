@@ -2,6 +2,7 @@
 // delivery loop consults it for each message or batch.
 
 import type { DeliveryBatch } from "../../../base/delivery-batch.ts";
+import type { Inheritance, Reportable } from "../../stream/receiver-state.ts";
 
 export interface Receiver {
   /** Whether a client is ready for a message. */
@@ -17,8 +18,8 @@ export interface Receiver {
   readonly destination: string;
   /** The Nats-Pin-Id value for the message that `choose` was just called for, or "" if there is none. */
   readonly pinId: string;
-  /** `size` is the size of the message as sent. */
-  delivered(size: number, now: number): void;
+  /** `size` is the size of the message as sent. A deferred message leaves after its commit. */
+  delivered(size: number, now: number, isDeferred: boolean): void;
   /**
    * Sets the batch's targets and allowances, and lowers its `maxMessages`, so that it goes where `choose` would send each message and
    * only its last message can complete a request. It changes nothing else. `maxMessages` becomes 0 if each message needs `choose`.
@@ -30,4 +31,7 @@ export interface Receiver {
   lost(): void;
   /** Nothing more can be delivered for now. `isAtEnd` is true at the end of the stream and false at `max_ack_pending`. */
   ranDry(isAtEnd: boolean, now: number): void;
+  /** Everything that a next leader needs in order to continue. */
+  readonly reportables: readonly Reportable[];
+  inherit(inheritance: Inheritance): void;
 }

@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../../base/gradual.ts";
 import type { Lease } from "../../../replication/lease.ts";
+import type { Reporter } from "../../stream/receiver-state.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerDescription } from "../config/consumer-config-json.ts";
 import { deadLetterSubjectOf } from "../config/dead-letter-config.ts";
@@ -82,6 +83,7 @@ export type LoggedPart = "nothing" | "configuration" | "everything";
 export interface ConsumerLog {
   /** Absent if no other server can take over the consumers. */
   readonly lease?: Lease;
+  readonly reporter?: Reporter;
   /**
    * The consumer has started with its current state. `logged` is what the log already has of it. The returned recorder
    * receives every change to the ledger.
@@ -196,7 +198,7 @@ export interface LazyStoreOptions {
 
 /**
  * Logs the state of a consumer that `acceptsLag` periodically instead of after every delivery, and before a planned leader change.
- * After an unplanned one the consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
+ * After an unplanned one a push consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
  * Once the state may no longer lag, every change is logged, as in the base class.
  */
 export class LazyLogConsumerStore extends LogConsumerStore {

@@ -9,6 +9,7 @@ import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { Holding } from "../../holding/holding.ts";
+import { canHandOver } from "../../replica/receiver-reporter.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 import type { CarriedBatches } from "./carried-batches.ts";
@@ -29,8 +30,6 @@ const maxStopTransfers = 2;
 /** A leader that was just elected gets this long to start its stream, whose messages cannot be held for a handover before. */
 const maxStartMillis = 500;
 const pollMillis = 10;
-/** Beside older servers: the time for the next leader to start its consumers, after which this server ends their pull requests. */
-const pullsMillis = 250;
 /** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
 const keepMillis = 30_000;
 
@@ -63,8 +62,6 @@ export class LeadershipTransfer {
 
   /** This server is about to stop, so it abandons no handover. */
   #isLeaving = false;
-  /** The remaining streams stop with this server, which forwards nothing afterwards. */
-  #isStopping = false;
 
   constructor({ clock, timers, holding, pauses, batches }: LeadershipTransferDeps) {
     this.#clock = clock;
@@ -99,6 +96,7 @@ export class LeadershipTransfer {
     return (
       isHidden &&
       replica.replicated.group?.canTransferLeadership(to) === true &&
+      canHandOver(replica.replicated.group) &&
       this.begin(replica, to, true)
     );
   }
@@ -145,7 +143,10 @@ export class LeadershipTransfer {
       const millis = maxQuietMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
       this.#timers.after(millis, () => this.#abandon(replica, handover));
       const onLate = (): void => this.#abandon(replica, handover);
-      this.#quieten(replica.local, () => this.#proceed(replica, handover), isCurrent, onLate);
+      const handOver = (): unknown =>
+        isCurrent() &&
+        replica.local.leaderConsumers?.handOver(() => this.#proceed(replica, handover));
+      this.#quieten(replica.local, handOver, isCurrent, onLate);
     };
     if (!isCurrent()) {
       return;
@@ -174,7 +175,6 @@ export class LeadershipTransfer {
       return;
     }
     this.#holding.handOver(nameOf(stream), (outcome) => {
-      const endPulls = (): void => local.consumerSet.expirePullsInSteps(!this.#isStopping, onQuiet);
       if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
         this.#timers.after(drainMillis, onQuiet);
@@ -183,7 +183,7 @@ export class LeadershipTransfer {
       if (outcome === "late") {
         onLate?.();
       }
-      stream.publishing.waiting.whenEmpty(() => isCurrent() && endPulls());
+      stream.publishing.waiting.whenEmpty(() => isCurrent() && onQuiet());
     });
   }
 
@@ -224,6 +224,7 @@ export class LeadershipTransfer {
   #resume(local: AccountStream): void {
     const { stream } = local;
     this.#handovers.delete(local);
+    local.leaderConsumers?.resume();
     if (stream?.ingest.isListening) {
       stream.ingest.advertise(stream.accountClient);
       this.#holding.resume(nameOf(stream));
@@ -261,22 +262,19 @@ export class LeadershipTransfer {
       () =>
         [...replicas()].filter(isLeaving).length > 0 ||
         leavingMeta?.isLeading === true ||
-        (attempts.size > 0 && this.#holding.heldBytes > 0) ||
+        (attempts.size > 0 &&
+          (this.#holding.heldBytes > 0 || !this.#holding.orphanedPulls.isEmpty)) ||
         isBusy(),
     );
-    if (attempts.keys().some(({ access }) => !this.#holding.hidesHandovers(access.account))) {
-      await this.#pause(pullsMillis);
-    }
   }
 
   /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
   holdAll(streams: Iterable<AccountStream>): Promise<void> {
-    this.#isStopping = true;
     const running: Set<AccountStream> = new Set();
     for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
         running.add(local);
-        this.#quieten(local, () => running.delete(local));
+        this.#quieten(local, () => local.consumerSet.expirePulls(() => running.delete(local)));
       }
     }
     return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));

@@ -20,7 +20,8 @@ import type { LocalReplica } from "../../assets/local-replica.ts";
 import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StreamLocation } from "../../store/stores.ts";
-import { nameOf } from "../../stream/stream-name.ts";
+import type { ReceiverState } from "../../stream/receiver-state.ts";
+import { nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 import type { CarriedBatches } from "./carried-batches.ts";
@@ -75,6 +76,14 @@ export interface Replica {
   onSettled: (() => void) | null;
 }
 
+/** A stream that stops and starts again on this server. */
+interface Reopening {
+  readonly stream: StreamName;
+  readonly hold: Disposable;
+  /** Empty once its new consumers have taken them. */
+  readonly receivers: ReceiverState[];
+}
+
 export class ReplicaRegistry {
   readonly deps: LocalReplicasDeps;
   /** Replicas that have just become leader, or whose assignment changed. */
@@ -87,7 +96,7 @@ export class ReplicaRegistry {
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
   /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
-  readonly #held: Map<ReplicaId, Disposable> = new Map();
+  readonly #held: Map<ReplicaId, Reopening> = new Map();
   #isStopped = false;
 
   constructor(deps: LocalReplicasDeps) {
@@ -127,7 +136,7 @@ export class ReplicaRegistry {
     const replica = { id, account, location, state, nameClashes: 0, onSettled: null };
     this.#byId.set(id, replica);
     this.#byName.set(keyOf(location), replica);
-    this.#announce(state);
+    this.#announce(replica);
     return replica;
   }
 
@@ -161,27 +170,25 @@ export class ReplicaRegistry {
       this.remove(replica);
     } else {
       replica.state = state;
-      this.#announce(state);
+      this.#announce(replica);
     }
     onSettled?.();
     this.deps.onChanged();
   }
 
   /** Tells the other servers whenever the replica's stream starts or stops serving here. */
-  #announce(state: ReplicaState): void {
-    const stream = "local" in state ? state.local.stream : null;
+  #announce({ id, state }: Replica): void {
+    const local = "local" in state ? state.local : null;
+    const stream = local?.stream ?? null;
     if (stream === null || stream.ingest.onChanged !== null) {
       return;
     }
     const { holding, batches } = this.deps;
-    stream.onPull = (pull): void => {
-      if (stream.isReplicated) {
-        holding.linkedPulls.report(stream, pull);
-      }
-    };
+    stream.pullCluster = holding.orphanedPulls;
     stream.ingest.onChanged = (): void => {
       if (stream.ingest.isListening) {
         batches.restore(stream);
+        local?.consumerSet.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
         holding.serving(heldStreamOf(stream));
       } else {
         holding.stopped(nameOf(stream), stream.isReplicated);
@@ -196,9 +203,10 @@ export class ReplicaRegistry {
   stopAndHold(id: ReplicaId, local: AccountStream): void {
     const { stream } = local;
     if (stream !== null && !this.#held.has(id)) {
-      this.#held.set(id, this.deps.holding.reopen(heldStreamOf(stream)));
+      const hold = this.deps.holding.reopen(heldStreamOf(stream));
+      const receivers = [...local.consumerSet.detachReceivers()];
+      this.#held.set(id, { stream: nameOf(stream), hold, receivers });
       this.deps.batches.keep(stream);
-      local.consumerSet.expirePulls(true);
     }
     stream?.stop();
     // Gets that wait for a read index are then passed on to the hold.
@@ -206,7 +214,14 @@ export class ReplicaRegistry {
   }
 
   endHold(id: ReplicaId): void {
-    this.#held.get(id)?.[Symbol.dispose]();
+    const held = this.#held.get(id);
+    if (held !== undefined) {
+      held.hold[Symbol.dispose]();
+      this.deps.holding.orphanedPulls.passOn(
+        held.stream,
+        held.receivers.filter((state) => state.kind === "pull"),
+      );
+    }
     this.#held.delete(id);
   }
 

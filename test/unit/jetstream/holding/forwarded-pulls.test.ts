@@ -1,89 +1,83 @@
-// Counts the interest lookups with which a server sweeps and ends the pull requests that it has forwarded.
+// Checks which forwarded pull requests a server remembers and resumes, and that it does so in steps.
 
 import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import type { InternalClient } from "../../../../src/broker/internal-client.ts";
+import type { PassingMessage } from "../../../../src/broker/message.ts";
 import { ForwardedPulls } from "../../../../src/jetstream/holding/forwarded-pulls.ts";
 import type { HoldingDeps } from "../../../../src/jetstream/holding/holding-deps.ts";
 
-const body: Uint8Array = utf8Bytes('{"batch":10}');
+const bytes: Uint8Array = utf8Bytes('{"batch":10}');
+const deps = {
+  clock: { monotonicMillis: () => 0 },
+  isMeshLink: () => false,
+} as unknown as HoldingDeps;
 
-function depsOf(client: InternalClient, turns: (() => void)[]): HoldingDeps {
-  return {
-    clock: { monotonicMillis: () => 0 },
-    timers: { after: (_: number, turn: () => void) => turns.push(turn) },
-    clientOf: () => client,
-  } as unknown as HoldingDeps;
-}
-
-/** The first token of a reply subject says whether it has its `own` subscription, a `wildcard` or `none`. */
-function addAndExpire(replies: readonly string[]) {
-  const ended: string[] = [];
+/** The first token of a reply subject says whether its request is `open`, is `served` at once, or has no subscriber. */
+function addAndResume(replies: readonly string[]) {
+  const resumed: string[] = [];
+  const tallies: Map<string, { messages: number }> = new Map();
   let lookups = 0;
-  const lookupsOf = (work: () => void): number => {
-    lookups = 0;
-    work();
-    return lookups;
-  };
+  const hasInterest = (reply: string): boolean => ++lookups > 0 && !reply.startsWith("none.");
   const client = {
-    hasListener: (reply: string) => {
-      lookups++;
-      return reply.startsWith("own.");
+    hasInterest,
+    fabric: { match: (_: number, reply: string) => (hasInterest(reply) ? [{ slot: 1 }] : []) },
+    openTally: (reply: string) => {
+      const tally = {
+        messages: 0,
+        bytes: 0,
+        lastAck: "",
+        deliveredMillis: 0,
+        close: () => tallies.delete(reply),
+      };
+      tallies.set(reply, tally);
+      return tally;
     },
-    hasInterest: (reply: string) => !reply.startsWith("none."),
-    publish: (reply: string) => ended.push(reply),
+    messageOf: (_: string, reply: string) => ({ reply }),
+    release: ({ reply }: { reply: string }) => resumed.push(reply),
   } as unknown as InternalClient;
-  const pulls = new ForwardedPulls(client);
-  const perAdd = replies.map((reply) => lookupsOf(() => pulls.add(reply, body, 0, body.length, 0)));
-  const turns: (() => void)[] = [() => pulls.expire(0, deps, "A")];
-  const deps = depsOf(client, turns);
-  return { perAdd, perTurn: Array.from(turns, lookupsOf), ended };
+  const pulls = new ForwardedPulls(client, deps);
+  const maxLookups = { add: 0, step: 0 };
+  for (const reply of replies) {
+    pulls.add(
+      { reply, bytes, bodyStart: 0, bodyLength: bytes.length, headerLength: 0 } as PassingMessage,
+      "next",
+    );
+    if (reply.startsWith("served.")) {
+      Object.assign(tallies.get(reply) ?? {}, { messages: 0 });
+    }
+    [maxLookups.add, lookups] = [Math.max(maxLookups.add, lookups), 0];
+  }
+  for (const _ of pulls.resume(1, true)) {
+    [maxLookups.step, lookups] = [Math.max(maxLookups.step, lookups), 0];
+  }
+  const remembered = tallies.size;
+  pulls[Symbol.dispose]();
+  expect(tallies.size).toBe(0);
+  return { maxLookups, resumed, remembered };
 }
 
 const repliesOf = (inbox: string, length: number): string[] =>
   Array.from({ length }, (_, at) => `${inbox}.${at}`);
 
-test("many waiting requests are checked in steps, and all are ended in order", () => {
-  const replies = repliesOf("own", 20_000);
-  const { perAdd, perTurn, ended } = addAndExpire(replies);
-  expect([Math.max(...perAdd), Math.max(...perTurn)]).toEqual([4, 1024]);
-  expect(ended).toEqual(replies);
+test("many waiting requests are checked in steps, and all are resumed in order", () => {
+  const replies = repliesOf("open", 20_000);
+  const { maxLookups, resumed } = addAndResume(replies);
+  expect(maxLookups).toEqual({ add: 4, step: 128 });
+  expect(resumed).toEqual(replies);
 });
 
-test("requests without interest and the older ones of a wildcard are forgotten while new ones arrive", () => {
-  const wildcard = repliesOf("wildcard", 5000);
-  const { perTurn, ended } = addAndExpire(["own.0", ...wildcard, ...repliesOf("none", 5000)]);
-  expect(ended).toEqual(["own.0", ...wildcard.slice(-8)]);
-  expect(Math.max(...perTurn)).toBeLessThan(100);
+test("requests that are served or have no subscriber are forgotten while new ones arrive", () => {
+  const { resumed, remembered } = addAndResume([
+    "open.0",
+    ...repliesOf("served", 5000),
+    ...repliesOf("none", 5000),
+  ]);
+  expect(resumed).toEqual(["open.0"]);
+  expect(remembered).toBeLessThan(100);
 });
 
 test("the oldest requests are forgotten beyond the limit", () => {
-  const replies = repliesOf("own", 70_000);
-  expect(addAndExpire(replies).ended).toEqual(replies.slice(-65_536));
-});
-
-test("reachable requests are found in steps, and the others are kept until they are reachable", () => {
-  const replies = repliesOf("own", 5000);
-  const ended: string[] = [];
-  let lookups = 0;
-  let unreachable = "own.0";
-  const client = {
-    hasListener: () => true,
-    hasInterest: (reply: string) => ++lookups > 0 && reply !== unreachable,
-    publish: (reply: string) => ended.push(reply),
-  } as unknown as InternalClient;
-  const pulls = new ForwardedPulls(client);
-  const turns: (() => void)[] = [() => pulls.expireReachable(0, deps, "A")];
-  const deps = depsOf(client, turns);
-  for (const reply of replies) {
-    pulls.add(reply, body, 0, body.length, 0);
-  }
-  for (const turn of turns) {
-    lookups = 0;
-    turn();
-    expect(lookups).toBeLessThanOrEqual(1024);
-  }
-  unreachable = "";
-  pulls.expireReachable(0, deps, "A");
-  expect(ended).toEqual([...replies.slice(1), "own.0"]);
+  const replies = repliesOf("open", 70_000);
+  expect(addAndResume(replies).resumed).toEqual(replies.slice(-65_536));
 });

@@ -1,0 +1,72 @@
+// Keeps the pull requests that cannot be served yet after a server was lost: their entry server may still correct them, or their client
+// is reconnecting. A request returns to the queue when its time has come and its reply subject has a subscriber.
+
+import type { ConsumerCore } from "../consumer-core.ts";
+import { OneShotTimer } from "../one-shot-timer.ts";
+import type { PullRequest } from "./pull-queue.ts";
+
+/** After a server is lost, a pull request without a subscriber is kept this long for its client or leaf node to reconnect. */
+export const maxReconnectMillis = 15_000;
+const minPollMillis = 20;
+/** The longest interval at which a consumer looks for the subscribers of its parked pull requests. */
+const maxPollMillis = 320;
+
+interface Parked {
+  readonly requests: PullRequest[];
+  readonly wakeAt: number;
+}
+
+export class ParkedPulls {
+  size = 0;
+  readonly #core: ConsumerCore;
+  readonly #onEnded: (request: PullRequest, isReachable: boolean) => void;
+  readonly #timer: OneShotTimer;
+  readonly #byReply: Map<string, Parked> = new Map();
+
+  constructor(core: ConsumerCore, onEnded: (request: PullRequest, isReachable: boolean) => void) {
+    this.#core = core;
+    this.#onEnded = onEnded;
+    this.#timer = new OneShotTimer(core.deps);
+  }
+
+  get all(): Iterable<PullRequest> {
+    return this.#byReply.values().flatMap(({ requests }) => requests);
+  }
+
+  add(request: PullRequest, waitMillis: number): void {
+    const wakeAt = this.#core.now + waitMillis;
+    const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt };
+    parked.requests.push(request);
+    this.#byReply.set(request.reply, parked);
+    this.size++;
+    if (!this.#timer.isRunning) {
+      this.#timer.after(waitMillis, () => this.#poll(minPollMillis));
+    }
+  }
+
+  take(reply: string): readonly PullRequest[] {
+    const requests = this.#byReply.get(reply)?.requests ?? [];
+    this.#byReply.delete(reply);
+    this.size -= requests.length;
+    return requests;
+  }
+
+  #poll(nextMillis: number): void {
+    const { accountClient, now } = this.#core;
+    for (const [reply, { wakeAt }] of this.#byReply) {
+      const isReachable = now >= wakeAt && accountClient.hasInterest(reply);
+      if (isReachable || now >= wakeAt + maxReconnectMillis) {
+        for (const request of this.take(reply)) {
+          this.#onEnded(request, isReachable);
+        }
+      }
+    }
+    if (this.size > 0) {
+      this.#timer.after(nextMillis, () => this.#poll(Math.min(2 * nextMillis, maxPollMillis)));
+    }
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+}

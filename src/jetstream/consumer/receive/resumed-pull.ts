@@ -1,0 +1,95 @@
+// Encodes the messages with which another server resumes an open pull request at a new leader, and reports the last delivery that it has
+// passed on. A leader of an earlier release takes the first for an ordinary request, and ignores the second.
+
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
+import { headerValue } from "../../../protocol/headers.ts";
+import type { LastDelivery, OpenPull } from "../../stream/receiver-state.ts";
+
+const resumeHeader = "Midge-Resumed-Pull";
+const deliveryHeader = "Midge-Last-Delivery";
+const resumeValue = /^(entry|leader) (first|next) (\d{1,15}|never)$/;
+const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
+
+export interface Resumption {
+  /** An entry server knows what its client has received. The former leader knows only what it has sent. */
+  readonly source: "entry" | "leader";
+  /** The first request for a reply subject replaces those that the leader has. */
+  readonly isFirst: boolean;
+  readonly leftMillis: number;
+}
+
+export type ResumedPull = Omit<OpenPull, "kind" | "consumer" | "delivered" | "heartbeatAt">;
+
+export interface ResumeMessage {
+  readonly reply: string;
+  readonly headers: Uint8Array;
+  readonly body: Uint8Array;
+}
+
+export function resumeMessage(
+  { reply, batch, maxBytes, noWait, expiresAt, heartbeatMillis, priority }: ResumedPull,
+  source: Resumption["source"],
+  isFirst: boolean,
+  now: number,
+): ResumeMessage {
+  const isEndless = expiresAt === Number.POSITIVE_INFINITY;
+  const leftMillis = Math.max(0, Math.floor(expiresAt - now));
+  const heartbeatNanos = Math.floor(heartbeatMillis * nanosPerMilli);
+  // A request is valid only if it lasts for two heartbeats, so the header has the real time.
+  const expires = Math.max(1, leftMillis * nanosPerMilli, 2 * heartbeatNanos);
+  const body = JSON.stringify({
+    batch: Math.min(batch, Number.MAX_SAFE_INTEGER),
+    max_bytes: Math.min(maxBytes, Number.MAX_SAFE_INTEGER),
+    no_wait: noWait,
+    expires: isEndless ? 0 : expires,
+    idle_heartbeat: heartbeatNanos,
+    group: priority?.group,
+    min_pending: priority?.minPending,
+    min_ack_pending: priority?.minAckPending,
+    id: priority?.id,
+    priority: priority?.priority,
+  });
+  const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
+  return {
+    reply,
+    headers: headerOf(resumeHeader, value),
+    body: utf8Bytes(priority === null ? String(batch) : body),
+  };
+}
+
+export function resumptionOf(headers: Uint8Array): Resumption | null {
+  const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
+  const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
+  return source === "entry" || source === "leader"
+    ? { source, isFirst: order === "first", leftMillis }
+    : null;
+}
+
+/** `ack` is the end of the delivery's acknowledgement subject. */
+export function lastDeliveryMessage(ack: string, ageMillis: number): ResumeMessage {
+  const value = [...ack.split(".").slice(-4, -2), Math.ceil(ageMillis)].join(" ");
+  return { reply: "", headers: headerOf(deliveryHeader, value), body: new Uint8Array(0) };
+}
+
+export function lastDeliveryOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): LastDelivery | null {
+  const found = deliveryValue.exec(headerValue(headers, deliveryHeader) ?? "");
+  const [, streamSequence = 0, consumerSequence = 0, ageMillis = 0] = found?.map(Number) ?? [];
+  return (
+    found && {
+      kind: "delivery",
+      consumer,
+      streamSequence,
+      consumerSequence,
+      deliveredAt: now - ageMillis,
+    }
+  );
+}
+
+function headerOf(name: string, value: string): Uint8Array {
+  return utf8Bytes(`NATS/1.0\r\n${name}: ${value}\r\n\r\n`);
+}

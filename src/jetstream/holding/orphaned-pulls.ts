@@ -1,0 +1,123 @@
+// Sends the pull requests that a former leader could not hand over to the next leader, once that one serves their consumer. This happens
+// when the leader was cut off or deposed, and when its successor may be of an earlier release.
+
+import type { Gradual } from "../../base/gradual.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import { nextSubject } from "../consumer/receive/next-handler.ts";
+import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
+import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
+import { endOfRequest } from "../consumer/receive/status-headers.ts";
+import type { OpenPull, PullCluster } from "../stream/receiver-state.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+
+/** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
+const maxOrphanMillis = 600_000;
+const minPollMillis = 20;
+/** The longest interval at which a former leader looks for the successor that takes its pull requests. */
+const maxPollMillis = 640;
+const stepPulls = 256;
+
+/** The requests of one consumer with one reply subject. */
+interface Orphans {
+  readonly account: string;
+  readonly subject: string;
+  readonly pulls: readonly OpenPull[];
+  readonly untilMillis: number;
+}
+
+export class OrphanedPulls implements PullCluster, Disposable {
+  serverLostAt: number = Number.NEGATIVE_INFINITY;
+  readonly #deps: HoldingDeps;
+  readonly #orphans: Set<Orphans> = new Set();
+  #timer: Disposable | null = null;
+  #isDisposed = false;
+
+  constructor(deps: HoldingDeps) {
+    this.#deps = deps;
+  }
+
+  get isEmpty(): boolean {
+    return this.#orphans.size === 0;
+  }
+
+  isForwarded({ origin }: PassingMessage): boolean {
+    return this.#deps.isMeshLink(origin);
+  }
+
+  passOn(
+    { account, name }: { readonly account: string; readonly name: string },
+    all: readonly OpenPull[],
+  ): void {
+    const latest = this.#deps.clock.monotonicMillis() + maxOrphanMillis;
+    for (const pulls of Map.groupBy(
+      all,
+      ({ consumer, reply }) => `${consumer} ${reply}`,
+    ).values()) {
+      const subject = nextSubject(name, pulls[0]?.consumer ?? "");
+      const expiresAt = pulls.reduce((max, pull) => Math.max(max, pull.expiresAt), 0);
+      this.#orphans.add({
+        account,
+        subject,
+        pulls,
+        untilMillis: Math.min(latest, expiresAt + maxLateStatusMillis),
+      });
+    }
+    if (all.length > 0) {
+      this.#pollAfter(minPollMillis);
+    }
+  }
+
+  #pollAfter(millis: number): void {
+    const { timers } = this.#deps;
+    const isWanted = (): boolean => this.#timer === timer && !this.#isDisposed;
+    const poll = (): void =>
+      timers.scheduler.recovery.run("orphaned pulls", this.#poll(millis), isWanted);
+    const timer = this.isEmpty || this.#isDisposed ? null : timers.after(millis, poll);
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = timer;
+  }
+
+  *#poll(waitedMillis: number): Gradual<void> {
+    const { clientOf, clock } = this.#deps;
+    let checked = 0;
+    for (const orphans of this.#orphans) {
+      const client = clientOf(orphans.account);
+      if (client === null || trySend(client, orphans, clock.monotonicMillis())) {
+        this.#orphans.delete(orphans);
+      }
+      if (++checked % stepPulls === 0) {
+        yield;
+      }
+    }
+    this.#pollAfter(Math.min(1.25 * waitedMillis, maxPollMillis));
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#timer?.[Symbol.dispose]();
+  }
+}
+
+/** Returns false if the requests must wait. */
+function trySend(
+  client: InternalClient,
+  { subject, pulls, untilMillis }: Orphans,
+  now: number,
+): boolean {
+  if (now >= untilMillis) {
+    for (const { reply, batch, maxBytes, expiresAt } of pulls) {
+      const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
+      client.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
+    }
+    return true;
+  }
+  if (!client.hasListener(subject)) {
+    return false;
+  }
+  for (const [at, pull] of pulls.entries()) {
+    const { body, ...options } = resumeMessage(pull, "leader", at === 0, now);
+    client.publish(subject, body, options);
+  }
+  return true;
+}

@@ -1,0 +1,61 @@
+// Keeps a replica's copy of the receiver state that the stream's leader reports. It is in memory only, and the replica continues from
+// it if it becomes the leader.
+
+import { handoverLevel } from "../../replication/frame.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { Inheritance, ReceiverState } from "../stream/receiver-state.ts";
+import { encodeReport, type Report } from "./receiver-report.ts";
+
+/** After a failure, entry servers get this long and two round trips to repeat acknowledgements and to resume their pull requests. */
+const minSettleMillis = 400;
+
+export class ReceiverCopy {
+  /** By report id, in the order of the leader's queues. */
+  readonly #states: Map<number, ReceiverState> = new Map();
+  #term = 0;
+  #serial = 0;
+  #quality: "incomplete" | "complete" | "final" = "incomplete";
+
+  apply({ term, serial, isFirst, isFinal, changes }: Report): void {
+    if (term < this.#term || (term === this.#term && serial <= this.#serial)) {
+      return;
+    }
+    const isNext = term === this.#term && serial === this.#serial + 1;
+    if (isFirst || !isNext) {
+      // A lost report may have ended any of these.
+      this.#states.clear();
+    }
+    const isComplete = isFirst || (isNext && this.#quality !== "incomplete");
+    this.#quality = isComplete ? (isFinal ? "final" : "complete") : "incomplete";
+    this.#term = term;
+    this.#serial = serial;
+    for (const { id, state } of changes) {
+      state === null ? this.#states.delete(id) : this.#states.set(id, state);
+    }
+  }
+
+  /** Call this once a second on a follower. */
+  maintain(group: ReplicaGroup): void {
+    const { leader, term, peers } = group;
+    if ((this.#term === term && this.#quality !== "incomplete") || !peers.includes(leader)) {
+      return;
+    }
+    if ((group.levelOf(leader) ?? 0) >= handoverLevel) {
+      group.sendToReplica("response", leader, encodeReport({ kind: "incomplete" }, 0));
+    } else {
+      this.#states.clear();
+    }
+  }
+
+  /** For a replica that has become the leader. The result gives out the inheritance of each consumer once. */
+  take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
+    const isExact = this.#quality === "final" && term === this.#term + 1;
+    const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxDelayMillis;
+    const byConsumer = Map.groupBy(this.#states.values(), ({ consumer }) => consumer);
+    return (consumer) => {
+      const states = byConsumer.get(consumer) ?? [];
+      byConsumer.delete(consumer);
+      return { states, settleMillis };
+    };
+  }
+}

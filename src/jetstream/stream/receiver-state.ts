@@ -1,0 +1,107 @@
+// Defines what a leader knows about a consumer's clients apart from the Raft log: waiting pull requests, the pin and flow control. The
+// next leader continues from it (docs/internals/handover.md). Times are on this server's monotonic clock.
+
+import type { PassingMessage } from "../../broker/message.ts";
+
+export interface PullPriority {
+  readonly group: string;
+  readonly minPending: number;
+  readonly minAckPending: number;
+  /** The pin ID that the client was given. */
+  readonly id: string;
+  readonly priority: number;
+}
+
+/** The part of a pull request that is still to be served. */
+export interface OpenPull {
+  readonly kind: "pull";
+  readonly consumer: string;
+  /** Byte text. */
+  readonly reply: string;
+  readonly batch: number;
+  /** 0 for no limit. */
+  readonly maxBytes: number;
+  readonly delivered: number;
+  readonly noWait: boolean;
+  /** Infinity if the request does not expire. */
+  readonly expiresAt: number;
+  readonly heartbeatMillis: number;
+  readonly heartbeatAt: number;
+  /** Its `id` is the pin that the request carried or was assigned. */
+  readonly priority: PullPriority | null;
+}
+
+export interface PinState {
+  readonly kind: "pin";
+  readonly consumer: string;
+  readonly id: string;
+  readonly group: string;
+  readonly pinnedNanos: bigint;
+  readonly lastSeenAt: number;
+}
+
+export interface FlowState {
+  readonly windowBytes: number;
+  readonly bytesInFlight: number;
+  readonly requestBytes: number;
+  readonly unanswered: string;
+}
+
+export interface PushState {
+  readonly kind: "push";
+  readonly consumer: string;
+  /** When the last message or heartbeat was sent. */
+  readonly sentAt: number;
+  readonly flow: FlowState | null;
+}
+
+/** The last delivery of an ordered consumer, whose position the log has only with a delay. */
+export interface LastDelivery {
+  readonly kind: "delivery";
+  readonly consumer: string;
+  readonly streamSequence: number;
+  readonly consumerSequence: number;
+  readonly deliveredAt: number;
+}
+
+export type ReceiverState = OpenPull | PinState | PushState | LastDelivery;
+
+/** An object whose state the leader reports to its followers. */
+export interface Reportable {
+  /** 0 while the followers have no copy. */
+  reportId: number;
+  /** False if there is nothing for a next leader to continue. */
+  readonly hasState: boolean;
+  readonly state: ReceiverState;
+}
+
+export function statesOf(items: readonly Reportable[]): readonly ReceiverState[] {
+  return items.filter(({ hasState }) => hasState).map(({ state }) => state);
+}
+
+export interface Reporter {
+  /** Whether the followers have the complete and final state. Nothing more is reported then. */
+  readonly hasHandedOver: boolean;
+  /** A change that is not urgent is reported within a second. */
+  changed(item: Reportable, isUrgent: boolean): void;
+}
+
+/** What a consumer's previous leader has left to it. */
+export interface Inheritance {
+  readonly states: readonly ReceiverState[];
+  /** 0 after a handover. After a failure the states may be outdated, and entry servers get this long to correct them. */
+  readonly settleMillis: number;
+}
+
+/** What the pull consumers of a clustered stream need from the cluster. */
+export interface PullCluster {
+  /** When this server last lost another one, whose clients then reconnect. */
+  readonly serverLostAt: number;
+  /** Whether the request came from another entry server, which resumes it if this one fails. */
+  isForwarded(request: PassingMessage): boolean;
+  /** Sends requests that were not handed over to the stream's next leader. */
+  passOn(
+    stream: { readonly account: string; readonly name: string },
+    pulls: readonly OpenPull[],
+  ): void;
+}

@@ -1,0 +1,191 @@
+// Checks that a consumer's pin, flow control, heartbeats and sequences continue at the next leader.
+
+import { expect, spyOn, test } from "bun:test";
+import { handoverLevel } from "../../../src/replication/frame.ts";
+import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
+import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
+import { leaderOf, prepare, stream } from "./maintained-stream.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+interface Scene {
+  readonly cluster: StreamCluster;
+  readonly leader: number;
+  /** A client of a follower. */
+  readonly client: SimulatedClient;
+}
+
+const changes = {
+  "a step-down": ({ cluster, client }: Scene) =>
+    cluster.ask(client, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded),
+  "a shutdown": ({ cluster, leader }: Scene) => cluster.stop(leader),
+  "scaling down": ({ cluster, client }: Scene) =>
+    cluster.ask(client, "$JS.API.STREAM.UPDATE.S", { ...stream, num_replicas: 1 }, succeeded),
+  "a crash": ({ cluster, leader }: Scene) => cluster.kill(leader),
+  "a partition": ({ cluster, leader }: Scene) => cluster.cutOff(leader),
+};
+const planned = ["a step-down", "a shutdown"] as const;
+const all = [...planned, "scaling down", "a crash", "a partition"] as const;
+
+function play(config: object, story: (scene: Scene) => Promise<void>): Promise<void> {
+  const cluster = new StreamCluster(71);
+  return cluster.play(async () => {
+    await prepare(cluster, {}, config);
+    const leader = await leaderOf(cluster);
+    await story({ cluster, leader, client: cluster.client((leader + 1) % 3) });
+  });
+}
+
+async function change(scene: Scene, name: keyof typeof changes): Promise<void> {
+  await changes[name](scene);
+  await scene.cluster.pause(5000);
+}
+
+async function publish({ cluster, client }: Scene, ...bodies: readonly string[]): Promise<void> {
+  for (const body of bodies) {
+    await cluster.ask(client, "s.job", body, succeeded);
+  }
+  await cluster.pause(100);
+}
+
+function listen(client: SimulatedClient, inbox: string): readonly Received[] {
+  const received: Received[] = [];
+  client.subscribe(inbox, (message) => received.push(message));
+  return received;
+}
+
+function pull(client: SimulatedClient, inbox: string, options: object): readonly Received[] {
+  const received = listen(client, inbox);
+  client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", JSON.stringify(options), inbox);
+  return received;
+}
+
+const textsOf = (received: readonly Received[]): readonly string[] =>
+  received.map(({ body, headers }) => body || headers);
+const patient = { ack_wait: 600e9 };
+
+test.each([...all])(
+  "a pinned worker keeps its pin after %s, and the standby gets nothing",
+  (name) =>
+    play(
+      {
+        ...patient,
+        priority_groups: ["g"],
+        priority_policy: "pinned_client",
+        priority_timeout: 60e9,
+      },
+      async (scene) => {
+        const worker = pull(scene.client, "worker", { batch: 2, group: "g" });
+        await publish(scene, "a");
+        const standby = pull(scene.client, "standby", { batch: 5, group: "g" });
+        await change(scene, name);
+        const id = /Nats-Pin-Id: (\w+)/.exec(worker[0]?.headers ?? "")?.[1];
+        await publish(scene, "b");
+        const later = pull(scene.client, "later", { batch: 1, group: "g", id });
+        await publish(scene, "c", "d");
+        expect([worker, later, standby].map(textsOf)).toEqual([["a", "b"], ["c"], []]);
+        expect(later[0]?.headers).toContain(`Nats-Pin-Id: ${id}`);
+      },
+    ),
+);
+
+test.each([...all])("an ordered consumer continues its sequences after %s", (name) =>
+  play(
+    {
+      durable_name: undefined,
+      name: "w",
+      ack_policy: "none",
+      num_replicas: 1,
+      mem_storage: true,
+      inactive_threshold: 300e9,
+    },
+    async (scene) => {
+      const received = pull(scene.client, "in", { batch: 100, expires: 60e9 });
+      await publish(scene, "a", "b");
+      await change(scene, name);
+      await publish(scene, "c");
+      expect(received.map(({ body, reply }) => `${body} ${reply.split(".").at(-3)}`)).toEqual([
+        "a 1",
+        "b 2",
+        "c 3",
+      ]);
+    },
+  ),
+);
+
+test.each([...all])("two requests with one reply subject get exactly their rest after %s", (name) =>
+  play(patient, async (scene) => {
+    const finished = pull(scene.client, "finished", { batch: 1, expires: 60e9 });
+    await publish(scene, "0");
+    const received = pull(scene.client, "in", { batch: 2, expires: 60e9 });
+    scene.client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "3", "in");
+    await publish(scene, "a", "b");
+    await change(scene, name);
+    await publish(scene, ..."cdefgh");
+    expect([finished, received].map(textsOf)).toEqual([["0"], [..."abcde"]]);
+  }),
+);
+
+test.each([...planned])(
+  "a push consumer still waits for its flow control response after %s",
+  (name) =>
+    play(
+      { ack_policy: "none", deliver_subject: "out", flow_control: true, idle_heartbeat: 60e9 },
+      async (scene) => {
+        const received = listen(scene.client, "out");
+        const count = (): number => received.filter((one) => !isStatus(one)).length;
+        await publish(scene, ...Array.from({ length: 30 }, () => "x".repeat(100_000)));
+        const [before, request] = [count(), received.find(isStatus)];
+        await change(scene, name);
+        expect(count()).toBe(before);
+        scene.client.publish(request?.reply ?? "", "");
+        await scene.cluster.pause(500);
+        expect(count()).toBeGreaterThan(before);
+      },
+    ),
+);
+
+test.each([...all])(
+  "a pull request continues after %s among servers that take no reports",
+  async (name) => {
+    using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(handoverLevel - 1);
+    await play(patient, async (scene) => {
+      const received = pull(scene.client, "in", { batch: 3 });
+      await publish(scene, "a");
+      await change(scene, name);
+      await publish(scene, ..."bcde");
+      expect(textsOf(received)).toEqual([..."abc"]);
+    });
+  },
+);
+
+test("a client of a leader that was cut off is served when the partition ends", () =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const received = pull(cluster.client(leader), "in", { batch: 3 });
+    await publish(scene, "a");
+    await change(scene, "a partition");
+    cluster.simulation.network.healAll();
+    await cluster.pause(8000);
+    await publish(scene, ..."bcde");
+    expect(textsOf(received)).toEqual([..."abc"]);
+  }));
+
+test.each(["a shutdown", "a crash"] as const)(
+  "a client of the leader that reconnects elsewhere after %s is served",
+  (name) =>
+    play(patient, async (scene) => {
+      const { cluster, leader } = scene;
+      const client = cluster.client(leader);
+      Object.assign(client, { server: scene.client.server, reconnectMillis: 2000 });
+      const received = pull(client, "in", { batch: 3 });
+      await publish(scene, "a");
+      const changed = change(scene, name);
+      while (client.isConnected) {
+        await cluster.pause(1);
+      }
+      await publish(scene, ..."bcde");
+      await changed;
+      expect(textsOf(received)).toEqual([..."abc"]);
+    }),
+);
