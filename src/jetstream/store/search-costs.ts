@@ -1,6 +1,6 @@
 // Defines the unit in which searches and counts measure their steps: a visit to one small record.
 
-import type { StoreState } from "./message-store.ts";
+import type { MessageStore, StoreState } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
 /** The work of one step, which takes a few hundred microseconds. */
@@ -20,4 +20,18 @@ export function recordCost({ headerLength, bodyLength }: MessageView): number {
 
 export function averageRecordCost({ bytes, messages }: StoreState): number {
   return 1 + Math.floor(bytes / Math.max(1, messages) / bytesPerUnit);
+}
+
+/** Returns the end of a range from `from` that holds at most `count` messages. Where the stream has gaps, the range is longer. */
+export function endOfRange(
+  { index }: MessageStore,
+  from: number,
+  count: number,
+  limit: number,
+): number {
+  let length = count;
+  while (from + length < limit && index.countBetween(from, from + 2 * length - 1) <= count) {
+    length *= 2;
+  }
+  return Math.min(limit, from + length);
 }

@@ -49,20 +49,6 @@ export function purgeEntryOf(
   };
 }
 
-/** Returns the end of a range from `from` that holds at most `count` messages. Where the stream has gaps, the range is longer. */
-export function endOfRange(
-  { index }: MessageStore,
-  from: number,
-  count: number,
-  limit: number,
-): number {
-  let length = count;
-  while (from + length < limit && index.countBetween(from, from + 2 * length - 1) <= count) {
-    length *= 2;
-  }
-  return Math.min(limit, from + length);
-}
-
 export interface Cut {
   /** The sequence after the last message counted. */
   readonly below: number;

@@ -8,12 +8,12 @@ import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { describeMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
-import { averageRecordCost, maxStepCost } from "../store/search-costs.ts";
+import { averageRecordCost, endOfRange, maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
-import { cutBehind, endOfRange, firstKept } from "./purge-plan.ts";
+import { cutBehind, firstKept } from "./purge-plan.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
