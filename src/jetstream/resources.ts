@@ -51,6 +51,8 @@ const noAmounts: Readonly<Amounts> = { memory: 0, file: 0 };
 export class ServerResources {
   readonly used: Amounts = { memory: 0, file: 0 };
   readonly reserved: Amounts = { memory: 0, file: 0 };
+  /** The part of `used.memory` that is in the process's memory. Replicas of memory streams are stored in files. */
+  residentBytes = 0;
   readonly remote: RemoteTotals = new RemoteTotals();
   readonly max: Amounts;
   readonly disk: DiskHeadroom;
@@ -153,6 +155,7 @@ export class AccountResources {
     this.#tierOf(replicas).here[storage] += bytes;
     this.used[storage] += bytes;
     this.server.used[storage] += bytes;
+    this.server.residentBytes += storage === "memory" && replicas <= 1 ? bytes : 0;
   }
 
   /** Replaces the usage on the other servers, which is keyed by replica count. */

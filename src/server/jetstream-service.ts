@@ -133,7 +133,7 @@ export class JetStreamService implements Service {
 
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
-    deps.broker.memory.report("memory_streams", () => this.#engine?.resources.used.memory ?? 0);
+    deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
     deps.broker.rates.isStreamSubject = (destination) => this.acknowledges(destination);
   }
 

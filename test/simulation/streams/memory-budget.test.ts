@@ -169,6 +169,32 @@ test("a growing memory stream is stopped before it exhausts the memory of other 
   });
 });
 
+test("a replicated memory stream grows while memory is tight, because its messages are in files", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "LARGE", { storage: "memory", num_replicas: 3 });
+    using spies = new DisposableStack();
+    for (const at of cluster.alive) {
+      const process = cluster.server(at)?.host.process;
+      assert(process !== undefined, "the server is running");
+      spies.use(
+        spyOn(process, "residentBytes").mockReturnValue(process.memoryBytes * 0.92 - mebibyte),
+      );
+    }
+    await cluster.pause(6000);
+    for (let seq = 1; seq * body.length < 4 * mebibyte; seq++) {
+      expect(
+        JSON.parse((await cluster.client(0).request("large", body))?.body ?? ""),
+      ).toMatchObject({ seq });
+      await cluster.pause(100);
+    }
+    expect(cluster.server(0)?.broker.memory.status().uses).toContainEqual({
+      use: "memory_streams",
+      bytes: 0,
+    });
+  });
+});
+
 test("a stream elects a leader although every sync takes as long as an election timeout", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {

@@ -12,7 +12,7 @@ import { natsHeader } from "./nats-headers.ts";
 const toleratedShare = 1 / 8;
 
 export interface GrowingStream {
-  readonly config: Pick<StreamConfig, "storage" | "maxMessagesPerSubject" | "subjectTransform">;
+  readonly config: Pick<StreamConfig, "maxMessagesPerSubject" | "subjectTransform">;
   readonly settings: { readonly memory: MemoryBudget };
   readonly store: MessageStore;
   readonly ids: { readonly duplicates: DuplicateWindow };
@@ -29,6 +29,11 @@ export class GrowthLimit {
     this.#stream = stream;
   }
 
+  /** A replicated stream has its messages in files, even with memory storage. */
+  get #isInMemory(): boolean {
+    return this.#stream.store.checkpoints === undefined;
+  }
+
   /** Whether the stream has grown since the free memory fell below what it must leave for others. */
   get isExceeded(): boolean {
     const { memory } = this.#stream.settings;
@@ -36,8 +41,8 @@ export class GrowthLimit {
       this.#maxBytes = Number.POSITIVE_INFINITY;
       return false;
     }
-    const { config, store, ids } = this.#stream;
-    const messageBytes = config.storage === "memory" ? store.state.bytes : 0;
+    const { store, ids } = this.#stream;
+    const messageBytes = this.#isInMemory ? store.state.bytes : 0;
     if (this.#measurement !== memory.measurements) {
       this.#measurement = memory.measurements;
       this.#indexBytes = store.memoryBytes + ids.duplicates.memoryBytes;
@@ -62,7 +67,7 @@ export class GrowthLimit {
     }
     const oldest = new MessageView();
     return (
-      config.storage === "file" ||
+      !this.#isInMemory ||
       (store.describe(store.firstAbove(draft.subjectBytes, 0), oldest) &&
         draft.bodyLength <= oldest.bodyLength)
     );
