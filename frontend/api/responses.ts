@@ -220,6 +220,8 @@ export interface ConsumerInfo {
   readonly num_redelivered: number;
   readonly num_waiting: number;
   readonly num_pending: number;
+  /** The server is still counting, and `num_pending` is an upper bound. */
+  readonly counting?: boolean;
   readonly push_bound?: boolean;
   /** One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit it. */
   readonly blocked?: { readonly keys: readonly BlockedKey[]; readonly next: number | null };

@@ -18,6 +18,7 @@ import {
   ago,
   ConfigJson,
   count,
+  countOrBound,
   Details,
   ErrorText,
   LoginHint,
@@ -60,7 +61,7 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
           config["deliver_subject"] === undefined
             ? plural(consumer.num_waiting, "waiting pull")
             : push,
-        Pending: `${count(consumer.num_pending)}${consumer.paused === true ? ", paused" : ""}`,
+        Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? ", paused" : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
         Redelivered: count(consumer.num_redelivered),
@@ -145,7 +146,7 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
   return (
     <Panel
       title="Pending messages"
-      note={`the next ${value?.length ?? 0} of ${count(consumer.num_pending)}`}
+      note={`the next ${value?.length ?? 0} of ${countOrBound(consumer.num_pending, consumer.counting)}`}
     >
       {held === 0 ? null : (
         <p class="quiet">

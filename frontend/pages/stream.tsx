@@ -21,6 +21,7 @@ import {
   bytes,
   ConfigJson,
   count,
+  countOrBound,
   Details,
   ErrorText,
   LoginHint,
@@ -57,7 +58,7 @@ function nameColumn(account: string, stream: string): Column<ConsumerInfo> {
 }
 
 const columns: readonly Column<ConsumerInfo>[] = [
-  { title: "Lag", isNumber: true, render: (one) => count(one.num_pending) },
+  { title: "Lag", isNumber: true, render: (one) => countOrBound(one.num_pending, one.counting) },
   {
     title: "Unacked",
     isNumber: true,

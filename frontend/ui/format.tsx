@@ -13,6 +13,10 @@ export function count(value: number): string {
   return Math.abs(value) < 100_000 ? whole.format(value) : short.format(value);
 }
 
+export function countOrBound(value: number, isBound = false): string {
+  return isBound ? `at most ${count(value)}` : count(value);
+}
+
 export function plural(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;
 }

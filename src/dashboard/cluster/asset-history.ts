@@ -34,8 +34,8 @@ interface Recording {
 }
 
 export interface ConsumerTotals {
-  /** The largest number of pending messages of any consumer. */
-  readonly pending: number;
+  /** The largest number of pending messages of any consumer. Undefined while one of them is counting. */
+  readonly pending: number | undefined;
   readonly unacknowledged: number;
   readonly redelivered: number;
 }
@@ -46,13 +46,15 @@ export function consumerTotals(stream: ApiStream): ConsumerTotals | null {
     return null;
   }
   const totals = { pending: 0, unacknowledged: 0, redelivered: 0 };
+  let isCounting = false;
   for (const consumer of stream.consumers()) {
     const status = consumer.status();
+    isCounting ||= status.isCounting === true;
     totals.pending = Math.max(totals.pending, status.pending);
     totals.unacknowledged += status.ackPending;
     totals.redelivered += status.redelivered;
   }
-  return totals;
+  return isCounting ? { ...totals, pending: undefined } : totals;
 }
 
 export class AssetHistory implements Disposable {
@@ -130,12 +132,13 @@ export class AssetHistory implements Disposable {
   #sample(stream: ApiStream, consumer: ApiConsumer | null): readonly number[] {
     const now = Math.round(this.#clock.wallMillis());
     if (consumer !== null) {
-      const { delivered, ackFloor, pending, ackPending } = consumer.status();
-      return [now, delivered.consumerSequence, ackFloor.consumerSequence, pending, ackPending];
+      const { delivered, ackFloor, pending, ackPending, isCounting } = consumer.status();
+      const levels = isCounting === true ? [] : [pending, ackPending];
+      return [now, delivered.consumerSequence, ackFloor.consumerSequence, ...levels];
     }
     const totals = consumerTotals(stream);
     const { lastSequence } = stream.access.store.state;
-    return totals === null
+    return totals?.pending === undefined
       ? [now, lastSequence]
       : [now, lastSequence, totals.pending, totals.unacknowledged];
   }

@@ -228,9 +228,11 @@ export function* streamDetail(
     history: history.of(stream, isList ? null : (selected[0] ?? null)),
   };
   for (const consumer of selected) {
+    const status = consumer.status();
     consumers.push({
       offline: consumer.offlineReason,
-      ...consumerInfoJson(context, stream, consumer, isList),
+      ...consumerInfoJson(context, stream, consumer, isList, status),
+      counting: status.isCounting,
       unacknowledged: isList ? undefined : oldestUnacknowledged(consumer),
       blocked: isList ? undefined : yield* blockedKeys(stream, consumer, query),
     });

@@ -299,10 +299,11 @@ export class FollowerConsumer implements ApiConsumer {
     const { ledger, activity } = this.#replica;
     const pending = countsOnFollower ? this.#replica.pending : 0;
     const wallNanos = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
-    return storedStatus(this.config, ledger, pending, wallNanos, {
+    const stored = storedStatus(this.config, ledger, pending, wallNanos, {
       ...activity,
       now: this.#clock.now,
     });
+    return { ...stored, isCounting: countsOnFollower && !this.#replica.hasCounted };
   }
 
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {

@@ -33,6 +33,8 @@ export interface ConsumerStatus {
   readonly redelivered: number;
   readonly waiting: number;
   readonly pending: number;
+  /** The pending messages are being counted, and `pending` is only an upper bound. */
+  readonly isCounting?: boolean;
   readonly isPushBound: boolean;
   /** 0 if the consumer is not paused. */
   readonly pauseRemainingNanos: bigint;

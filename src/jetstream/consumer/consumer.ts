@@ -368,6 +368,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const stored = storedStatus(config, ledger, cursor.pending, wallNanos, this.#core);
     return {
       ...stored,
+      isCounting: cursor.isCounting,
       waiting: this.#pull?.waiting ?? 0,
       isPushBound: this.#push?.isActive ?? false,
       priorityGroups: stored.priorityGroups.map(({ group }) => ({

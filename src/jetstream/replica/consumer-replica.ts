@@ -55,6 +55,7 @@ export class ConsumerReplica implements StreamListener {
   #replay: Replay | null = null;
   #counting: Cursor | null = null;
   #pending: number | null = null;
+  #maxPending = 0;
 
   constructor(
     name: string,
@@ -88,14 +89,18 @@ export class ConsumerReplica implements StreamListener {
       const heldBack = this.ledger.order?.heldBack.size ?? 0;
       cursor.moveTo(this.ledger.nextInStream, this.resume);
       this.#counting = cursor;
-      this.#pending ??= cursor.pending + heldBack;
+      this.#maxPending = cursor.pending + heldBack;
       cursor.whenCounted(() => {
         this.#counting = null;
         this.#pending = cursor.pending + heldBack;
         cursor.stop();
       });
     }
-    return this.#pending ?? 0;
+    return this.#pending ?? this.#maxPending;
+  }
+
+  get hasCounted(): boolean {
+    return this.#pending !== null;
   }
 
   /** Applies one `consumerChange`. Returns false if the bytes are malformed. */

@@ -285,7 +285,7 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
     maxAckPending: consumer.config.maxAckPending,
     ackPending: status.ackPending,
     redelivered: status.redelivered,
-    pending: status.pending,
+    pending: status.isCounting === true ? 0 : status.pending,
     hasClient: status.waiting > 0 || status.isPushBound,
     isPaused: status.pauseRemainingNanos > 0n,
     lastDeliveryMillis: Number(lastDelivery / bigNanosPerMilli),

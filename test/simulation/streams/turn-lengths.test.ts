@@ -4,6 +4,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
+import { consumerTotals } from "../../../src/dashboard/cluster/asset-history.ts";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
 import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
@@ -479,3 +480,26 @@ test.each([1, 3])(
   },
   300_000,
 );
+
+test("the dashboard reports no lag on any replica until a long count has ended", async () => {
+  const stream = new LargeStream(new StreamCluster(1), sizes[0], { num_replicas: 3 });
+  const { cluster } = stream;
+  const { time } = cluster.simulation;
+  await cluster.play(async () => {
+    await stream.fill();
+    using _turns = interleavedTurns(time);
+    using _time = new VisitMeter(time);
+    const shown = cluster.alive.map(() => new Set<number | undefined>());
+    using _reading = time.every(1, () => {
+      for (const at of cluster.alive) {
+        const local = cluster.server(at)?.jetStream.engine?.account("$G")?.stream("S");
+        if (local?.consumer("C")) {
+          shown[at]?.add(consumerTotals(local)?.pending);
+        }
+      }
+    });
+    await stream.consumer("C", { filter_subject: "s.*.*.late" });
+    await cluster.pause(200);
+    expect(shown).toEqual(shown.map(() => new Set([undefined, 1])));
+  });
+});
