@@ -24,7 +24,7 @@ import { decodeReport } from "../replica/receiver-report.ts";
 import { ReceiverReporter } from "../replica/receiver-reporter.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
-import type { Inheritance } from "../stream/receiver-state.ts";
+import { type Inheritance, type ReceiverState, statesOf } from "../stream/receiver-state.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
 /** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
@@ -180,6 +180,15 @@ export class LeaderConsumers implements ConsumerHost {
     leadership.onHandedOver = onSent;
     consumers.setSuspended(true);
     proceed();
+  }
+
+  /** The receiver state that no other server is known to continue. */
+  get untakenStates(): readonly ReceiverState[] {
+    const group = this.#deps.group();
+    if (this.#leadership?.log.reporter.isStarting === false) {
+      return statesOf([...this.#leadership.consumers.reportables()]);
+    }
+    return group?.peers.includes(group.leader) ? [] : this.#receivers.handedOver;
   }
 
   resume(): void {

@@ -25,6 +25,7 @@ import { CarriedBatches } from "./hosting/carried-batches.ts";
 import { LeadershipTransfer } from "./hosting/leadership-transfer.ts";
 import { LocalReplicas } from "./hosting/local-replicas.ts";
 import { ReplicaMarkers } from "./hosting/replica-markers.ts";
+import { restorePulls, savePulls } from "./hosting/saved-pulls.ts";
 import { LeaderBalancer } from "./leader-balancer.ts";
 import { MetaCatalog } from "./meta-catalog.ts";
 import { ReplicaRebalancing } from "./replica-rebalancing.ts";
@@ -130,6 +131,7 @@ export class EngineCluster {
     });
     this.dispatch = this.#makeDispatch(shared, routing);
     this.catalog = this.#makeCatalog(shared, routing, placement, usage);
+    restorePulls(deps);
   }
 
   #makeReplicas(): LocalReplicas {
@@ -321,6 +323,7 @@ export class EngineCluster {
     await this.#transfer.all(() => all().filter(({ local }) => !kept.has(local)), null, isBusy);
     const replicas = all().map(({ local }) => local);
     await this.#transfer.holdAll([...this.#replicas.standalone(), ...replicas]);
+    const saving = savePulls(this.#deps, all());
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
       replicated.stream.readGate.stop?.();
@@ -329,7 +332,7 @@ export class EngineCluster {
     this.#deps.frames[Symbol.dispose]();
     this.#deps.messages[Symbol.dispose]();
     this.dispatch[Symbol.dispose]();
-    await this.#service.stop();
+    await Promise.all([this.#service.stop(), saving]);
     this.#replicas.stopped();
   }
 

@@ -46,7 +46,7 @@ export class Holding implements NoticeListener, Disposable {
     this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
     this.#lostGets = this.#resources.use(new LostGets(deps));
-    this.orphanedPulls = this.#resources.use(new OrphanedPulls(deps));
+    this.orphanedPulls = this.#resources.use(new OrphanedPulls(deps, this.#holds));
   }
 
   /** For a server with routes or gateways. */

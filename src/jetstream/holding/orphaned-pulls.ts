@@ -8,11 +8,13 @@ import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
 import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
-import type { OpenPull, PullCluster } from "../stream/receiver-state.ts";
+import type { OpenPull, PullCluster, StreamStates } from "../stream/receiver-state.ts";
+import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import type { Holds } from "./holds.ts";
 
 /** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
-const maxOrphanMillis = 600_000;
+export const maxOrphanMillis = 600_000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
@@ -20,8 +22,9 @@ const stepPulls = 256;
 
 /** The requests of one consumer with one reply subject. */
 interface Orphans {
-  readonly account: string;
+  readonly stream: StreamName;
   readonly subject: string;
+  readonly isLate: boolean;
   readonly pulls: readonly OpenPull[];
   readonly untilMillis: number;
 }
@@ -29,11 +32,13 @@ interface Orphans {
 export class OrphanedPulls implements PullCluster, Disposable {
   serverLostAt: number = Number.NEGATIVE_INFINITY;
   readonly #deps: HoldingDeps;
+  readonly #holds: Holds;
   readonly #orphans: Set<Orphans> = new Set();
   #timer: Disposable | null = null;
   #isDisposed = false;
 
-  constructor(deps: HoldingDeps) {
+  constructor(deps: HoldingDeps, holds: Holds) {
+    this.#holds = holds;
     this.#deps = deps;
   }
 
@@ -41,24 +46,26 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return this.#orphans.size === 0;
   }
 
+  get all(): readonly StreamStates[] {
+    return [...this.#orphans].map(({ stream, pulls }) => ({ ...stream, states: pulls }));
+  }
+
   isForwarded({ origin }: PassingMessage): boolean {
     return this.#deps.isMeshLink(origin);
   }
 
-  passOn(
-    { account, name }: { readonly account: string; readonly name: string },
-    all: readonly OpenPull[],
-  ): void {
+  passOn(stream: StreamName, all: readonly OpenPull[], isLate = false): void {
     const latest = this.#deps.clock.monotonicMillis() + maxOrphanMillis;
     for (const pulls of Map.groupBy(
       all,
       ({ consumer, reply }) => `${consumer} ${reply}`,
     ).values()) {
-      const subject = nextSubject(name, pulls[0]?.consumer ?? "");
+      const subject = nextSubject(stream.name, pulls[0]?.consumer ?? "");
       const expiresAt = pulls.reduce((max, pull) => Math.max(max, pull.expiresAt), 0);
       this.#orphans.add({
-        account,
+        stream,
         subject,
+        isLate,
         pulls,
         untilMillis: Math.min(latest, expiresAt + maxLateStatusMillis),
       });
@@ -82,8 +89,12 @@ export class OrphanedPulls implements PullCluster, Disposable {
     const { clientOf, clock } = this.#deps;
     let checked = 0;
     for (const orphans of this.#orphans) {
-      const client = clientOf(orphans.account);
-      if (client === null || trySend(client, orphans, clock.monotonicMillis())) {
+      const client = clientOf(orphans.stream.account);
+      const now = clock.monotonicMillis();
+      // A hold could refuse the requests with "no responders". After a restart, the account may not be loaded yet.
+      const mustWait = client === null || this.#holds.get("mesh", idOf(orphans.stream)) !== null;
+      const isDue = !mustWait || now >= orphans.untilMillis;
+      if (isDue && (client === null || trySend(client, orphans, now))) {
         this.#orphans.delete(orphans);
       }
       if (++checked % stepPulls === 0) {
@@ -102,7 +113,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 /** Returns false if the requests must wait. */
 function trySend(
   client: InternalClient,
-  { subject, pulls, untilMillis }: Orphans,
+  { subject, pulls, untilMillis, isLate }: Orphans,
   now: number,
 ): boolean {
   if (now >= untilMillis) {
@@ -116,7 +127,12 @@ function trySend(
     return false;
   }
   for (const [at, pull] of pulls.entries()) {
-    const { body, ...options } = resumeMessage(pull, "leader", at === 0, now);
+    const { body, ...options } = resumeMessage(
+      pull,
+      isLate ? "late" : "leader",
+      at === 0 && !isLate,
+      now,
+    );
     client.publish(subject, body, options);
   }
   return true;

@@ -34,6 +34,11 @@ export class ReceiverCopy {
     }
   }
 
+  /** The states of a handover after which no leader has reported. */
+  get handedOver(): readonly ReceiverState[] {
+    return this.#quality === "final" ? [...this.#states.values()] : [];
+  }
+
   /** Call this once a second on a follower. */
   maintain(group: ReplicaGroup): void {
     const { leader, term, peers } = group;

@@ -2,6 +2,7 @@
 // so the servers' clocks need not agree.
 
 import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import type { Clock } from "../../ports/clock.ts";
 import {
   bytes,
   type Codec,
@@ -16,7 +17,12 @@ import {
   text,
   variants,
 } from "../codec.ts";
-import type { FlowState, PullPriority, ReceiverState } from "../stream/receiver-state.ts";
+import type {
+  FlowState,
+  PullPriority,
+  ReceiverState,
+  StreamStates,
+} from "../stream/receiver-state.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc0);
@@ -42,7 +48,7 @@ export interface Report {
 /** With "incomplete", a follower requests a listing. */
 export type ReportMessage = Report | { readonly kind: "incomplete" };
 
-/** The time of the running call to `encodeReport` or `decodeReport`. */
+/** The moment to which the times that are being encoded or decoded are relative. */
 let originMillis = 0;
 
 function mapped<T, Wire>(
@@ -131,4 +137,34 @@ export function decodeReport(encoded: Uint8Array, nowMillis: number): ReportMess
   return prefix.every((byte, at) => encoded[at] === byte)
     ? decode(codec, encoded.subarray(prefix.length))
     : null;
+}
+
+const savedStreams = list(
+  record<StreamStates>({ domain: unicode, account: unicode, name: unicode, states: list(state) }),
+);
+const savedFile = record<{ readonly wallMillis: number; readonly streams: Uint8Array }>({
+  wallMillis: amount,
+  streams: bytes,
+});
+
+export function encodeSavedStates(streams: readonly StreamStates[], clock: Clock): Uint8Array {
+  originMillis = clock.monotonicMillis();
+  return encode(savedFile, {
+    wallMillis: clock.wallMillis(),
+    streams: encode(savedStreams, streams),
+  });
+}
+
+/** The time since they were saved counts against their deadlines. */
+export function decodeSavedStates(
+  encoded: Uint8Array,
+  clock: Clock,
+  maxAgeMillis: number,
+): readonly StreamStates[] {
+  const file = decode(savedFile, encoded);
+  const ageMillis = Math.max(0, clock.wallMillis() - (file?.wallMillis ?? 0));
+  originMillis = clock.monotonicMillis() - ageMillis;
+  return file === null || ageMillis > maxAgeMillis
+    ? []
+    : (decode(savedStreams, file.streams) ?? []);
 }

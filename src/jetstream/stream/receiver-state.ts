@@ -2,6 +2,7 @@
 // next leader continues from it (docs/internals/handover.md). Times are on this server's monotonic clock.
 
 import type { PassingMessage } from "../../broker/message.ts";
+import type { StreamName } from "./stream-name.ts";
 
 export interface PullPriority {
   readonly group: string;
@@ -66,6 +67,10 @@ export interface LastDelivery {
 
 export type ReceiverState = OpenPull | PinState | PushState | LastDelivery;
 
+export interface StreamStates extends StreamName {
+  readonly states: readonly ReceiverState[];
+}
+
 /** An object whose state the leader reports to its followers. */
 export interface Reportable {
   /** 0 while the followers have no copy. */
@@ -99,9 +104,6 @@ export interface PullCluster {
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
-  /** Sends requests that were not handed over to the stream's next leader. */
-  passOn(
-    stream: { readonly account: string; readonly name: string },
-    pulls: readonly OpenPull[],
-  ): void;
+  /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
+  passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean): void;
 }

@@ -1,6 +1,7 @@
 // Checks that a consumer's pin, flow control, heartbeats and sequences continue at the next leader.
 
 import { expect, spyOn, test } from "bun:test";
+import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
 import { handoverLevel } from "../../../src/replication/frame.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
@@ -189,3 +190,92 @@ test.each(["a shutdown", "a crash"] as const)(
       expect(textsOf(received)).toEqual([..."abc"]);
     }),
 );
+
+test("a former leader that returns after a second change does not double a request", () =>
+  play(patient, async (scene) => {
+    const received = pull(scene.client, "in", { batch: 3 });
+    await publish(scene, "a");
+    await change(scene, "a partition");
+    await change(scene, "a step-down");
+    scene.cluster.simulation.network.healAll();
+    await scene.cluster.pause(8000);
+    await publish(scene, ..."bcdef");
+    expect(textsOf(received)).toEqual([..."abc"]);
+  }));
+
+test.each([20, 60])("a client of a leader that was cut off for %d s is still served", (seconds) =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const received = pull(cluster.client(leader), "in", {
+      batch: 3,
+      expires: 400e9,
+      idle_heartbeat: 5e9,
+    });
+    await publish(scene, "a");
+    cluster.cutOff(leader);
+    await cluster.pause(seconds * 1000);
+    cluster.simulation.network.healAll();
+    await cluster.pause(20_000);
+    await publish(scene, ..."bcde");
+    expect(textsOf(received.filter((one) => !isStatus(one)))).toEqual([..."abc"]);
+  }),
+);
+
+test.each([
+  [0, 0],
+  [5, 0],
+  [5, 1],
+  [50, 0],
+  [50, 2],
+  [8000, 0],
+  [8000, 1],
+])("requests continue after all servers stop %d ms apart, from the leader + %d", (millis, first) =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const received = pull(scene.client, "in", { batch: 3, expires: 120e9 });
+    await publish(scene, "a");
+    const stops: Promise<void>[] = [];
+    for (const at of [0, 1, 2]) {
+      stops.push(cluster.stop((leader + first + at) % 3));
+      await cluster.pause(millis);
+    }
+    await Promise.all(stops);
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await cluster.pause(8000);
+    await publish(scene, ..."bcdef");
+    expect(textsOf(received)).toEqual([..."abc"]);
+  }),
+);
+
+test("a former leader's own hold does not refuse the requests that it passes on", () =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const received = pull(scene.client, "in", { batch: 3 });
+    await publish(scene, "a");
+    await change(scene, "a partition");
+    await cluster.pause(8000);
+    // The successor's subscription interest arrives before its notice.
+    using forward = spyOn(StreamHold.prototype, "forward").mockReturnValue();
+    cluster.simulation.network.healAll();
+    await cluster.pause(12_000);
+    const holds = [...forward.mock.contexts] as StreamHold[];
+    forward.mockRestore();
+    for (const hold of holds) {
+      hold.forward();
+    }
+    await publish({ ...scene, client: cluster.client(leader) }, ..."bcde");
+    expect(textsOf(received)).toEqual([..."abc"]);
+  }));
+
+test("a request with the largest durations continues after a crash", () =>
+  play(patient, async (scene) => {
+    const received = listen(scene.client, "in");
+    const body = `{"batch":2,"expires":${2n ** 63n - 1n},"idle_heartbeat":${2n ** 62n - 1n}}`;
+    scene.client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", body, "in");
+    await publish(scene, "a");
+    await change(scene, "a crash");
+    await publish(scene, "b", "c");
+    expect(textsOf(received)).toEqual(["a", "b"]);
+  }));

@@ -76,7 +76,7 @@ export class NextHandler implements Subscriber {
     const { deps, now } = this.#core;
     const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
     const resumption = message.headerLength > 0 ? resumptionOf(message.headers) : null;
-    request.isForwarded = isForwarded && resumption?.source !== "leader";
+    request.isForwarded = isForwarded && (resumption === null || resumption.source === "entry");
     if (pull.take(request, parsed.value, resumption)) {
       this.#core.owner.onRequest();
     }

@@ -344,6 +344,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         this.enqueue(request);
         this.#core.owner.wantPump();
       } else {
+        this.#takeover?.onAbandoned(request);
         this.close(request);
       }
     });
@@ -395,7 +396,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     return this.#takeover;
   }
 
-  /** For a stream that stops without a successor. After this status, clients pull again at once unless their request had no expiry. */
+  /** For an unreplicated stream that stops. After this status, clients pull again at once unless their request had no expiry. */
   expireAll(): void {
     this.#each((request) => {
       if (request.expiresAt !== Number.POSITIVE_INFINITY) {
@@ -421,7 +422,9 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         passed.push(state);
       }
     }
-    deps.stream.pullCluster?.passOn(deps.stream, passed);
+    const { account, name, pullCluster } = deps.stream;
+    const isLate = deps.reporter?.hasHandedOver === true;
+    pullCluster?.passOn({ domain: deps.settings.domain, account, name }, passed, isLate);
   }
 
   stop(): void {

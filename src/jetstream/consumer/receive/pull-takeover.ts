@@ -11,7 +11,8 @@ import type { Resumption } from "./resumed-pull.ts";
 
 /** A new leader sends the status of an inherited pull request that expired up to this long ago. Its client has given up after that. */
 export const maxLateStatusMillis = 5000;
-const indexMillis = 20;
+/** The requests that one server resumes arrive within this time. */
+const burstMillis = 20;
 
 export interface TakeoverTarget {
   readonly parked: ParkedPulls;
@@ -25,7 +26,7 @@ export class PullTakeover {
   readonly #core: ConsumerCore;
   readonly #target: TakeoverTarget;
   readonly #settleMillis: number;
-  /** The reply subjects whose requests have continued since a failure. The former leader's knowledge of them is outdated. */
+  /** The reply subjects whose requests have continued on this leader. A former leader's knowledge of them is outdated. */
   readonly #continued: Set<string> = new Set();
   /** The queue by reply subject, for one burst of resumed requests. */
   #index: Map<string, PullRequest[]> | null = null;
@@ -73,11 +74,16 @@ export class PullTakeover {
   }
 
   resume(request: PullRequest, { source }: Resumption): void {
-    this.#add(request, source === "entry" ? 0 : this.#settleMillis);
+    this.#add(request, source === "leader" ? Math.max(this.#settleMillis, burstMillis) : 0);
+  }
+
+  /** The client did not return in time. It may be connected to a former leader that is still cut off. */
+  onAbandoned({ reply }: PullRequest): void {
+    this.#continued.delete(reply);
   }
 
   onContinued({ reply }: PullRequest): void {
-    if (this.#settleMillis > 0 && this.#continued.size < this.#core.config.maxWaiting) {
+    if (this.#continued.size < this.#core.config.maxWaiting) {
       this.#continued.add(reply);
     }
   }
@@ -97,7 +103,7 @@ export class PullTakeover {
   #queuedFor(reply: string): readonly PullRequest[] {
     if (this.#index === null) {
       this.#index = Map.groupBy(this.#target.queued, (request) => request.reply);
-      new OneShotTimer(this.#core.deps).after(indexMillis, () => {
+      new OneShotTimer(this.#core.deps).after(burstMillis, () => {
         this.#index = null;
       });
     }

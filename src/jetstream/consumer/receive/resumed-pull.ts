@@ -8,12 +8,12 @@ import type { LastDelivery, OpenPull } from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
 const deliveryHeader = "Midge-Last-Delivery";
-const resumeValue = /^(entry|leader) (first|next) (\d{1,15}|never)$/;
+const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
 export interface Resumption {
-  /** An entry server knows what its client has received. The former leader knows only what it has sent. */
-  readonly source: "entry" | "leader";
+  /** An entry server knows what its client has received. The former leader knows only what it has sent. A "late" request reached it after its final report, so there is no other copy. */
+  readonly source: "entry" | "leader" | "late";
   /** The first request for a reply subject replaces those that the leader has. */
   readonly isFirst: boolean;
   readonly leftMillis: number;
@@ -35,18 +35,18 @@ export function resumeMessage(
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
-  const heartbeatNanos = Math.floor(heartbeatMillis * nanosPerMilli);
+  const heartbeatNanos = Math.floor(exact(2 * heartbeatMillis * nanosPerMilli) / 2);
   // A request is valid only if it lasts for two heartbeats, so the header has the real time.
   const expires = Math.max(1, leftMillis * nanosPerMilli, 2 * heartbeatNanos);
   const body = JSON.stringify({
-    batch: Math.min(batch, Number.MAX_SAFE_INTEGER),
-    max_bytes: Math.min(maxBytes, Number.MAX_SAFE_INTEGER),
+    batch: exact(batch),
+    max_bytes: exact(maxBytes),
     no_wait: noWait,
     expires: isEndless ? 0 : expires,
     idle_heartbeat: heartbeatNanos,
     group: priority?.group,
-    min_pending: priority?.minPending,
-    min_ack_pending: priority?.minAckPending,
+    min_pending: exact(priority?.minPending),
+    min_ack_pending: exact(priority?.minAckPending),
     id: priority?.id,
     priority: priority?.priority,
   });
@@ -61,7 +61,7 @@ export function resumeMessage(
 export function resumptionOf(headers: Uint8Array): Resumption | null {
   const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
   const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
-  return source === "entry" || source === "leader"
+  return source === "entry" || source === "leader" || source === "late"
     ? { source, isFirst: order === "first", leftMillis }
     : null;
 }
@@ -88,6 +88,11 @@ export function lastDeliveryOf(
       deliveredAt: now - ageMillis,
     }
   );
+}
+
+/** A larger number may be rounded to more than 64 bits, which makes the request invalid. */
+function exact(value = 0): number {
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
 function headerOf(name: string, value: string): Uint8Array {

@@ -274,7 +274,10 @@ export class LeadershipTransfer {
     for (const local of streams) {
       if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
         running.add(local);
-        this.#quieten(local, () => local.consumerSet.expirePulls(() => running.delete(local)));
+        const onDone = (): unknown => running.delete(local);
+        this.#quieten(local, () =>
+          local.isReplicated ? onDone() : local.consumerSet.expirePulls(onDone),
+        );
       }
     }
     return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));

@@ -1,0 +1,65 @@
+// Keeps pull requests in a file while this server is down, if it stops and no other server has taken them. That happens when the whole
+// cluster is restarted. Their clients have disconnected by then, so a status would not reach them.
+
+import { ServerError } from "../../../base/server-error.ts";
+import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
+import type { LocalReplica } from "../../assets/local-replica.ts";
+import { maxOrphanMillis } from "../../holding/orphaned-pulls.ts";
+import { decodeSavedStates, encodeSavedStates } from "../../replica/receiver-report.ts";
+import { nameOf } from "../../stream/stream-name.ts";
+import type { ClusteredEngineDeps } from "../cluster-deps.ts";
+
+const fileName = "pulls";
+
+type Deps = Pick<ClusteredEngineDeps, "storage" | "directory" | "sealer" | "holding">;
+
+/** Takes the requests at once. Call it before the replicas stop leading. */
+export async function savePulls(
+  { storage, directory, sealer, holding }: Deps,
+  replicas: readonly LocalReplica[],
+): Promise<void> {
+  const ofReplicas = replicas.map(({ local, replicated: { stream } }) => ({
+    ...nameOf(stream),
+    states: local.leaderConsumers?.untakenStates.filter(({ kind }) => kind === "pull") ?? [],
+  }));
+  const streams = [...holding.orphanedPulls.all, ...ofReplicas].filter(
+    ({ states }) => states.length > 0,
+  );
+  if (streams.length === 0) {
+    return;
+  }
+  const bytes = encodeSavedStates(streams, storage.clock);
+  const file = new ReplacedFile(storage, directory, fileName, () => bytes, sealer);
+  const failure = await new Promise<string | null>((resolve) => file.replace(resolve));
+  if (failure !== null) {
+    storage.log.warn(`JetStream could not save the waiting pull requests: ${failure}`);
+  }
+}
+
+/** Sends the saved requests to the next leaders of their streams. */
+export function restorePulls({ storage, directory, sealer, holding }: Deps): void {
+  try {
+    const bytes = new ReplacedFile(
+      storage,
+      directory,
+      fileName,
+      () => new Uint8Array(0),
+      sealer,
+    ).read();
+    if (bytes === null) {
+      return;
+    }
+    storage.disk.remove(`${directory}/${fileName}`);
+    for (const { states, ...stream } of decodeSavedStates(bytes, storage.clock, maxOrphanMillis)) {
+      holding.orphanedPulls.passOn(
+        stream,
+        states.filter((state) => state.kind === "pull"),
+      );
+    }
+  } catch (error) {
+    if (!(error instanceof ServerError)) {
+      throw error;
+    }
+    storage.log.warn(`JetStream could not restore the waiting pull requests: ${error.message}`);
+  }
+}
