@@ -10,6 +10,7 @@ import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
+import { standbyGroup } from "../subjects/reserved.ts";
 import {
   type AccountIndex,
   type Fabric,
@@ -151,6 +152,12 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return (
       fabric.hasInterest(this.account, subject) || fabric.awaitsResponse(this.account, subject)
     );
+  }
+
+  /** Whether this subject reaches only a stopping server that stands in for a client. */
+  isOnStandby(subject: string): boolean {
+    const matched = this.#delivery.fabric.match(this.account, subject);
+    return matched.length > 0 && matched.every(({ queue }) => queue === standbyGroup);
   }
 
   /** Whether there is a literal subscription to this subject in the queue group or, without `queue`, a plain one. */

@@ -34,6 +34,13 @@ export const mqttRetainedPrefix = "$MQTT.rmsgs.";
 export const mqttAckPrefix = "$MQTT.ack.";
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
+/**
+ * A stopping server subscribes in this queue group to the inboxes of its former clients. The group gets a message only
+ * while there is no plain subscription with the same subject.
+ */
+export const standbyGroup = "_midge_standby";
+/** A server subscribes to this before its first standby in an account. Consumers look for standbys only while it has a subscriber. */
+export const standbySubject: string = `${clusterPrefix}STANDBY`;
 
 /** A subject to which no client may publish, whatever its permissions. */
 export function isReservedForPublish(subject: string, isSystemAccount: boolean): boolean {

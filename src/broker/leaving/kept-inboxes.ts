@@ -7,7 +7,7 @@ import { assert } from "../../base/assert.ts";
 import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { reservedQueue } from "../../subjects/reserved.ts";
+import { reservedQueue, standbyGroup, standbySubject } from "../../subjects/reserved.ts";
 import {
   type AccountIndex,
   type InterestChange,
@@ -39,12 +39,7 @@ const inboxSubject = /^_INBOX|^_R_\.|\.[0-9A-Za-z]{22}\.\*$/;
 /** The requests for a leaf node's JetStream domain are kept like the messages for an inbox. */
 const domainApi = /^\$JS\.[^.*]+\.API\./;
 
-/**
- * A stopping server subscribes in this queue group to the inboxes of its former clients. The group gets a message only
- * while there is no plain subscription with the same subject.
- */
-export const standbyGroup = "_midge_standby";
-/** The same for the inboxes behind a leaf node link. A dot and the leaf cluster follow. It gets no message from that cluster, which may have delivered it itself. */
+/** Like `standbyGroup`, for the inboxes behind a leaf node link. A dot and the leaf cluster follow. It gets no message from that cluster, which may have delivered it itself. */
 export const standbyGroupOfLeaf = "_midge_standby_leaf";
 
 /**
@@ -179,7 +174,10 @@ export class KeptInboxes implements AccountListener, Disposable {
     this.#end(this.#inboxes.get(key));
     const client = this.#broker.internals.of(account);
     if (!this.#watches.has(account)) {
-      this.#watches.set(account, client.watchInterest(this.#onInterest.bind(this)));
+      const watch = new DisposableStack();
+      watch.use(client.watchInterest(this.#onInterest.bind(this)));
+      watch.use(client.subscribe(standbySubject, { deliver: () => undefined }));
+      this.#watches.set(account, watch);
     }
     const { session } = owner.opened;
     const group =

@@ -47,6 +47,8 @@ export interface AccountClient {
     headers?: Uint8Array,
   ): Disposable;
   hasInterest(subject: string): boolean;
+  /** Whether the subject's only subscriber is leaving a stopping server. A client without links may omit it. */
+  isOnStandby?(subject: string): boolean;
   /**
    * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
    * omitted.

@@ -15,6 +15,7 @@ import {
 } from "../consumer/receive/resumed-pull.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { maxNoWaitMillis } from "./refusals.ts";
 
 /** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
 const maxForwardedInboxes = 65_536;
@@ -254,7 +255,7 @@ function openPullsOf(
     messages -= batch;
     bytes -= maxBytes;
     // The client of an old `no_wait` request no longer expects messages, but may still wait for a status.
-    const isStale = wanted.noWait && now >= sinceMillis + failoverMillis;
+    const isStale = wanted.noWait && now >= sinceMillis + maxNoWaitMillis;
     const expiresAt =
       sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
     if (batch > 0 && (maxBytes > 0 || wanted.maxBytes <= 0)) {

@@ -19,7 +19,7 @@ import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
-import { failPublish, sendNoResponders } from "./refusals.ts";
+import { expireNoWait, failPublish, maxNoWaitMillis, sendNoResponders } from "./refusals.ts";
 
 export const tickMillis = 100;
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
@@ -50,6 +50,7 @@ interface Held {
   readonly bytes: number;
   /** The message is not refused for lack of a leader before this time. */
   readonly keptUntilMillis: number;
+  readonly sinceMillis: number;
 }
 
 type State = "holding" | "refusing" | "forwarding" | "ended";
@@ -268,9 +269,10 @@ export class StreamHold implements Backlog {
     ) {
       this.#refuse(kind, message);
     } else {
-      const keptUntilMillis = isLate ? clock.monotonicMillis() + maxLateHoldMillis : 0;
+      const sinceMillis = clock.monotonicMillis();
+      const keptUntilMillis = isLate ? sinceMillis + maxLateHoldMillis : 0;
       const queue = message.sentMillis === undefined ? this.#queue : this.#repeats;
-      queue.add({ kind, message, bytes, keptUntilMillis });
+      queue.add({ kind, message, bytes, keptUntilMillis, sinceMillis });
       this.#bytes += bytes;
       total.bytes += bytes;
     }
@@ -376,11 +378,10 @@ export class StreamHold implements Backlog {
       sentMillis === undefined
         ? held.message
         : repeatedAck(held.message, clock.monotonicMillis() - sentMillis);
-    const { subject, reply, headers, body } = message;
+    const isStalePull =
+      kind === "pull" && clock.monotonicMillis() - held.sinceMillis >= maxNoWaitMillis;
     const receivers =
-      kind === "get"
-        ? this.#client.publish(subject, body, { reply, headers })
-        : this.#client.release(message, this.spec.key, this.isReopening);
+      isStalePull && expireNoWait(this.#client, message) ? 1 : this.#release(kind, message);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
@@ -392,9 +393,16 @@ export class StreamHold implements Backlog {
     }
     this.#shift();
     if (receivers === 0 && kind !== "ack" && this.#deps.acceptsNoResponders(message)) {
-      sendNoResponders(this.#client, reply);
+      sendNoResponders(this.#client, message.reply);
     }
     return true;
+  }
+
+  #release(kind: HeldKind, message: KeptMessage): number {
+    const { subject, reply, headers, body } = message;
+    return kind === "get"
+      ? this.#client.publish(subject, body, { reply, headers })
+      : this.#client.release(message, this.spec.key, this.isReopening);
   }
 
   /** Drops the messages that were published in an account which is about to be closed. A stream import brought them here. */

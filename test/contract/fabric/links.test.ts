@@ -1,7 +1,8 @@
 // Tests messages to and from other servers: which links receive a message from each source, and how the lines are written.
 
 import { beforeEach, expect, test } from "bun:test";
-import { standbyGroup, standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";
+import { standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";
+import { standbyGroup } from "../../../src/subjects/reserved.ts";
 import {
   interestSource,
   type LinkKind,

@@ -279,3 +279,45 @@ test("a request with the largest durations continues after a crash", () =>
     await publish(scene, "b", "c");
     expect(textsOf(received)).toEqual(["a", "b"]);
   }));
+
+test.each(["leader", "follower"])(
+  "a client that is slow to reconnect after its %s stops misses no delivery, and a repeated request is served once",
+  (role) =>
+    play(patient, async (scene) => {
+      const { cluster, leader } = scene;
+      const at = role === "leader" ? leader : (leader + 2) % 3;
+      const client = cluster.client(at);
+      Object.assign(client, { server: scene.client.server, reconnectMillis: 4000 });
+      const one = { batch: 1, expires: 60e9, idle_heartbeat: 30e9 };
+      const received = [
+        pull(client, "_INBOX.many", { batch: 3 }),
+        pull(client, "_INBOX.single", one),
+      ];
+      await cluster.pause(100);
+      void cluster.stop(at);
+      while (client.isConnected) {
+        await cluster.pause(1);
+      }
+      await publish(scene, ..."abcdef");
+      while (!client.isConnected) {
+        await cluster.pause(1);
+      }
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", JSON.stringify(one), "_INBOX.single");
+      await cluster.pause(1000);
+      expect(received.flatMap(textsOf).sort()).toEqual([..."abcd"]);
+    }),
+);
+
+test("a no_wait request that has waited long for a leader gets a status and no message", () =>
+  play(patient, async (scene) => {
+    const { cluster, leader, client } = scene;
+    await publish(scene, "a");
+    cluster.kill(leader);
+    cluster.kill((leader + 2) % 3);
+    await cluster.pause(100);
+    const received = pull(client, "in", { batch: 1, no_wait: true });
+    await cluster.pause(1000);
+    cluster.start(leader);
+    await cluster.pause(3000);
+    expect(textsOf(received)).toEqual([expect.stringContaining("408 Request Timeout")]);
+  }));

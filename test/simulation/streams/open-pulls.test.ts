@@ -2,6 +2,7 @@
 // that has a cause in its own options. Its client never repeats it.
 
 import { expect, test } from "bun:test";
+import { maxNoWaitMillis } from "../../../src/jetstream/holding/refusals.ts";
 import { seeds } from "../../support/seeds.ts";
 import { isStatus, type Received } from "../host/simulated-client.ts";
 import { clientsAt, leaderOf, prepare, stream } from "./maintained-stream.ts";
@@ -115,6 +116,7 @@ function hasEndedWell({ options, messages, statuses }: Pull): boolean {
   const pending = /Pending-Messages: (\d+)/.exec(text)?.[1];
   const hasCause =
     (text.startsWith("408") && options.expires > 0 && afterMillis >= options.expires / 1e6 - 2) ||
+    (text.startsWith("408") && options.no_wait && afterMillis >= maxNoWaitMillis) ||
     (/^(404|408 Requests Pending)/.test(text) && options.no_wait) ||
     (/^409 (Message Size|Batch Completed)/.test(text) && options.max_bytes > 0);
   const isCounted = pending === undefined || messages + Number(pending) === options.batch;

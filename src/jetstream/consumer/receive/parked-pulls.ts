@@ -1,4 +1,4 @@
-// Keeps the pull requests that cannot be served yet after a server was lost: their entry server may still correct them, or their client
+// Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
 // is reconnecting. A request returns to the queue when its time has come and its reply subject has a subscriber.
 
 import type { ConsumerCore } from "../consumer-core.ts";
@@ -44,6 +44,10 @@ export class ParkedPulls {
     }
   }
 
+  find(reply: string): readonly PullRequest[] | undefined {
+    return this.#byReply.get(reply)?.requests;
+  }
+
   take(reply: string): readonly PullRequest[] {
     const requests = this.#byReply.get(reply)?.requests ?? [];
     this.#byReply.delete(reply);
@@ -54,7 +58,8 @@ export class ParkedPulls {
   #poll(nextMillis: number): void {
     const { accountClient, now } = this.#core;
     for (const [reply, { wakeAt }] of this.#byReply) {
-      const isReachable = now >= wakeAt && accountClient.hasInterest(reply);
+      const isReachable =
+        now >= wakeAt && accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply);
       if (isReachable || now >= wakeAt + maxReconnectMillis) {
         for (const request of this.take(reply)) {
           this.#onEnded(request, isReachable);

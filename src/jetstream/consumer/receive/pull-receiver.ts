@@ -11,6 +11,7 @@ import {
 } from "../../../base/delivery-batch.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
+import { standbySubject } from "../../../subjects/reserved.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
 import {
   type Inheritance,
@@ -37,6 +38,8 @@ import { block, endOfRequest, status } from "./status-headers.ts";
 const rescanMillis = 1000;
 /** A request whose subscriber did not receive a message is parked for at least this long. */
 const retryMillis = 50;
+/** A busy consumer checks this often whether a server is disconnecting its clients. */
+const standbyCheckMillis = 1;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
@@ -61,6 +64,8 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   /** The size of the chosen message without its pin header. */
   #chosenBytes = 0;
   #scannedAt = Number.NEGATIVE_INFINITY;
+  #standbyCheckedAt = Number.NEGATIVE_INFINITY;
+  #hasStandbys = false;
   /** The last time a request or acknowledgement arrived, a message was delivered or a request ended. */
   lastUsed: number;
 
@@ -144,6 +149,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
       return false;
     }
     if (resumption === null) {
+      this.#closeRepeated(request);
       this.enqueue(request, now);
       this.#changed(request);
     } else {
@@ -174,6 +180,10 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const queue = this.#queue;
     let passed = 0;
     for (let request = queue.head; request !== null && passed < queue.size; request = queue.head) {
+      if (this.#isReconnecting(request, now)) {
+        this.#park(request);
+        continue;
+      }
       const result = this.#decide(request, size, now);
       if (result === takes) {
         this.#pinIfFree(request);
@@ -215,7 +225,11 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     let max = this.#core.config.priorityPolicy === "none" ? batch.maxMessages : 0;
     let at = 0;
     for (let request = queue.head; request !== null && at < max; request = request.next) {
-      if (now >= request.expiresAt || at === maxBatchTargets) {
+      if (
+        now >= request.expiresAt ||
+        at === maxBatchTargets ||
+        this.#isReconnecting(request, now)
+      ) {
         max = at;
         break;
       }
@@ -325,10 +339,34 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const mayReturn = request.isInherited || now - lostAt < maxReconnectMillis;
     request.isInherited = false;
     if (mayReturn && request.isQueued && this.#mayPark) {
-      this.#queue.remove(request);
-      this.parked.add(request, retryMillis);
+      this.#park(request);
     } else {
       this.close(request);
+    }
+  }
+
+  /** A stopping server would keep the deliveries, but drops them if the client is late, and newer ones can overtake them. */
+  #isReconnecting({ reply }: PullRequest, now: number): boolean {
+    const { accountClient } = this.#core;
+    if (now - this.#standbyCheckedAt >= standbyCheckMillis) {
+      this.#standbyCheckedAt = now;
+      this.#hasStandbys = accountClient.hasListener(standbySubject);
+    }
+    return this.#hasStandbys && this.#mayPark && accountClient.isOnStandby?.(reply) === true;
+  }
+
+  #park(request: PullRequest): void {
+    this.#queue.remove(request);
+    this.parked.add(request, retryMillis);
+  }
+
+  /** After a reconnect, nats.js repeats its request for one message on the same reply subject, and would discard a second message. */
+  #closeRepeated({ reply, left }: PullRequest): void {
+    const parked = this.#parked?.find(reply);
+    const former = parked?.length === 1 ? parked[0] : undefined;
+    if (left === 1 && former?.left === 1 && former.delivered === 0 && former.heartbeatMillis > 0) {
+      this.#parked?.take(reply);
+      this.close(former);
     }
   }
 
@@ -398,6 +436,11 @@ export class PullReceiver implements Receiver, TakeoverTarget {
 
   /** For an unreplicated stream that stops. After this status, clients pull again at once unless their request had no expiry. */
   expireAll(): void {
+    for (const { reply } of [...(this.#parked?.all ?? [])]) {
+      for (const request of this.parked.take(reply)) {
+        this.#queue.add(request);
+      }
+    }
     this.#each((request) => {
       if (request.expiresAt !== Number.POSITIVE_INFINITY) {
         this.#end(request, "408 Request Timeout");
@@ -530,6 +573,10 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const { now, sender } = this.#core;
     let due = Number.POSITIVE_INFINITY;
     this.#each((request) => {
+      if (now >= request.due && this.#isReconnecting(request, now)) {
+        this.#park(request);
+        return;
+      }
       if (now >= request.expiresAt) {
         this.#end(request, "408 Request Timeout");
         return;
