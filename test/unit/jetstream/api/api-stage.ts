@@ -124,6 +124,7 @@ export class StageStream implements ApiStream {
         previous: () => false,
         sequenceAt: () => 1,
         index: {
+          addedSubjects: 0,
           copyGaps: () => {
             const gaps = new SequenceSet();
             gaps.addRange(3, 5);
