@@ -389,9 +389,10 @@ export class Broker {
 
   // --- dependencies of connections
 
-  get #peerView(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis"> {
+  get #peerView(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis" | "connectionIdAt"> {
     return {
       serverId: this.#deps.serverInfo.serverId,
+      connectionIdAt: (slot) => this.connections.at(slot)?.connection.cid ?? 0,
       linkBacklogMillis: (slot, sinceMillis) => this.connections.backlogMillisAt(slot, sinceMillis),
     };
   }

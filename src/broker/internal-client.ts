@@ -47,6 +47,7 @@ export interface InternalDelivery {
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly serverId?: string;
+  readonly connectionIdAt?: (slot: SlotIndex) => number;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
   readonly linkBacklogMillis?: (slot: SlotIndex | "longest", sinceMillis: number) => number;
 }
@@ -140,6 +141,11 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
   linkBacklogMillis(origin: SlotIndex | "longest", sinceMillis = 0): number {
     return this.#delivery.linkBacklogMillis?.(origin, sinceMillis) ?? 0;
+  }
+
+  /** Unlike a slot, the ID is never reused. It is 0 if the slot has no connection. */
+  connectionIdAt(origin: SlotIndex): number {
+    return this.#delivery.connectionIdAt?.(origin) ?? 0;
   }
 
   /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */

@@ -77,6 +77,13 @@ export interface DiskFile extends Disposable {
   size(): number;
   /** Reads into into[start, start + length) and returns the byte count, which is short only at the end of the file. */
   read(into: Uint8Array, start: number, length: number, position: number): number;
+  /** Like `read`, but stops where it would have to wait for the device. On a system that cannot tell, it is the same as `read`. */
+  readCached(into: Uint8Array, start: number, length: number, position: number): number;
+  /**
+   * Brings a range into the system's cache for a reader that waits, and also requests the `aheadBytes` after it. Loads run concurrently,
+   * and leave failures to the next `read`. The file must stay open until `onDone`, which is never called before this method has returned.
+   */
+  load(position: number, length: number, aheadBytes: number, onDone: () => void): void;
   write(bytes: Uint8Array, start: number, length: number, position: number): void;
   /** Writes the parts consecutively, in as few system calls as possible. */
   writeAll(parts: readonly Uint8Array[], position: number): void;

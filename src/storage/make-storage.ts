@@ -15,6 +15,7 @@ import { SyncGate } from "./file/sync-gate.ts";
 import type { LogDeps } from "./log/log-deps.ts";
 import { RecordChecksum } from "./log/record-checksum.ts";
 import { Rewriting } from "./rewriting.ts";
+import { ColdReads } from "./segment/cold-reads.ts";
 import { type SegmentLimits, segmentLimits } from "./segment/segment-size.ts";
 
 /** The size of the cache of blocks and block tables, for all logs together. */
@@ -98,6 +99,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     copyBytes: options.copyBytes ?? copyBytes,
     directories: new Directories(disk, gate),
     files,
+    coldReads: new ColdReads(files, timers),
     cache: new BlockCache(cacheBytes, BlockMemory.shared(checksum)),
     budget,
     group: new GroupCommit(timers, interval, wake, options.minSharers ?? minSharers),

@@ -20,6 +20,7 @@ import type { OpenLimit } from "../open-limit.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
+import { pageCache } from "./page-cache.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
 /** Message data is readable only by the file's owner. */
@@ -46,6 +47,8 @@ export class BunDiskFile implements DiskFile {
   readonly #kernel: KernelSyncs;
   readonly #lone: LoneClient;
   readonly #descriptor: number;
+  /** False once the system has refused a read that does not wait. */
+  #canReadCached = true;
   /**
    * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
    */
@@ -94,6 +97,22 @@ export class BunDiskFile implements DiskFile {
       throw failureOf("read", this.path, cause);
     }
     return count;
+  }
+
+  readCached(into: Uint8Array, start: number, length: number, position: number): number {
+    const cache = this.#canReadCached ? pageCache() : null;
+    const count = cache?.read(this.#descriptor, into, start, length, position) ?? -1;
+    this.#canReadCached = count >= 0;
+    return count >= 0 ? count : this.read(into, start, length, position);
+  }
+
+  load(position: number, length: number, aheadBytes: number, onDone: () => void): void {
+    const cache = pageCache();
+    if (cache === null) {
+      setImmediate(exitingOnError, onDone);
+    } else {
+      cache.load(this.#descriptor, position, length, aheadBytes, onDone);
+    }
   }
 
   write(bytes: Uint8Array, start: number, length: number, position: number): void {

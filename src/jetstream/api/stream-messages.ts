@@ -22,7 +22,7 @@ import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../store/rea
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
-import { locate, needsSearch } from "../stream/read/located-get.ts";
+import { indexedSequence, locate, needsSearch } from "../stream/read/located-get.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -82,6 +82,10 @@ function replyWithMessage(call: ApiCall, stream: ApiStream, wanted: GetRequest):
     searchMessages(call, stream.access, { json, subject: wanted.next_by_subj, from });
     return;
   }
+  if (indexedSequence(store, wanted, from) > 0) {
+    replyWithLocated(call, stream, { ...wanted, seq: from, start_time: null });
+    return;
+  }
   scans.request(locate(store, wanted, from, visibleSequence), (seq) =>
     seq === "unavailable"
       ? call.refuse(apiErrors.streamGeneral(unreadableNow))
@@ -97,6 +101,22 @@ function startOf(
 }
 
 function replyWithLocated(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
+  const { store, waitingGets, visibleSequence } = stream.access;
+  const seq = wanted.start_time === null ? indexedSequence(store, wanted, wanted.seq) : 0;
+  const view = new MessageView("background");
+  const reply = (message: MessageView | null): void =>
+    message === null
+      ? replyOrDownload(call, stream, wanted)
+      : answerWhenDurable(call, stream, seq, messageJson(message, wanted.no_hdr));
+  const isFound = seq > 0 && seq <= visibleSequence && readMessage(store, seq, view) === "found";
+  if (view.isCold && waitingGets !== undefined) {
+    waitingGets.addMessage("api", seq, reply);
+  } else {
+    reply(isFound ? view : null);
+  }
+}
+
+function replyOrDownload(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
   const { store } = stream.access;
   const view = new MessageView();
   const attempt = (): boolean => attemptReply(call, stream, wanted, view);

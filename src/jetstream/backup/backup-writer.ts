@@ -33,7 +33,7 @@ export class BackupWriter {
   readonly #nowNanos: bigint;
   readonly #ready: ByteQueue = new ByteQueue();
   readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
-  readonly #view: MessageView = new MessageView();
+  readonly #view: MessageView = new MessageView("ahead");
   readonly #consumers: SavableConsumer[];
   #next = 0;
   #hasEnded = false;

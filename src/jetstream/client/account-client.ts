@@ -21,6 +21,8 @@ export interface AccountClient {
   readonly serverId: string;
   /** For how long messages have been queued on the link that an earlier message came from, or on any link, while its bytes keep arriving. */
   linkBacklogMillis(origin: PassingMessage["origin"] | "longest"): number;
+  /** Identifies the connection that a message came from; 0 if there is none. */
+  connectionIdAt?(origin: PassingMessage["origin"]): number;
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**

@@ -2,6 +2,7 @@
 // computed once, in the background if that takes long, and then kept exact by adjusting it as messages are stored, removed and
 // delivered.
 
+import { required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { countBelow } from "../../base/lists.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -17,7 +18,7 @@ import {
   readMessage,
   readNext,
 } from "../store/message-reads.ts";
-import type { MessageView } from "../store/message-view.ts";
+import { MessageView } from "../store/message-view.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -325,8 +326,7 @@ export class Cursor implements Backlog {
     }
     const { filter } = this.#listener;
     const earliest = stream.earliestFor(this.#listener, this.#next);
-    const from =
-      filter.isAll || earliest > visible ? earliest : findNearby(stream.store, filter, earliest);
+    const from = filter.isAll || earliest > visible ? earliest : this.#findNearby(earliest, view);
     if (from === "unavailable") {
       return from;
     }
@@ -344,14 +344,37 @@ export class Cursor implements Backlog {
     return result;
   }
 
+  /** Moves up to a cold record, so that the records before it are not needed again after the wait. */
+  #findNearby(from: number, view: MessageView): number | "unavailable" {
+    const { store, visibleSequence } = this.#stream;
+    view.isCold = false;
+    const found = findNearby(store, this.#listener.filter, from, view);
+    if (view.isCold && !isAwaited(store, this.#next, view.sequence)) {
+      this.#next = Math.max(this.#next, Math.min(view.sequence, visibleSequence + 1));
+    }
+    return found;
+  }
+
   /** Moves to the next match, or past the visible messages if none of them matches. */
   #seek(from: number): void {
-    const { store, scans } = this.#stream;
+    const { store } = this.#stream;
     // A search without an end might never catch up with the publishers. `earliestFor` covers their messages.
     const upTo = store.state.lastSequence;
-    this.#seeking = scans.run(store.search.seekNext(this.#listener.filter, from, upTo), (found) => {
+    const view = new MessageView(store.integrity === undefined ? "blocking" : "ahead");
+    this.#continueSeek(store.search.seekNext(this.#listener.filter, from, upTo, view), view, upTo);
+  }
+
+  #continueSeek(search: Gradual<number>, view: MessageView, upTo: number): void {
+    const stream = this.#stream;
+    const { store, scans } = stream;
+    const scan = scans.run(untilCold(search, view), (found) => {
+      if (found === "cold") {
+        const resume = stream.guarded(() => this.#continueSeek(search, view, upTo));
+        this.#seeking = required(store.whenReadable(resume), "a cold read has no load");
+        return;
+      }
       const wasSeeking = this.#seeking !== null;
-      const end = Math.min(upTo, this.#stream.visibleSequence) + 1;
+      const end = Math.min(upTo, stream.visibleSequence) + 1;
       const next = found === "unavailable" ? 0 : Math.min(found, end);
       this.#seeking = null;
       this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
@@ -360,6 +383,7 @@ export class Cursor implements Backlog {
         this.onScanned?.();
       }
     });
+    this.#seeking = scan ?? this.#seeking;
   }
 
   /** Advances past the message that `read` returned, after it has been delivered. */
@@ -440,6 +464,16 @@ export class Cursor implements Backlog {
     this.#next = Math.max(this.#next, this.#resume + 1);
     this.#resume = 0;
     return "absent";
+  }
+}
+
+/** Runs a search until it ends or has to wait for the disk. It can then be continued. */
+function* untilCold(search: Gradual<number>, view: MessageView): Gradual<number | "cold"> {
+  for (view.isCold = false; ; yield) {
+    const step = search.next();
+    if (step.done === true || view.isCold) {
+      return step.value ?? "cold";
+    }
   }
 }
 

@@ -37,7 +37,7 @@ const outcomeOfRead = {
 } as const;
 
 /** All consumers in the process share one view, because it is only used within a step. */
-const view: MessageView = new MessageView();
+const view: MessageView = new MessageView("ahead");
 
 export class Delivery {
   readonly #core: ConsumerCore;
@@ -56,7 +56,7 @@ export class Delivery {
   /** True while a subscriber's connection has too much buffered output. */
   #isStalled = false;
   #pacingTimer: OneShotTimer | null = null;
-  /** Retries delivery after a disk read has failed, or when a download has ended. */
+  /** Retries delivery after a disk read has failed, or when a load or download has ended. */
   #retry: ReadRetry | null = null;
   /** True while the consumer is paused. */
   isPaused = false;

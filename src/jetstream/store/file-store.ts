@@ -4,12 +4,11 @@
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import { atOnce } from "../../base/gradual.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
-import { TicketQueue } from "../../base/ticket-queue.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { type LogOwner, SegmentedLog } from "../../storage/log/segmented-log.ts";
+import { coldRead, type Load } from "../../storage/segment/cold-reads.ts";
 import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { RetryTimer } from "../retry-timer.ts";
@@ -34,6 +33,7 @@ import type {
   SubjectTotals,
 } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
+import { PinnedMessages } from "./pinned-messages.ts";
 import { RecordPass } from "./record-pass.ts";
 import { backPointer, fillView, fillViewFromHead, messageAt, sequenceBack } from "./record-view.ts";
 import { noRecord } from "./subject-chains.ts";
@@ -43,7 +43,14 @@ import { LazyTier } from "./tier/lazy-tier.ts";
 import type { RemoteMessages } from "./tier/remote-messages.ts";
 import type { OpenedTier } from "./tier/tier-recovery.ts";
 import { sequenceAtTime, surveyTimes } from "./time-search.ts";
-import { attemptRead, ReadErrorLog, UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
+import {
+  attemptRead,
+  loading,
+  ReadErrorLog,
+  UnreadableError,
+  unavailableOrRethrow,
+} from "./unreadable.ts";
+import { WaitingSyncs } from "./waiting-syncs.ts";
 
 export class FileStore implements MessageStore {
   onDurable: () => void = () => {};
@@ -67,6 +74,10 @@ export class FileStore implements MessageStore {
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
+  /** The load that the latest failed read has to wait for. */
+  #awaited: Load | null = null;
+  #pins: PinnedMessages | null = null;
+  #isClosed = false;
 
   /** A failed recovery leaves the store in the failed state. */
   constructor(context: FileStoreContext, { recovered, tier, failure }: RecoveryResult) {
@@ -201,6 +212,14 @@ export class FileStore implements MessageStore {
     return all.size === unindexed ? null : this.#lost;
   }
 
+  get pins(): PinnedMessages {
+    this.#pins ??= new PinnedMessages(
+      (sequence, into) =>
+        this.isPresent(sequence) && this.#tierOf(sequence) === null && this.#fill(sequence, into),
+    );
+    return this.#pins;
+  }
+
   get written(): number {
     return this.#log.written;
   }
@@ -305,6 +324,7 @@ export class FileStore implements MessageStore {
       }
       return false;
     }
+    this.#pins?.beforeRemoval(sequence, sequence + 1);
     this.#removePresent(sequence, erases);
     return true;
   }
@@ -319,6 +339,7 @@ export class FileStore implements MessageStore {
       return 0;
     }
     const before = state.messages;
+    this.#pins?.beforeRemoval(state.firstSequence, first);
     this.integrity.removeLost(0, first - 1);
     const tier = this.tier.active;
     if (first > state.lastSequence) {
@@ -383,6 +404,9 @@ export class FileStore implements MessageStore {
   }
 
   whenReadable(onReadable: () => void): Disposable | null {
+    if (this.#awaited?.hasEnded === false) {
+      return this.#awaited.waiters.add(() => this.#isClosed || onReadable());
+    }
     return this.tier.active?.reader.whenReadable(onReadable) ?? null;
   }
 
@@ -398,7 +422,7 @@ export class FileStore implements MessageStore {
     if (segment === null || !ReadAhead.suits(segment, into.end - into.start)) {
       return;
     }
-    const ahead = new ReadAhead(this.#deps);
+    const ahead = new ReadAhead(this.#deps, first.coldMode);
     ahead.add(into.bytes, into.start, into.end);
     ahead.addBlocksAfter(segment, first.sequence, maxBytes, list.reader.salt);
     into.bytes = ahead.bytes;
@@ -457,6 +481,7 @@ export class FileStore implements MessageStore {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     if (this.#log.isHeld) {
       // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");
@@ -528,16 +553,23 @@ export class FileStore implements MessageStore {
 
   // --- internals
 
-  #blockOf(sequence: number): Block | null {
+  #blockOf(sequence: number, view: MessageView = this.#own): Block | null {
     try {
-      return this.#log.list.blockOf(sequence);
+      return this.#log.list.blockOf(sequence, view.coldMode);
     } catch (failure) {
-      throw this.#readErrors.report(failure);
+      if (failure !== coldRead) {
+        this.#awaited = null;
+        throw this.#readErrors.report(failure);
+      }
+      this.#awaited = this.#deps.coldReads.awaited;
+      view.sequence = sequence;
+      view.isCold = true;
+      throw loading;
     }
   }
 
   #fill(sequence: number, into: MessageView): boolean {
-    const block = this.#blockOf(sequence);
+    const block = this.#blockOf(sequence, into);
     const at = messageAt(block, sequence);
     if (block === null || at < 0) {
       return false;
@@ -588,6 +620,7 @@ export class FileStore implements MessageStore {
 
   #read(sequence: number, into: MessageView, filter: SubjectFilter | undefined): boolean {
     const tier = this.#tierOf(sequence);
+    this.#awaited = null;
     return tier === null ? this.#fill(sequence, into) : tier.read(sequence, into, filter);
   }
 
@@ -718,40 +751,6 @@ export class FileStore implements MessageStore {
   #lose(sequence: number): void {
     if (this.integrity.noteLost(sequence)) {
       this.#readFirstTime();
-    }
-  }
-}
-
-/** Tracks the callers that wait for a sync of messages that were acknowledged without one. */
-class WaitingSyncs {
-  readonly #log: SegmentedLog;
-  readonly #timers: Timers;
-  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
-
-  constructor(log: SegmentedLog, timers: Timers) {
-    this.#log = log;
-    this.#timers = timers;
-  }
-
-  /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
-  add(onDone: () => void): void {
-    this.#waiting.add(this.#log.written, onDone);
-    this.#log.flush();
-    this.advance();
-  }
-
-  /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
-  advance(): void {
-    const done = this.#waiting.takeUpTo(this.#log.synced);
-    if (done.length > 0) {
-      this.#timers.endOfTurn(() => {
-        for (const onDone of done) {
-          onDone();
-        }
-      });
-    }
-    if (this.#waiting.items.length > 0) {
-      this.#log.syncWritten();
     }
   }
 }

@@ -5,7 +5,7 @@ import { TextBytes } from "../../base/text-bytes.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { BoundsVisit, MessageIndex } from "./message-index.ts";
 import { linkCost, maxStepCost, nodeCost } from "./search-costs.ts";
-import { type ChainSource, firstLinked } from "./subject-chains.ts";
+import { type ChainSource, firstLinked, followChain } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
 /** The first step is short, because the scan that runs alongside often finds a match soon. Each further one is twice as long. */
@@ -21,6 +21,7 @@ export function* lowerBound(
   source: BoundsSource,
   filter: SubjectFilter,
   from: number,
+  isCold?: (sequence: number) => boolean,
 ): Gradual<number> {
   const { index } = source;
   // A message that is stored during the walk may have a subject that the walk has passed.
@@ -47,11 +48,28 @@ export function* lowerBound(
     const subject = new TextBytes().set(text);
     const [last, messages] = [index.lastOf(text), index.messagesOf(subject)];
     const steps = Math.min(messages, maxLinkedMessages) + 1;
-    const next = last < from ? lowest : firstLinked(source, subject, last, from, steps);
+    const near = last < from ? lowest : firstLinked(source, subject, last, from, steps, isCold);
+    const next = near < 0 ? yield* firstAfterLoads(source, subject, last, from, isCold) : near;
     lowest = Math.min(lowest, Math.max(next, from));
     cost += steps * linkCost;
   }
   return lowest;
+}
+
+/** Like `firstLinked`, but pauses at cold records. */
+function* firstAfterLoads(
+  source: BoundsSource,
+  subject: TextBytes,
+  last: number,
+  from: number,
+  isCold?: (sequence: number) => boolean,
+): Gradual<number> {
+  let first = last;
+  const visit = (sequence: number): void => {
+    first = sequence;
+  };
+  const messages = source.index.messagesOf(subject);
+  return (yield* followChain(source, subject, last, from, messages, visit, isCold)) ? first : 0;
 }
 
 /** Returns an upper bound for the last match at or before `upTo`, or 0 if there is none. */

@@ -7,7 +7,7 @@ import type { SubjectFilter } from "./subject-filter.ts";
 import { UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
 /**
- * "unavailable" means that the disk returned an error, or that the result depends on a lost message which another replica may still
+ * "unavailable" means that the message is being loaded, that the disk returned an error, or that the result depends on a lost message which another replica may still
  * have. The caller tries again later; `StoreIntegrity.whenRepaired` tells when a lost message has been dealt with.
  */
 export type ReadResult = "found" | "absent" | "unavailable";
@@ -40,7 +40,7 @@ export function describeMessage(
 }
 
 /**
- * Like `readMessage` for `sequences[at]`. If that needs a download, the downloads of the following messages start too, since they
+ * Like `readMessage` for `sequences[at]`. If that needs a download or a load, those of the following messages start too, since they
  * may be far apart. Sequences that are not positive are absent.
  */
 export function readListed(
@@ -51,14 +51,14 @@ export function readListed(
 ): ReadResult {
   const sequence = sequences[at] ?? 0;
   const result = sequence > 0 ? readMessage(store, sequence, into) : "absent";
-  const firstLocal = result === "unavailable" ? (store.tier?.firstLocalSequence ?? 0) : 0;
-  if (sequence >= firstLocal || result !== "unavailable") {
+  const below = into.coldMode === "blocking" ? (store.tier?.firstLocalSequence ?? 0) : end;
+  if (result !== "unavailable" || sequence >= below) {
     return result;
   }
-  const other = new MessageView();
+  const other = new MessageView(into.coldMode);
   for (let next = at + 1; next < Math.min(sequences.length, at + listedAtOnce); next++) {
     const later = sequences[next] ?? 0;
-    if (later > 0 && later < firstLocal) {
+    if (later > 0 && later < below) {
       readMessage(store, later, other);
     }
   }
@@ -92,9 +92,10 @@ export function findNearby(
   store: MessageStore,
   filter: SubjectFilter,
   from: number,
+  view?: MessageView,
 ): number | "unavailable" {
   try {
-    return store.search.nextNearby(filter, from);
+    return store.search.nextNearby(filter, from, view);
   } catch (failure) {
     return unavailableOrRethrow(failure);
   }

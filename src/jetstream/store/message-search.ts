@@ -25,6 +25,7 @@ import {
 } from "./search-costs.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
+import { loading } from "./unreadable.ts";
 
 const none: number = Number.POSITIVE_INFINITY;
 /** The number of messages that are scanned for one subject before its back links or the remote totals are used. */
@@ -67,12 +68,19 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return found !== none || absent(into);
   }
 
-  nextNearby(filter: SubjectFilter, from: number): number {
-    return this.#nearby(filter, from, none, this.#view);
+  nextNearby(filter: SubjectFilter, from: number, view: MessageView = this.#view): number {
+    return this.#nearby(filter, from, none, view);
   }
 
-  seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
-    return upTo === none ? this.#seekToEnd(filter, from) : this.#seekBetween(filter, from, upTo);
+  seekNext(
+    filter: SubjectFilter,
+    from: number,
+    upTo: number = none,
+    view?: MessageView,
+  ): Gradual<number> {
+    return upTo === none
+      ? this.#seekToEnd(filter, from)
+      : this.#seekBetween(filter, from, upTo, view);
   }
 
   /** A scan might never catch up with the publishers, so their matches are noted as they are stored. */
@@ -98,24 +106,30 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#runningCounts;
   }
 
-  *#seekBetween(filter: SubjectFilter, from: number, upTo: number): Gradual<number> {
+  *#seekBetween(
+    filter: SubjectFilter,
+    from: number,
+    upTo: number,
+    view: MessageView = this.#view,
+  ): Gradual<number> {
     const { index } = this.#source;
     let { restorations } = index;
-    let sequence = yield* this.#skipToSubject(filter, from, upTo);
+    let sequence = yield* this.#skipToSubject(filter, from, upTo, view);
     let bounding: Gradual<number> | null = null;
     const delay = this.#walkDelays.get(filter) ?? 0;
     for (let [cost, spent] = [firstStepCost, 0]; ; cost = Math.min(cost * 2, maxStepCost)) {
       if (restorations !== index.restorations) {
         [restorations, sequence, bounding] = [index.restorations, from, null];
       }
-      bounding ??= spent < delay ? null : lowerBound(this.#source, filter, sequence);
+      bounding ??=
+        spent < delay ? null : lowerBound(this.#source, filter, sequence, this.#coldTest(view));
       const bound: IteratorResult<undefined, number> | undefined = bounding?.next();
       if (bound?.done === true) {
         sequence = Math.max(sequence, bound.value);
         bounding = null;
       }
       const start = this.#skipObject(filter, sequence);
-      sequence = this.#scanForwards(filter, start, upTo, cost, this.#view);
+      sequence = this.#scanUntilCold(filter, start, upTo, cost, view);
       spent += cost;
       if (sequence > 0) {
         this.#walkDelays.set(filter, bounding === null ? delay : Math.min(spent, maxWalkDelay));
@@ -344,6 +358,32 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return none;
   }
 
+  /** Returns a function that tells whether a message's record is cold, and starts its load if so. */
+  #coldTest(view: MessageView): (sequence: number) => boolean {
+    return (sequence) =>
+      view.coldMode !== "blocking" &&
+      this.#remoteAt(sequence) === null &&
+      this.#scanUntilCold(SubjectFilter.all, sequence, sequence, 1, view) < 0;
+  }
+
+  /** Like `#scanForwards`, but also stops at a record that is being loaded. */
+  #scanUntilCold(
+    filter: SubjectFilter,
+    from: number,
+    upTo: number,
+    maxCost: number,
+    into: MessageView,
+  ): number {
+    try {
+      return this.#scanForwards(filter, from, upTo, maxCost, into);
+    } catch (failure) {
+      if (failure !== loading) {
+        throw failure;
+      }
+      return -into.sequence;
+    }
+  }
+
   /** Like `#scanForwards`, but returns 0 if there is no match. */
   #scanBackwards(filter: SubjectFilter, upTo: number, maxCost: number, into: MessageView): number {
     const { index } = this.#source;
@@ -372,7 +412,12 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   /** For a literal subject, returns its next position, after loading the positions from its back links if that is worthwhile. */
-  *#skipToSubject({ literal }: SubjectFilter, from: number, upTo: number): Gradual<number> {
+  *#skipToSubject(
+    { literal }: SubjectFilter,
+    from: number,
+    upTo: number,
+    view: MessageView,
+  ): Gradual<number> {
     const { index } = this.#source;
     if (literal === null || this.#remoteAt(from) !== null) {
       return from;
@@ -390,7 +435,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const { restorations } = index;
     const ring = new PositionRing();
     const add = (sequence: number): void => ring.add(sequence);
-    const isComplete = yield* followChain(this.#source, key, last, from, messages, add);
+    const isCold = this.#coldTest(view);
+    const isComplete = yield* followChain(this.#source, key, last, from, messages, add, isCold);
     return isComplete && restorations === index.restorations
       ? Math.max(from, this.#positions.learn(literal, from, ring.sequences))
       : from;

@@ -11,6 +11,7 @@ import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
 import type { OnChanged } from "./kept-counts.ts";
 import type { MessageView } from "./message-view.ts";
+import type { PinnedMessages } from "./pinned-messages.ts";
 import type { StoreCheckpoints } from "./store-checkpoints.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -171,9 +172,9 @@ export interface StoreSearch {
   /** The work of all searches so far (search-costs.ts), including those that a removal needs. It does not include counts. */
   readonly cost: number;
   /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */
-  nextNearby(filter: SubjectFilter, from: number): number;
-  /** Returns the first match from `from` to `upTo`, or Infinity. */
-  seekNext(filter: SubjectFilter, from: number, upTo?: number): Gradual<number>;
+  nextNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
+  /** Returns the first match from `from` to `upTo`, or Infinity. After a step that sets `view.isCold`, the caller must use `whenReadable`. */
+  seekNext(filter: SubjectFilter, from: number, upTo?: number, view?: MessageView): Gradual<number>;
   /** Returns the last match at or before `upTo`, or 0. Repeating a long search with `previous` is then cheap. */
   seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number>;
   /** Counts the matching messages from `from` on. Counts that run at the same time share their scans. */
@@ -192,6 +193,8 @@ export interface MessageStore {
   readonly tier?: StoreTier;
   /** Absent for a store in memory. */
   readonly checkpoints?: StoreCheckpoints;
+  /** Absent for a store in memory, whose readers never wait. */
+  readonly pins?: PinnedMessages;
 
   // --- writing. Every change gets a ticket, and `written` is the latest one.
   /** The whole run gets one ticket. */
@@ -245,7 +248,8 @@ export interface MessageStore {
 
   // --- reading. A read fills the view and returns true, or returns false if there is no such message. Every method of this group
   // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.
-  // A read of a remote message that is not cached starts its download and throws too; see `whenReadable`.
+  // A read of a remote message that is not cached starts its download and throws too; see `whenReadable`. So does a read that
+  // would wait for the disk, if the `coldMode` of its view allows it.
   // The methods that take a filter search to the end in one call, so callers use `search` unless they know that a match is near.
   readonly search: StoreSearch;
   read(sequence: number, into: MessageView): boolean;
@@ -256,8 +260,8 @@ export interface MessageStore {
   /** Like `previous`, with a view as for `describe`. */
   describePrevious(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
-   * After an UnreadableError, calls back once when a download has ended, so that the read is worth repeating. Returns null if no
-   * download is running, and the caller then retries by a timer.
+   * After an UnreadableError, calls back once when a download or a load from disk has ended, so that the read is worth repeating.
+   * Returns null if neither is running, and the caller then retries by a timer.
    */
   whenReadable(onReadable: () => void): Disposable | null;
   /** Reads the first matching message at or after `from`. */

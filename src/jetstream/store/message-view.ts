@@ -4,6 +4,7 @@
 import { byteTextAt } from "../../base/byte-text.ts";
 import type { RecordLayout, RecordRange } from "../../base/delivery-batch.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import type { ColdMode } from "../../storage/segment/cold-reads.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -28,6 +29,14 @@ export class MessageView {
   recordsEnd = 0;
   /** Without `hasContent`: what the uploader noted about the headers (stream/header-traits.ts). */
   headerTraits = 0;
+  /** Unless it is "blocking", a read into this view that would wait for the disk fails like one that needs a download. */
+  coldMode: ColdMode;
+  /** Set by such a read, together with `sequence`. A caller that uses it clears it before reading. */
+  isCold = false;
+
+  constructor(coldMode: ColdMode = "blocking") {
+    this.coldMode = coldMode;
+  }
 
   /** False if the view describes a remote message, whose headers and body are not in `bytes`. */
   get hasContent(): boolean {

@@ -34,16 +34,20 @@ export function messageBefore(
   return source.backLink(subject, sequence) === noRecord ? 0 : sequence;
 }
 
-/** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `maxSteps`. */
+/** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `maxSteps`, or -1 at a cold record. */
 export function firstLinked(
   source: ChainSource,
   subject: TextBytes,
   last: number,
   from: number,
   maxSteps: number,
+  isCold?: (sequence: number) => boolean,
 ): number {
   let first = last;
   for (let sequence = last, left = maxSteps; sequence >= from; left--) {
+    if (isCold?.(sequence) === true) {
+      return -1;
+    }
     const previous = left > 0 ? source.backLink(subject, sequence) : noRecord;
     if (previous < 0) {
       return 0;
@@ -56,7 +60,7 @@ export function firstLinked(
 
 /**
  * Visits a subject's messages from `last` down to `from`; `messages` is their number in the store. Returns false if the chain is
- * broken or too long, and the visited messages are then incomplete.
+ * broken or too long, and the visited messages are then incomplete. It pauses for as long as `isCold` is true of the next record.
  */
 export function* followChain(
   source: ChainSource,
@@ -65,10 +69,11 @@ export function* followChain(
   from: number,
   messages: number,
   visit: (sequence: number) => void,
+  isCold?: (sequence: number) => boolean,
 ): Gradual<boolean> {
   let cost = 0;
   for (let sequence = last, left = messages * 2 + maxRemovedLinks; sequence >= from; left--) {
-    if (cost >= maxStepCost) {
+    while (cost >= maxStepCost || isCold?.(sequence) === true) {
       const wasPresent = source.isPresent(sequence);
       cost = 0;
       yield;

@@ -14,6 +14,9 @@ export class UnreadableError extends ServerError {
   }
 }
 
+/** Thrown while a message is being loaded from disk. It is created once, because a stack trace costs more than a read. */
+export const loading: UnreadableError = new UnreadableError("the message is being read from disk");
+
 /** For a `catch` clause around store reads. Any exception other than UnreadableError is thrown again. */
 export function unavailableOrRethrow(failure: unknown): "unavailable" {
   if (failure instanceof UnreadableError) {

@@ -7,6 +7,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
+import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
@@ -32,6 +33,8 @@ export interface StreamAccess {
   readonly store: MessageStore;
   /** Runs the searches and counts of `store.search`. */
   readonly scans: Scans;
+  /** Absent if the stream is offline. */
+  readonly waitingGets?: WaitingGets;
   readonly accountClient: AccountClient;
   /** Timers whose actions are `guarded`. Absent if the stream is offline. */
   readonly timers?: Timers;

@@ -6,6 +6,7 @@ import type { Committer } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { PublishedStream, Publishing } from "./publish/publishing.ts";
 import type { Assignments, ReadGate } from "./read/read-gate.ts";
+import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { OnStreamDone, StreamAccess } from "./stream-access.ts";
 import type { StreamEvents } from "./stream-deps.ts";
@@ -25,6 +26,7 @@ export interface StreamCore extends StreamAccess, PublishedStream {
     whenDurable(onDurable: () => void): void;
   };
   readonly readGate: ReadGate;
+  readonly waitingGets: WaitingGets;
   /** Returns null on a standalone server. */
   readonly assignments: () => Assignments | null;
   /** Returns the configuration of another stream of the account, or null if this server knows no such stream. */

@@ -38,6 +38,7 @@ import { Publishing } from "./publish/publishing.ts";
 import { purgeEntryOf } from "./purge-plan.ts";
 import { DirectGet } from "./read/direct-get.ts";
 import { type ReadGate, unreplicatedGate } from "./read/read-gate.ts";
+import { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import { type RecoveredStream, recoverStreamState } from "./recovery.ts";
 import { Removal } from "./removal.ts";
@@ -82,6 +83,7 @@ export class Stream implements StreamCore {
   /** Only `reconfigure` replaces them. */
   settings: StreamSettings;
   readonly scans: Scans;
+  readonly waitingGets: WaitingGets = new WaitingGets(this);
   readonly ages: MessageAges;
   readonly #view: StoredView;
   readonly #groups: FilterGroups = new FilterGroups();
@@ -411,6 +413,7 @@ export class Stream implements StreamCore {
     this.#isClosed = true;
     this.direct.end();
     this.readGate.stop?.();
+    this.waitingGets.finish();
     this.scans.failAll();
     this.#later[Symbol.dispose]();
     this.#tiering?.[Symbol.dispose]();

@@ -32,6 +32,8 @@ export class ChangedFile {
       path,
       size: () => this.#length,
       read: (into, start, length, position) => this.read(into, start, length, position),
+      readCached: (into, start, length, position) => this.read(into, start, length, position),
+      load: (_position, _length, _aheadBytes, onDone) => void Promise.resolve().then(onDone),
       write: (bytes, start, length, position) => this.write(bytes, start, length, position),
       writeAll: (parts, position) => {
         let at = position;

@@ -6,7 +6,7 @@ import type { Disk, DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
 
 interface Opened {
   readonly file: DiskFile;
-  /** The number of running syncs. */
+  /** The number of running syncs and loads. */
   pins: number;
 }
 
@@ -69,6 +69,22 @@ export class OpenFiles {
       this.close(path);
       return this.file(path).read(into, start, length, position);
     }
+  }
+
+  /** Like `DiskFile.load`. Returns false, and does nothing, if the file is not open: its owner may have closed or removed it. */
+  load(
+    path: string,
+    position: number,
+    length: number,
+    aheadBytes: number,
+    onDone: () => void,
+  ): boolean {
+    const file = this.#opened.has(path) ? this.pin(path) : null;
+    file?.load(position, length, aheadBytes, () => {
+      this.unpin(file);
+      onDone();
+    });
+    return file !== null;
   }
 
   /** Syncs the file in the background, and keeps it open meanwhile. Throws DiskError if the sync cannot start. */

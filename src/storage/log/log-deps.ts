@@ -11,6 +11,7 @@ import type { GroupCommit } from "../file/group-commit.ts";
 import type { OpenFiles } from "../file/open-files.ts";
 import type { SyncGate } from "../file/sync-gate.ts";
 import type { Rewriting } from "../rewriting.ts";
+import type { ColdReads } from "../segment/cold-reads.ts";
 import type { SegmentLimits } from "../segment/segment-size.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
 
@@ -22,6 +23,7 @@ export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "rando
   readonly copyBytes: CopyBytes;
   readonly directories: Directories;
   readonly files: OpenFiles;
+  readonly coldReads: ColdReads;
   readonly cache: BlockCache;
   readonly budget: MemoryBudget;
   readonly group: GroupCommit;

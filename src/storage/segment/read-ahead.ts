@@ -4,6 +4,7 @@
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { readAheadBytes } from "../block/block-buffers.ts";
 import type { LogDeps } from "../log/log-deps.ts";
+import type { ColdMode } from "./cold-reads.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
@@ -14,8 +15,11 @@ export class ReadAhead {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   readonly #deps: LogDeps;
+  readonly #mode: ColdMode;
 
-  constructor(deps: LogDeps) {
+  /** Unless the mode is "blocking", the records also end where the page cache has no more. */
+  constructor(deps: LogDeps, mode: ColdMode = "blocking") {
+    this.#mode = mode;
     const bytes = deps.cache.buffers.scratch;
     this.#deps = deps;
     this.bytes = bytes;
@@ -86,7 +90,10 @@ export class ReadAhead {
       return 0;
     }
     try {
-      const count = this.#deps.files.read(segment.path, bytes, end, length, offset);
+      const count =
+        this.#mode === "blocking"
+          ? this.#deps.files.read(segment.path, bytes, end, length, offset)
+          : this.#deps.coldReads.readCached(segment, bytes, end, length, offset);
       this.end = this.#deps.checksum.check(bytes, this.view, end, end + count, salt);
     } catch (failure) {
       messageOrRethrow(failure);

@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { Block } from "../block/block.ts";
 import type { Records } from "../block/single-record.ts";
+import type { ColdMode } from "./cold-reads.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
@@ -52,8 +53,8 @@ export class SegmentList {
     }
   }
 
-  /** Returns the only block that can contain the sequence, or null if there is none. Throws DiskError. */
-  blockOf(sequence: number): Block | null {
+  /** Returns the only block that can contain the sequence, or null if there is none. Throws DiskError or `coldRead`. */
+  blockOf(sequence: number, mode: ColdMode = "blocking"): Block | null {
     const hint = this.#hintFor(sequence);
     if (hint !== null) {
       return hint;
@@ -66,12 +67,12 @@ export class SegmentList {
     if (restored !== null) {
       return restored;
     }
-    const table = this.reader.table(segment);
+    const table = this.reader.table(segment, mode);
     const entry = table.find(sequence);
     if (entry < 0) {
       return null;
     }
-    const block = this.reader.block(segment, entry);
+    const block = this.reader.block(segment, entry, mode);
     const isLast = entry + 1 === table.count;
     // Do not remember the block being filled: its range grows, and another block may follow it.
     this.#hint = (isLast && segment === this.last) || segment.restored !== null ? null : block;

@@ -1,5 +1,5 @@
 // Loads the blocks of a log's segments from the cache or from disk, verifying every record. Invalid records are omitted and
-// logged, and are never returned.
+// logged, and are never returned. A method that takes a `ColdMode` may also throw `coldRead`.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../base/gradual.ts";
@@ -17,6 +17,7 @@ import {
   writeUint64,
 } from "../log/record.ts";
 import { type RecordVisitor, walkRecords } from "../log/record-walk.ts";
+import type { ColdMode } from "./cold-reads.ts";
 import { RecordHeads } from "./record-heads.ts";
 import type { Segment } from "./segment.ts";
 import { decodeFooter, footerTailBytes, type SegmentFooter } from "./segment-footer.ts";
@@ -56,14 +57,14 @@ export class SegmentReader {
   }
 
   /** Throws DiskError. */
-  block(segment: Segment, entry: number): Block {
+  block(segment: Segment, entry: number, mode: ColdMode = "blocking"): Block {
     segment.wasRead = true;
     const cached = segment.blocks.get(entry);
     if (cached !== undefined) {
       cached.wasUsed = true;
       return cached;
     }
-    const block = this.#load(segment, entry, this.#deps.cache.buffers);
+    const block = this.#load(segment, entry, this.#deps.cache.buffers, mode);
     this.keep(segment, entry, block);
     return block;
   }
@@ -101,7 +102,7 @@ export class SegmentReader {
   /** Like `uncached`, but the block is valid only until the next read of any log. */
   borrowed(segment: Segment, entry: number): Block {
     const { scratch } = this.#deps.cache.buffers;
-    return segment.blocks.get(entry) ?? this.#load(segment, entry, null, scratch);
+    return segment.blocks.get(entry) ?? this.#load(segment, entry, null, "blocking", scratch);
   }
 
   /** Reads the block from the file even if it is cached. Throws DiskError. */
@@ -124,13 +125,13 @@ export class SegmentReader {
   }
 
   /** Throws DiskError. */
-  table(segment: Segment): SegmentTable {
+  table(segment: Segment, mode: ColdMode = "blocking"): SegmentTable {
     const { table } = segment;
     if (table !== null) {
       table.wasUsed = true;
       return table;
     }
-    const found = this.footer(segment)?.table ?? this.#walkedTable(segment);
+    const found = this.footer(segment, mode)?.table ?? this.#walkedTable(segment);
     // The new table may have different block boundaries from the previous one.
     this.forgetBlocks(segment);
     this.keepTable(segment, found);
@@ -163,10 +164,10 @@ export class SegmentReader {
   }
 
   /** Returns null if the segment's footer is missing or damaged. */
-  footer(segment: Segment): SegmentFooter | null {
+  footer(segment: Segment, mode: ColdMode = "blocking"): SegmentFooter | null {
     const size = this.#deps.files.file(segment.path).size();
     const start = Math.max(headerBytes, size - footerGuess);
-    let tail = this.bytes(segment, start, size);
+    let tail = this.bytes(segment, start, size, mode);
     if (tail.length < recordOverhead + footerTailBytes) {
       return null;
     }
@@ -178,7 +179,7 @@ export class SegmentReader {
     tail =
       length <= tail.length
         ? tail.subarray(tail.length - length)
-        : this.bytes(segment, size - length, size);
+        : this.bytes(segment, size - length, size, mode);
     const view = new DataView(tail.buffer, tail.byteOffset, tail.byteLength);
     const isSound =
       view.getUint32(0, true) === length &&
@@ -288,10 +289,9 @@ export class SegmentReader {
   }
 
   /** Reads the file from `start` to `end`, or to the end of the file if that comes first. */
-  bytes(segment: Segment, start: number, end: number): Uint8Array {
+  bytes(segment: Segment, start: number, end: number, mode: ColdMode = "blocking"): Uint8Array {
     const bytes = new Uint8Array(Math.max(0, end - start));
-    const { files } = this.#deps;
-    const count = files.read(segment.path, bytes, 0, bytes.length, start);
+    const count = this.#deps.coldReads.read(segment, bytes, bytes.length, start, mode);
     return count < bytes.length ? bytes.subarray(0, count) : bytes;
   }
 
@@ -299,17 +299,26 @@ export class SegmentReader {
     segment: Segment,
     entry: number,
     buffers: BlockBuffers | null,
+    mode: ColdMode = "blocking",
     scratch?: Uint8Array<ArrayBuffer>,
   ): Block {
     const table = this.table(segment);
-    const { checksum, files } = this.#deps;
+    const { checksum, coldReads } = this.#deps;
     const start = table.offsetOf(entry);
     const length = Math.max(0, table.endOf(entry) - start);
     // Allocate small blocks at their exact size, so that a small stream does not occupy a full pooled buffer.
     const isTaken = buffers !== null && length >= blockBytes / 2;
     const lent = scratch !== undefined && length <= scratch.length ? scratch : null;
     const buffer = isTaken ? buffers.take(length) : (lent ?? new Uint8Array(length));
-    const count = files.read(segment.path, buffer, 0, length, start);
+    let count: number;
+    try {
+      count = coldReads.read(segment, buffer, length, start, mode);
+    } catch (failure) {
+      if (isTaken) {
+        buffers.give(buffer);
+      }
+      throw failure;
+    }
     const bytes = buffer.subarray(0, count);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     if (

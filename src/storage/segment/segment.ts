@@ -4,6 +4,7 @@
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
+import type { Load } from "./cold-reads.ts";
 import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
@@ -33,6 +34,8 @@ export class Segment {
   /** Null if the table has not been loaded or was evicted. */
   table: SegmentTable | null = null;
   readonly blocks: Map<number, Block> = new Map();
+  /** The loads of cold ranges, by file offset. Null if there are none. */
+  loads: Map<number, Load> | null = null;
   /** True once a message has been read from the segment. */
   wasRead = false;
   /** The removals in this segment's tombstones. For a finished segment, null means unknown. */

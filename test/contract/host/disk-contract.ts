@@ -172,6 +172,22 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect([hadReturned, disk.exists(at("missing"))]).toEqual([true, false]);
     });
 
+    test("loads call back later, even beyond the end, and their ranges are then cached", async () => {
+      disk.writeText(at("loaded"), "0123456789".repeat(100_000));
+      using file = disk.openFile(at("loaded"), "read");
+      let hasReturned = false;
+      const loads = [1, 300_003, 999_998, 2 ** 33].map(
+        (position) =>
+          new Promise((resolve) => file.load(position, 200_000, 4096, () => resolve(hasReturned))),
+      );
+      hasReturned = true;
+      expect(await Promise.all(loads)).toEqual([true, true, true, true]);
+      const bytes = Buffer.from("........");
+      expect(file.readCached(bytes.subarray(1), 1, 3, 300_003)).toBe(3);
+      expect(file.readCached(bytes, 5, 3, 999_998)).toBe(2);
+      expect(bytes.toString()).toBe("..34589.");
+    });
+
     test("a lock has one holder until it is released", () => {
       const held = disk.lock(at("lock"));
       expect(codeOf(() => disk.lock(at("lock")))).toBe("EWOULDBLOCK");

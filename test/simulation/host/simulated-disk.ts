@@ -15,6 +15,7 @@ import type {
 import type { Timers } from "../../../src/ports/timers.ts";
 import { isDirectory, isFile, SimulatedDirectory } from "./simulated-directory.ts";
 import { SimulatedFile } from "./simulated-file.ts";
+import { SimulatedPageCache } from "./simulated-page-cache.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
 export type FaultyAction = "read" | "write" | "sync" | "rename" | "open";
@@ -48,6 +49,8 @@ export class SimulatedDisk implements Disk {
   /** Called before every operation that can fail. */
   fault: Fault = () => null;
   capacity: number;
+  /** Null while all data is cached. */
+  pageCache: SimulatedPageCache | null = null;
   readonly maxOpenFiles = 20_000;
   readonly #waiters: Set<() => boolean> = new Set();
   readonly #random: SimulatedRandom;
@@ -75,6 +78,12 @@ export class SimulatedDisk implements Disk {
   /** Returns the disk after the process is killed. The machine keeps running, so no data is lost. */
   killProcess(timers: Timers): SimulatedDisk {
     return this.#succeededBy(this.#root, timers);
+  }
+
+  /** From now on, the first read of each page needs the device, which takes this long. */
+  dropPageCache(loadMillis: number): SimulatedPageCache {
+    this.pageCache = new SimulatedPageCache(loadMillis);
+    return this.pageCache;
   }
 
   /** All files, with their contents. */
@@ -308,6 +317,16 @@ export class SimulatedDisk implements Disk {
     throw failure("write", path, code ?? "ENOSPC");
   }
 
+  loadFrom(file: SimulatedFile, position: number, length: number, onDone: () => void): void {
+    const arrive = this.pageCache?.beginLoad(file, position, length);
+    this.#timers.after(this.pageCache?.loadMillis ?? 0, () => {
+      if (!this.#isDead) {
+        arrive?.();
+        onDone();
+      }
+    });
+  }
+
   readFrom(path: string): void {
     this.#check("read", path);
   }
@@ -460,7 +479,17 @@ class OpenedFile implements DiskFile {
 
   read(into: Uint8Array, start: number, length: number, position: number): number {
     this.#disk.readFrom(this.path);
+    this.#disk.pageCache?.read(this.#file, position, length);
     return this.#file.read(into, start, length, position);
+  }
+
+  readCached(into: Uint8Array, start: number, length: number, position: number): number {
+    const cached = this.#disk.pageCache?.cachedBytes(this.#file, position, length) ?? length;
+    return cached === 0 ? 0 : this.read(into, start, cached, position);
+  }
+
+  load(position: number, length: number, aheadBytes: number, onDone: () => void): void {
+    this.#disk.loadFrom(this.#file, position, length + aheadBytes, onDone);
   }
 
   write(bytes: Uint8Array, start: number, length: number, position: number): void {

@@ -2,9 +2,9 @@
 // is verified and opened by its first read, so that work is spread over the readers' turns.
 
 import { required } from "../../../base/assert.ts";
-import { forEachInBatches } from "../../../base/gradual.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
 import { Block } from "../../../storage/block/block.ts";
+import { ReadWaiters } from "../../../storage/block/read-waiters.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import type { Download } from "./download-cache.ts";
@@ -44,7 +44,7 @@ export class BlockRange implements Download {
   readonly #table: BlockTable;
   readonly #opened: Map<number, Block> = new Map();
   #stored: Uint8Array | null = null;
-  #waiters: Set<{ readonly wake: () => void }> | null = null;
+  readonly #waiters: ReadWaiters = new ReadWaiters();
 
   constructor(owner: RangeOwner, key: string, { object, index, first, end }: BlockSpan) {
     const { offsets, recordBytes } = index.blocks;
@@ -66,11 +66,11 @@ export class BlockRange implements Download {
   }
 
   get isAbandoned(): boolean {
-    return this.#waiters?.size === 0;
+    return this.#waiters.isAbandoned;
   }
 
   get isAwaited(): boolean {
-    return (this.#waiters?.size ?? 0) > 0;
+    return this.#waiters.isAwaited;
   }
 
   onEnded(result: Uint8Array | ObjectFailure): void {
@@ -99,24 +99,11 @@ export class BlockRange implements Download {
   }
 
   wait(wake: () => void): Disposable {
-    const waiter = { wake };
-    this.#waiters ??= new Set();
-    const waiters = this.#waiters.add(waiter);
-    return { [Symbol.dispose]: () => waiters.delete(waiter) };
+    return this.#waiters.add(wake);
   }
 
-  /** Thousands of gets may wait for one block, so they are woken over several turns. */
   wakeWaiters(): void {
-    const waiters = this.#waiters;
-    this.#waiters = null;
-    if (waiters !== null) {
-      const waking = forEachInBatches(waiters, 1, ({ wake }) => wake());
-      this.#owner.timers.scheduler.requests.run(
-        "remote reads",
-        waking,
-        () => !this.#owner.isClosed(),
-      );
-    }
+    this.#waiters.wakeAll(this.#owner.timers, "remote reads", () => !this.#owner.isClosed());
   }
 
   opened(block: number): Block | undefined {

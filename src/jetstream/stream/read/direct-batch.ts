@@ -1,7 +1,8 @@
 // Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
-// pauses while the client's connection has too much buffered output, and while a message is being downloaded.
+// pauses while the client's connection has too much buffered output, and while a message is being loaded or downloaded.
 
 import type { Gradual } from "../../../base/gradual.ts";
+import { countBelow } from "../../../base/lists.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import {
@@ -18,7 +19,8 @@ import { attemptRead } from "../../store/unreadable.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import { type DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
 import { findLastMessages } from "./last-messages.ts";
-import { locateNext } from "./located-get.ts";
+import { locateNext, matchesAll } from "./located-get.ts";
+import type { GetOrigin } from "./waiting-gets.ts";
 
 /** After this many messages, a response continues in the background. */
 const maxSentAtOnce = 1024;
@@ -29,10 +31,11 @@ interface AwaitedScan<Result> {
   result: Result | "unavailable";
 }
 
-/** A read that was "unavailable". `repeat` reads into `message` again. */
+/** A read that was "unavailable", or that must follow the connection's earlier gets. */
 interface BlockedRead {
-  readonly message: MessageView;
   readonly repeat: () => ReadResult;
+  /** Lists the next messages of the response, in ascending order. */
+  readonly upcoming: () => readonly number[];
 }
 
 /** Sends a response. It yields null wherever it may pause, and a blocked read or a scan, for whose result it waits. */
@@ -62,55 +65,144 @@ export function startOf(store: MessageStore, request: DirectGetRequest): number 
 export function serveMany(
   responder: DirectResponder,
   to: ReplyTo,
+  origin: GetOrigin,
   request: DirectGetRequest,
 ): void {
-  const { store, accountClient, scans } = responder.stream;
-  const sender = new BatchSender(responder, to, request);
-  const steps = (request.multi_last.length > 0 ? sendLastOfEach : sendBatch)(
-    sender,
-    store,
-    request,
+  new BatchResponse(responder, new BatchSender(responder, to, request), origin, request).resume(
+    "found",
   );
-  const onWritable = (): void => {
-    if (!accountClient.mustWait(onWritable)) {
-      resume("found");
+}
+
+/** Runs the steps of one response, and resumes them after each kind of wait. */
+class BatchResponse {
+  readonly message: MessageView = new MessageView("ahead");
+  readonly sender: BatchSender;
+  /** The messages that were next when the response first waited. They are sent even if they are removed meanwhile. */
+  pinned: readonly number[] = [];
+  readonly #responder: DirectResponder;
+  readonly #origin: GetOrigin;
+  readonly #steps: Steps;
+
+  constructor(
+    responder: DirectResponder,
+    sender: BatchSender,
+    origin: GetOrigin,
+    request: DirectGetRequest,
+  ) {
+    const send = request.multi_last.length > 0 ? sendLastOfEach : sendBatch;
+    this.#responder = responder;
+    this.sender = sender;
+    this.#origin = origin;
+    this.#steps = send(this, responder.stream.store, request);
+  }
+
+  get isAfterOtherGets(): boolean {
+    return this.#responder.stream.waitingGets.has(this.#origin);
+  }
+
+  resume(result: ReadResult): void {
+    const blocked = this.#run(result);
+    if (blocked !== null) {
+      this.#enqueue(blocked);
+    }
+  }
+
+  /** Returns null if the response has ended, or will be resumed by a scan or by its client. */
+  #run(result: ReadResult): BlockedRead | null {
+    let step = this.#steps.next(result);
+    while (step.done !== true && this.#mayContinue(step.value)) {
+      step = this.#steps.next(result);
+    }
+    if (step.done === true) {
+      this.#unpin();
+    }
+    return step.value && "repeat" in step.value ? step.value : null;
+  }
+
+  #enqueue(first: BlockedRead): void {
+    const { store, waitingGets } = this.#responder.stream;
+    const { message } = this;
+    if (this.pinned.length === 0) {
+      this.pinned = first.upcoming();
+      for (const sequence of this.pinned) {
+        store.pins?.pin(sequence);
+      }
+    }
+    let blocked: BlockedRead | null = first;
+    const attempt = (mayWait: boolean): boolean => {
+      message.coldMode = mayWait ? "ahead" : "blocking";
+      while (blocked !== null) {
+        message.isCold = false;
+        const result = blocked.repeat();
+        if (result !== "unavailable") {
+          blocked = this.#run(result);
+        } else if (message.isCold) {
+          return false;
+        } else {
+          this.#awaitDownload(blocked);
+          break;
+        }
+      }
+      return true;
+    };
+    waitingGets.add(this.#origin, {
+      sequence: this.sender.sent === 0 ? (this.pinned[0] ?? 0) : 0,
+      attempt,
+    });
+  }
+
+  #awaitDownload({ repeat }: BlockedRead): void {
+    const attempt = (): boolean => {
+      const repeated = repeat();
+      if (repeated !== "unavailable") {
+        this.resume(repeated);
+      }
+      return repeated !== "unavailable";
+    };
+    this.#responder.awaitDownload(this.message, attempt, (status) => {
+      this.#unpin();
+      this.sender.status(status);
+    });
+  }
+
+  #unpin(): void {
+    for (const sequence of this.pinned) {
+      this.#responder.stream.store.pins?.unpin(sequence);
+    }
+    this.pinned = [];
+  }
+
+  readonly #onWritable = (): void => {
+    if (this.#mayContinue(null)) {
+      this.resume("found");
     }
   };
+
+  #mayContinue(awaited: BlockedRead | AwaitedScan<unknown> | null): boolean {
+    return awaited === null
+      ? !this.#responder.stream.accountClient.mustWait(this.#onWritable)
+      : "work" in awaited && this.#endsAtOnce(awaited);
+  }
+
   /** Returns true if the scan has ended at once. Otherwise the response resumes when it ends. */
-  const endsAtOnce = (scan: AwaitedScan<unknown>): boolean => {
+  #endsAtOnce(scan: AwaitedScan<unknown>): boolean {
     let [hasEnded, isWaiting] = [false, false];
-    scans.request(scan.work, (result) => {
+    this.#responder.stream.scans.request(scan.work, (result) => {
       scan.result = result;
       hasEnded = true;
       if (isWaiting) {
-        resume("found");
+        this.resume("found");
       }
     });
     isWaiting = true;
     return hasEnded;
-  };
-  const mayContinue = (awaited: BlockedRead | AwaitedScan<unknown> | null): boolean =>
-    awaited === null
-      ? !accountClient.mustWait(onWritable)
-      : "work" in awaited && endsAtOnce(awaited);
-  const resume = (result: ReadResult): void => {
-    let step = steps.next(result);
-    while (step.done !== true && mayContinue(step.value)) {
-      step = steps.next(result);
-    }
-    if (step.value && "repeat" in step.value) {
-      const { message, repeat } = step.value;
-      const attempt = (): boolean => {
-        const repeated = repeat();
-        if (repeated !== "unavailable") {
-          resume(repeated);
-        }
-        return repeated !== "unavailable";
-      };
-      responder.awaitDownload(message, attempt, (status) => sender.status(status));
-    }
-  };
-  resume("found");
+  }
+}
+
+function* afterOtherGets(response: BatchResponse, upcoming: BlockedRead["upcoming"]): Steps {
+  if (response.isAfterOtherGets) {
+    yield { repeat: () => "found", upcoming };
+  }
 }
 
 /** Sends the messages and statuses of both kinds of batch. */
@@ -161,7 +253,12 @@ class BatchSender {
   }
 }
 
-function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGetRequest): Steps {
+function* sendBatch(
+  response: BatchResponse,
+  store: MessageStore,
+  request: DirectGetRequest,
+): Steps {
+  const { sender, message } = response;
   const { next_by_subj: subject, batch } = request;
   const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
   const start = startOf(store, request);
@@ -171,8 +268,10 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
     return sender.status(missingStatus.unavailable);
   }
   const { lastSequence } = store.state;
-  const message = new MessageView();
-  const repeat = (): ReadResult => readNext(store, filter, next, message);
+  const upcoming = (): number[] => presentFrom(store, next, batch - sender.sent);
+  const repeat = (): ReadResult =>
+    readRemoved(response, store, filter, next) ? "found" : readNext(store, filter, next, message);
+  yield* afterOtherGets(response, upcoming);
   for (let hasRoom = true; hasRoom && sender.sent < batch; ) {
     if (sender.sent > 0) {
       yield null;
@@ -183,7 +282,7 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
     }
     next = located;
     const first = repeat();
-    const result = first === "unavailable" ? yield { message, repeat } : first;
+    const result = first === "unavailable" ? yield { repeat, upcoming } : first;
     if (result === "absent" && sender.sent > 0) {
       break;
     }
@@ -200,6 +299,31 @@ function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGet
   return pending === "unavailable" ? sender.status(missingStatus.unavailable) : sender.end(pending);
 }
 
+function presentFrom(store: MessageStore, from: number, count: number): number[] {
+  const sequences: number[] = [];
+  let at = store.nextPresent(from);
+  while (Number.isFinite(at) && sequences.length < Math.min(count, maxSentAtOnce)) {
+    sequences.push(at);
+    at = store.nextPresent(at + 1);
+  }
+  return sequences;
+}
+
+/** Reads the first pinned message at or after `from`, if it has been removed and matches. */
+function readRemoved(
+  { pinned, message }: BatchResponse,
+  store: MessageStore,
+  filter: SubjectFilter,
+  from: number,
+): boolean {
+  const sequence = pinned[countBelow(pinned, from)];
+  return (
+    sequence !== undefined &&
+    store.pins?.readCopy(sequence, message) === true &&
+    filter.matchesAt(message.bytes, message.subjectStart, message.subjectLength)
+  );
+}
+
 /** Returns a sequence from which the next match is near. */
 function* locatedFrom(
   store: MessageStore,
@@ -207,7 +331,7 @@ function* locatedFrom(
   from: number,
   sent: number,
 ): Steps<number | "unavailable"> {
-  const nearby = filter.isAll ? from : findNearby(store, filter, from);
+  const nearby = matchesAll(store, filter) ? from : findNearby(store, filter, from);
   // A filter may pass many records for each match.
   const maxSent = filter.isAll ? maxSentAtOnce : maxSentAtOnce / 16;
   if (sent % maxSent === maxSent - 1 && (yield* scanned(nextStep())) === "unavailable") {
@@ -217,10 +341,11 @@ function* locatedFrom(
 }
 
 function* sendLastOfEach(
-  sender: BatchSender,
+  response: BatchResponse,
   store: MessageStore,
   request: DirectGetRequest,
 ): Steps {
+  const { sender, message } = response;
   // The search could pass a lost message just before it is restored.
   const ceiling = isAwaited(store, 0)
     ? "unavailable"
@@ -232,20 +357,25 @@ function* sendLastOfEach(
   if (lasts === "unavailable" || isAwaited(store, 0)) {
     return sender.status(missingStatus.unavailable);
   }
+  const upcoming = (): number[] => Array.from(lasts?.sequences ?? []);
+  yield* afterOtherGets(response, upcoming);
   if (lasts === null || lasts.sequences.length === 0) {
     return sender.status(lasts === null ? "413 Too Many Results" : "404 No Results");
   }
   const { sequences: found, upTo } = lasts;
-  const message = new MessageView();
   let pending = found.length;
-  const repeat = (): ReadResult => readListed(store, found, found.length - 1 - pending, message);
+  const repeat = (): ReadResult => {
+    const at = found.length - 1 - pending;
+    const isCopied = response.pinned.length > 0 && store.pins?.readCopy(found[at] ?? 0, message);
+    return isCopied ? "found" : readListed(store, found, at, message);
+  };
   for (const sequence of found) {
     if (sender.sent > 0) {
       yield null;
     }
     pending--;
     const first = sequence < request.seq ? "absent" : repeat();
-    const result = first === "unavailable" ? yield { message, repeat } : first;
+    const result = first === "unavailable" ? yield { repeat, upcoming } : first;
     if (result === "found" && (!sender.send(message, pending) || sender.sent === request.batch)) {
       break;
     }

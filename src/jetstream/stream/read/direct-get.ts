@@ -1,5 +1,6 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
+import { required } from "../../../base/assert.ts";
 import { byteTextAt } from "../../../base/byte-text.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -30,8 +31,9 @@ import {
   readRequest,
 } from "./direct-get-request.ts";
 import { DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
-import { locate, needsSearch } from "./located-get.ts";
+import { indexedSequence, locate, needsSearch } from "./located-get.ts";
 import type { ReadGate } from "./read-gate.ts";
+import type { GetOrigin } from "./waiting-gets.ts";
 
 const requiredLevel = "412 Required Api Level";
 /** A replica that cannot serve a request responds as if it were absent. */
@@ -49,7 +51,7 @@ const checkMillis = 1000;
 type DirectRequest = Pick<
   PassingMessage,
   "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
->;
+> & { readonly origin: GetOrigin };
 
 const initialBytes = 256;
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -57,7 +59,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export class DirectGet {
   readonly #stream: StreamCore;
   readonly #responder: DirectResponder;
-  readonly #message: MessageView = new MessageView();
+  readonly #message: MessageView = new MessageView("background");
   readonly #headers: NatsHeaders = new NatsHeaders();
   #own: Disposable | null = null;
   #isOwnWanted = false;
@@ -115,6 +117,7 @@ export class DirectGet {
     this.#hasEnded = true;
     this.serveOwnName(false);
     this.serveOrigin("");
+    this.#stream.waitingGets.finish();
   }
 
   /** Serves requests under the name of a mirror's origin until the result is disposed. */
@@ -170,14 +173,16 @@ export class DirectGet {
    * subject, or 0 if the request is entirely in the body.
    */
   #take(passing: PassingMessage, lastOfStart: number): void {
-    const { readGate, store } = this.#stream;
+    const { readGate, store, waitingGets } = this.#stream;
     const isHeld = this.#held !== null || readGate.mustWait();
-    if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
+    if (waitingGets.has(passing.origin)) {
+      waitingGets.applyBackPressure(passing.origin);
+    } else if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
       const start = passing.subjectStart + lastOfStart;
       const length = passing.subjectLength - lastOfStart;
       const result = readLastAt(store, passing.bytes, start, length, this.#message);
       if (result === "unavailable") {
-        this.#serveOne(passing, passing.subject.slice(lastOfStart));
+        this.#serveInOrder(passing, passing.origin, passing.subject.slice(lastOfStart));
       } else {
         this.#sendResult(passing, result, this.#message, true);
       }
@@ -185,7 +190,7 @@ export class DirectGet {
     }
     const lastOf = lastOfStart === 0 ? null : passing.subject.slice(lastOfStart);
     if (lastOf === "") {
-      this.#responder.sendStatus(passing, badRequest);
+      this.#refuse(passing, badRequest);
     } else if (isHeld) {
       this.#held ??= this.#beginHolding(readGate);
       this.#held.add(passing, lastOf);
@@ -229,7 +234,7 @@ export class DirectGet {
 
   #respond(passing: DirectRequest, lastOf: string | null): void {
     if (passing.headerLength > 0 && this.#needsLaterApi(passing)) {
-      this.#responder.sendStatus(passing, requiredLevel);
+      this.#refuse(passing, requiredLevel);
       return;
     }
     if (lastOf !== null && passing.bodyLength === 0) {
@@ -240,37 +245,76 @@ export class DirectGet {
     const request =
       lastOf === null ? readRequest(passing.body, log) : readLastRequest(passing.body, lastOf, log);
     if (typeof request === "string") {
-      this.#responder.sendStatus(passing, request);
+      this.#refuse(passing, request);
     } else if (isBatch(request)) {
-      serveMany(this.#responder, passing, request);
+      serveMany(this.#responder, passing, passing.origin, request);
     } else {
       this.#serveOne(passing, request);
     }
   }
 
+  /** Sends a status after the responses to the connection's earlier gets. */
+  #refuse(request: DirectRequest, status: string): void {
+    const kept = keptReply(request);
+    this.#stream.waitingGets.addMessage(request.origin, 0, () =>
+      this.#responder.sendStatus(kept, status),
+    );
+  }
+
   /** `wanted` is a request for one message, or the subject whose last message is wanted. */
-  #serveOne(to: ReplyTo, wanted: DirectGetRequest | string): void {
+  #serveOne(to: DirectRequest, wanted: DirectGetRequest | string): void {
     const { store, scans } = this.#stream;
+    const { origin } = to;
     const isSubject = typeof wanted === "string";
     const get = isSubject ? { last_by_subj: wanted, next_by_subj: "" } : wanted;
     const from = isSubject || !needsSearch(get) ? 0 : startOf(store, wanted);
-    if (!needsSearch(get) || from === "unavailable") {
-      this.#serveLocated(to, wanted);
+    if (!needsSearch(get) || from === "unavailable" || this.#indexedSequence(wanted) > 0) {
+      this.#serveLocated(to, origin, wanted);
       return;
     }
     const kept = keptReply(to);
     scans.request(locate(store, get, from, store.state.lastSequence), (seq) =>
       seq === "unavailable"
         ? this.#responder.sendStatus(kept, missingStatus.unavailable)
-        : this.#serveLocated(kept, isSubject ? wanted : { ...wanted, seq, start_time: null }),
+        : this.#serveLocated(
+            kept,
+            origin,
+            isSubject ? wanted : { ...wanted, seq, start_time: null },
+          ),
     );
   }
 
-  #serveLocated(to: ReplyTo, wanted: DirectGetRequest | string): void {
-    if (!this.#attempt(to, wanted, this.#message)) {
-      const kept = keptReply(to);
-      const message = new MessageView();
-      message.sequence = this.#message.sequence;
+  #indexedSequence(wanted: DirectGetRequest | string): number {
+    const { store } = this.#stream;
+    if (typeof wanted === "string") {
+      return indexedSequence(store, { last_by_subj: wanted, next_by_subj: "" }, 0);
+    }
+    return wanted.start_time === null ? indexedSequence(store, wanted, wanted.seq) : 0;
+  }
+
+  #serveLocated(to: ReplyTo, origin: GetOrigin, wanted: DirectGetRequest | string): void {
+    if (this.#stream.waitingGets.has(origin) || !this.#attempt(to, wanted, this.#message)) {
+      this.#serveInOrder(to, origin, wanted);
+    }
+  }
+
+  /** Chooses the message now, and sends it once it has been loaded and the connection's earlier gets have been served. */
+  #serveInOrder(to: ReplyTo, origin: GetOrigin, wanted: DirectGetRequest | string): void {
+    const kept = keptReply(to);
+    const view = new MessageView();
+    view.sequence = this.#indexedSequence(wanted);
+    const result = view.sequence > 0 ? "found" : this.#read(wanted, view);
+    const sequence = result === "found" ? view.sequence : 0;
+    this.#stream.waitingGets.addMessage(origin, sequence, (message) =>
+      message === null && result !== "absent"
+        ? this.#serveOrDownload(kept, wanted)
+        : this.#sendResult(kept, result, message ?? this.#message, wantsMetadata(wanted)),
+    );
+  }
+
+  #serveOrDownload(kept: ReplyTo, wanted: DirectGetRequest | string): void {
+    const message = new MessageView();
+    if (!this.#attempt(kept, wanted, message)) {
       this.#responder.awaitDownload(
         message,
         () => this.#attempt(kept, wanted, message),
@@ -281,10 +325,9 @@ export class DirectGet {
 
   /** Returns false, without a response, if the message cannot be read now. */
   #attempt(to: ReplyTo, wanted: DirectGetRequest | string, message: MessageView): boolean {
-    const isSubject = typeof wanted === "string";
-    const result = isSubject ? this.#readLast(wanted, message) : this.#read(wanted, message);
+    const result = this.#read(wanted, message);
     if (result !== "unavailable") {
-      this.#sendResult(to, result, message, isSubject || !wanted.no_hdr);
+      this.#sendResult(to, result, message, wantsMetadata(wanted));
     }
     return result !== "unavailable";
   }
@@ -294,7 +337,10 @@ export class DirectGet {
     return needsLaterApi(this.#headers);
   }
 
-  #read(request: DirectGetRequest, message: MessageView): ReadResult {
+  #read(request: DirectGetRequest | string, message: MessageView): ReadResult {
+    if (typeof request === "string") {
+      return this.#readLast(request, message);
+    }
     const { store } = this.#stream;
     if (request.last_by_subj !== "") {
       return this.#readLast(request.last_by_subj, message);
@@ -332,6 +378,10 @@ export class DirectGet {
       responder.send(passing, noHeaders, message, responder.isHeld(message.sequence));
     }
   }
+}
+
+function wantsMetadata(wanted: DirectGetRequest | string): boolean {
+  return typeof wanted === "string" || !wanted.no_hdr;
 }
 
 /** Whether the request is only a literal subject appended to the API subject, as in a key-value get. It then needs no strings. */
@@ -394,6 +444,7 @@ class HeldRequests {
   /** The lengths of the reply subject, the headers and the body of each request. */
   readonly #lengths: number[] = [];
   readonly #subjects: (string | null)[] = [];
+  readonly #origins: GetOrigin[] = [];
 
   get count(): number {
     return this.#subjects.length;
@@ -415,6 +466,7 @@ class HeldRequests {
     }
     this.#lengths.push(replyLength, headerLength, bodyLength);
     this.#subjects.push(lastOf);
+    this.#origins.push(request.origin);
     this.#subjectBytes += lastOf?.length ?? 0;
   }
 
@@ -429,10 +481,12 @@ class HeldRequests {
       headerLength: 0,
       body: noBytes,
       bodyLength: 0,
+      origin: required(this.#origins[0], "a held request"),
     };
     let at = 0;
     for (let index = 0; index < this.count; index++) {
       request.replyStart = at;
+      request.origin = this.#origins[index] ?? request.origin;
       request.replyLength = this.#lengths[index * 3] ?? 0;
       request.headerStart = at + request.replyLength;
       request.headerLength = this.#lengths[index * 3 + 1] ?? 0;

@@ -1,11 +1,12 @@
 // Prepares a get by subject filter, so that the read that follows it finds its message at once.
 
 import type { Gradual } from "../../../base/gradual.ts";
+import { TextBytes } from "../../../base/text-bytes.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import { isAwaited } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { UnreadableError } from "../../store/unreadable.ts";
+import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
 
 /** The fields that direct gets and `STREAM.MSG.GET` share. */
 interface FilteredGet {
@@ -16,6 +17,54 @@ interface FilteredGet {
 /** Whether the get may have to search far. */
 export function needsSearch({ last_by_subj: last, next_by_subj: next }: FilteredGet): boolean {
   return next !== "" || hasWildcard(last);
+}
+
+const key: TextBytes = new TextBytes();
+
+/** Returns the message on disk that a get asks for if the index alone identifies it, and otherwise 0. */
+export function indexedSequence(store: MessageStore, get: FilteredGet, from: number): number {
+  if (store.tier === undefined || isAwaited(store, 0)) {
+    return 0;
+  }
+  const sequence = attemptRead(() => lookUp(store, get, from));
+  const first = store.tier.firstLocalSequence;
+  return sequence !== "unavailable" &&
+    sequence >= first &&
+    sequence <= store.state.lastSequence &&
+    store.isPresent(sequence)
+    ? sequence
+    : 0;
+}
+
+function lookUp(
+  store: MessageStore,
+  { last_by_subj: last, next_by_subj: next }: FilteredGet,
+  from: number,
+): number {
+  const subject = last || next;
+  if (subject === "") {
+    return from;
+  }
+  if (hasWildcard(subject)) {
+    return last === "" && matchesAll(store, new SubjectFilter([next]))
+      ? store.nextPresent(from)
+      : 0;
+  }
+  const { bytes, start, length } = key.set(subject);
+  if (last !== "") {
+    return store.lastAt(bytes, start, length);
+  }
+  const messages = store.index.messagesOf(key);
+  if (messages === store.state.messages) {
+    return store.nextPresent(from);
+  }
+  const only = messages === 1 ? store.lastAt(bytes, start, length) : 0;
+  return only >= from ? only : 0;
+}
+
+/** Whether the index shows at once that every stored message matches. */
+export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter): boolean {
+  return filter.isAll || index.countAtOnce(filter, 0) === state.messages;
 }
 
 /** Returns the sequence from which to read the next match. Throws UnreadableError. */

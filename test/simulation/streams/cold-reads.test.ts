@@ -1,0 +1,256 @@
+// Servers read messages that are in no cache. The event loop must not wait for the device, and clients must see what they would see
+// with a warm cache.
+
+import { describe, expect, test } from "bun:test";
+import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+import type { SimulatedPageCache } from "../host/simulated-page-cache.ts";
+import { untilHealthy } from "./server-health.ts";
+import { createStream, succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const messages = 600;
+const direct = "$JS.API.DIRECT.GET.S";
+const range = (count: number, first = 1, step = 1): number[] =>
+  Array.from({ length: count }, (_, at) => first + at * step);
+const scattered: number[] = range(60).map((at) => 1 + ((at * 211) % messages));
+
+type Request = readonly [subject: string, body?: object | string];
+const bySequence = (seq: number): Request => [direct, { seq }];
+
+/** Every hundredth message has the same subject, and the others have their own. */
+const subjectOf = (sequence: number): string =>
+  sequence % 100 === 0 ? "s.rare.x" : `s.${sequence}`;
+
+/** The number that a message's body begins with, or the negated status. */
+function summaryOf({ headers, body }: Received): number {
+  const text = body.startsWith("{") ? atob(JSON.parse(body).message.data) : body;
+  return text === "" ? -Number(headers.slice(9, 12)) : Number.parseInt(text, 10);
+}
+
+class ColdStream {
+  readonly cluster: StreamCluster;
+  readonly caches: SimulatedPageCache[];
+  #inboxes = 0;
+
+  constructor(cluster: StreamCluster) {
+    this.cluster = cluster;
+    this.caches = cluster.alive.map((at) => cluster.machine(at).disk.dropPageCache(10));
+  }
+
+  total(field: "blockingReads" | "loads" | "loadedBytes" | "maxConcurrentLoads"): number {
+    return this.caches.reduce((sum, cache) => sum + cache[field], 0);
+  }
+
+  change(settings: Partial<SimulatedPageCache>): void {
+    for (const cache of this.caches) {
+      Object.assign(cache, settings);
+    }
+  }
+
+  /** Sends the requests in one write, followed by `after`, and collects `count` responses to the former. */
+  send(
+    requests: readonly Request[],
+    count: number = requests.length,
+    after: readonly Request[] = [],
+    client: SimulatedClient = this.cluster.client(0),
+  ): Promise<number[]> {
+    const { promise, resolve } = Promise.withResolvers<number[]>();
+    const inbox = `inbox.${this.#inboxes++}`;
+    const received: number[] = [];
+    client.inOneWrite(() => {
+      client.subscribe(inbox, (message) => {
+        if (received.push(summaryOf(message)) === count) {
+          resolve(received);
+        }
+      });
+      for (const [at, [subject, body = ""]] of [...requests, ...after].entries()) {
+        client.publish(
+          subject,
+          typeof body === "string" ? body : JSON.stringify(body),
+          at < requests.length ? inbox : "ignored",
+        );
+      }
+    });
+    return promise;
+  }
+
+  async consume(config: object, count: number): Promise<number[]> {
+    const consumer = { stream_name: "S", config: { name: "C", ack_policy: "explicit", ...config } };
+    await this.cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.C", consumer, succeeded);
+    return this.send([["$JS.API.CONSUMER.MSG.NEXT.S.C", { batch: 1000, no_wait: true }]], count);
+  }
+}
+
+async function play(config: object, story: (stream: ColdStream) => Promise<void>): Promise<void> {
+  const cluster = "num_replicas" in config ? new StreamCluster(1) : StreamCluster.standalone(1);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { subjects: ["s.>"], allow_direct: true, ...config });
+    for (const sequence of range(messages)) {
+      await cluster.ask(0, subjectOf(sequence), `${sequence}`.padEnd(5000, "x"), succeeded);
+    }
+    const { alive } = cluster;
+    await Promise.all(alive.map((at) => cluster.stop(at)));
+    for (const at of alive) {
+      cluster.start(at);
+    }
+    await untilHealthy(cluster);
+    await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+    await cluster.pause(1000);
+    await story(new ColdStream(cluster));
+  });
+}
+
+describe.each([
+  ["a plain stream", {}],
+  ["a compressed stream", { compression: "s2" }],
+  ["a replicated stream", { num_replicas: 3 }],
+])("%s", (_name, config) => {
+  test("answers all kinds of direct get in order, without blocking", () =>
+    play(config, async (stream) => {
+      const requests: Request[] = [
+        ...scattered.map(bySequence),
+        bySequence(9999),
+        [direct, "{}"],
+        [`${direct}.s.77`],
+        [direct, { seq: 150, batch: 3, next_by_subj: "s.>" }],
+        [direct, { last_by_subj: "s.rare.x" }],
+        [direct, { multi_last: ["s.33", "s.444"] }],
+        [direct, { seq: 250, next_by_subj: "s.>" }],
+        [direct, { next_by_subj: "s.351" }],
+      ];
+      const expected = [
+        ...scattered,
+        -404,
+        -408,
+        77,
+        150,
+        151,
+        152,
+        -204,
+        600,
+        33,
+        444,
+        -204,
+        250,
+        351,
+      ];
+      expect(await stream.send(requests, expected.length)).toEqual(expected);
+      expect(stream.total("blockingReads")).toBe(0);
+      expect(stream.total("maxConcurrentLoads")).toBeGreaterThan(1);
+    }));
+
+  test("gives a no-wait pull all messages, and reads ahead for it", () =>
+    play(config, async (stream) => {
+      expect(await stream.consume({}, messages + 1)).toEqual([...range(messages), -404]);
+      expect(stream.total("blockingReads")).toBe(0);
+      expect(stream.total("loads")).toBeWithin(1, 30);
+    }));
+
+  test("answers gets of the JetStream API without blocking", () =>
+    play(config, async (stream) => {
+      const received = await stream.send(
+        scattered.map((seq) => ["$JS.API.STREAM.MSG.GET.S", { seq }]),
+      );
+      expect(new Set(received)).toEqual(new Set(scattered));
+      expect(stream.total("blockingReads")).toBe(0);
+    }));
+});
+
+test.each(["s.rare.x", "s.rare.*"])("a consumer searches for %s without blocking", (filter) =>
+  play({}, async (stream) => {
+    expect(await stream.consume({ filter_subject: filter }, 7)).toEqual([
+      ...range(6, 100, 100),
+      -404,
+    ]);
+    expect(stream.total("blockingReads")).toBe(0);
+  }),
+);
+
+test("a consumer of the last messages loads several at once", () =>
+  play({}, async (stream) => {
+    const config = {
+      deliver_policy: "last_per_subject",
+      filter_subjects: ["s.50", "s.250", "s.450", "s.rare.x"],
+    };
+    expect(await stream.consume(config, 5)).toEqual([50, 250, 450, 600, -404]);
+    expect(stream.total("blockingReads")).toBe(0);
+    expect(stream.total("maxConcurrentLoads")).toBeGreaterThan(1);
+  }));
+
+test("gets load only their blocks and the block tables, however slow the device is", () =>
+  play({}, async (stream) => {
+    stream.change({ loadMillis: 4500 });
+    expect(await stream.send([50, 52, 54].map(bySequence))).toEqual([50, 52, 54]);
+    expect(stream.total("loadedBytes")).toBeWithin(15_000, 34_000);
+  }));
+
+test.each<[string, object | string]>([
+  ["s.77", "0"],
+  ["$JS.API.STREAM.MSG.DELETE.S", { seq: 77 }],
+  ["$JS.API.STREAM.PURGE.S", ""],
+  ["$JS.API.STREAM.PURGE.S", { seq: 300 }],
+  ["$JS.API.STREAM.DELETE.S", ""],
+])("waiting gets are not affected by a later %s %j", (subject, body) =>
+  play({ max_msgs_per_subject: 1 }, async (stream) => {
+    const requests: Request[] = [
+      bySequence(333),
+      [`${direct}.s.77`],
+      [direct, { seq: 76, batch: 3 }],
+      [direct, { multi_last: ["s.77"] }],
+      [`${direct}.s.new`],
+    ];
+    const expected = [333, 77, 76, 77, 78, -204, 77, -204, -404];
+    expect(
+      await stream.send(requests, expected.length, [
+        ["s.new", "0"],
+        [subject, body],
+      ]),
+    ).toEqual(expected);
+  }),
+);
+
+test("a get that follows a write sees it, although earlier gets still wait", () =>
+  play({ max_msgs_per_subject: 1 }, async (stream) => {
+    const before = stream.send([bySequence(333), [`${direct}.s.77`]], 2, [["s.77", "7777"]]);
+    const after = stream.send([[`${direct}.s.77`]]);
+    expect([await before, await after]).toEqual([[333, 77], [7777]]);
+  }));
+
+test("a connection does not wait for the gets of another, even of one that had its slot", () =>
+  play({}, async (stream) => {
+    const { cluster } = stream;
+    await stream.send([bySequence(5)]);
+    stream.change({ loadMillis: 3_600_000 });
+    void stream.send(scattered.map(bySequence));
+    await cluster.pause(100);
+    cluster.client(0).close();
+    await cluster.pause(100);
+    expect(await cluster.ask(cluster.deafClient(0), direct, { seq: 5 }, summaryOf)).toBe(5);
+  }));
+
+test("more gets than may wait are all answered in order", () =>
+  play({}, async (stream) => {
+    stream.change({ loadMillis: 20_000 });
+    const sequences = range(18_000).map((at) => (at % 1000 === 1 ? 50 + (at % 499) : 9999));
+    expect(await stream.send(sequences.map(bySequence))).toEqual(
+      sequences.map((seq) => (seq === 9999 ? -404 : seq)),
+    );
+  }));
+
+test("reads advance although loaded pages are dropped at once", () =>
+  play({}, async (stream) => {
+    stream.change({ keepsPages: false });
+    expect(await stream.send(scattered.map(bySequence))).toEqual(scattered);
+    expect(await stream.consume({}, messages)).toEqual(expect.arrayContaining(range(messages)));
+  }));
+
+test("a read error after a load fails that get, and later gets succeed", () =>
+  play({}, async (stream) => {
+    const { disk } = stream.cluster.machine(0);
+    disk.fault = (action) => (action === "read" ? "EIO" : null);
+    expect(await stream.send([bySequence(50), [direct, { seq: 70, batch: 2 }]])).toEqual([
+      -500, -500,
+    ]);
+    disk.fault = () => null;
+    expect(await stream.send([bySequence(50)])).toEqual([50]);
+  }));
