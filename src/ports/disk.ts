@@ -54,6 +54,8 @@ export interface Disk {
   space(path: string): DiskSpace;
   /** Identifies the volume that holds the path, following symbolic links. */
   volumeOf(path: string): number;
+  /** Allocates a buffer for `DiskFile.overwrite`. */
+  alignedBytes(length: number): Uint8Array;
 }
 
 export interface FileLock extends Disposable {
@@ -92,6 +94,14 @@ export interface DiskFile extends Disposable {
   sync(onDone: OnSynced): void;
   /** The synchronous version of `sync`. */
   syncNow(): void;
+  /** Whether the file system supports `overwrite`. The file's first block must have been written and synced. */
+  canOverwrite(): boolean;
+  /**
+   * Writes the start of a buffer from `alignedBytes` in the background, past the page cache. Only these bytes are durable when
+   * `onDone` is called. The range must consist of whole 4 KiB blocks that have been written and synced before. Until then, the buffer
+   * must not change, and the file must stay open and be changed only by other such writes, which end in any order.
+   */
+  overwrite(bytes: Uint8Array, length: number, position: number, onDone: OnSynced): void;
 }
 
 export interface AppendFile extends Disposable {

@@ -631,7 +631,7 @@ export class Replicator {
 
   #work(group: ReplicaGroup, storesFirst: boolean): void {
     if (this.#has(group)) {
-      group.work(this.#journal.isWriting, storesFirst);
+      group.work(this.#journal.isBusy, storesFirst);
       this.#updateTracking(group);
     }
   }
@@ -654,7 +654,7 @@ export class Replicator {
   };
 
   #flush(): void {
-    this.#turns.beforeWrite(!this.#journal.isWriting);
+    this.#turns.beforeWrite(!this.#journal.isBusy);
     this.#rewriteStragglers();
     this.#peers.flush();
     this.#ticker.wake();

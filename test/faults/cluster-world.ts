@@ -207,6 +207,10 @@ export class ClusterWorld implements AsyncDisposable {
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
       await this.#end(at, "SIGTERM");
+      if (command !== undefined) {
+        // An earlier release refuses the journal, so docs/upgrading.md has the operator take it away.
+        rmSync(join(this.#directory, name, "jetstream-cluster", "journal"), { recursive: true });
+      }
       await this.#start(at, command);
       const isHealthy = async (): Promise<boolean> =>
         (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";

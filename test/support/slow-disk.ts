@@ -2,11 +2,19 @@
 
 import { existsSync } from "node:fs";
 import { BunDiskFile } from "../../src/host/disk/bun-disk-file.ts";
+import type { OnSynced } from "../../src/ports/disk.ts";
 
 const delayMillis = 1000;
-const { sync } = BunDiskFile.prototype;
+const { sync, overwrite } = BunDiskFile.prototype;
+
+function delayed(onDone: OnSynced): OnSynced {
+  return existsSync("slow") ? (failure) => void setTimeout(onDone, delayMillis, failure) : onDone;
+}
 
 BunDiskFile.prototype.sync = function slowSync(onDone): void {
-  const isSlow = existsSync("slow");
-  sync.call(this, isSlow ? (failure) => void setTimeout(onDone, delayMillis, failure) : onDone);
+  sync.call(this, delayed(onDone));
+};
+
+BunDiskFile.prototype.overwrite = function slowOverwrite(bytes, length, position, onDone): void {
+  overwrite.call(this, bytes, length, position, delayed(onDone));
 };

@@ -45,6 +45,7 @@ export const slowFiles: readonly string[] = [
   "test/simulation/mqtt/version-3.test.ts",
   "test/simulation/storage/compaction.test.ts",
   "test/simulation/storage/damage.test.ts",
+  "test/simulation/storage/overlapping-writes.test.ts",
   "test/simulation/storage/segment-damage.test.ts",
   "test/simulation/tier/replicas.test.ts",
   "test/simulation/tier/uploads.test.ts",

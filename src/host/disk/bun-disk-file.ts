@@ -9,16 +9,19 @@ import {
   ftruncateSync,
   openSync,
   readSync,
+  write,
   writeSync,
   writevSync,
 } from "node:fs";
+import { required } from "../../base/assert.ts";
 import { lengthOfAll } from "../../base/lists.ts";
 import type { DiskError } from "../../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import type { OpenLimit } from "../open-limit.ts";
+import { bypassesCache, directFlags, overwritesInPlace } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
-import { type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
+import { type DirectWrite, type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
 import { pageCache } from "./page-cache.ts";
 
@@ -56,6 +59,9 @@ export class BunDiskFile implements DiskFile {
   readonly #waiting: OnSynced[] = [];
   /** The bytes written since the last sync began. */
   #unsyncedBytes = 0;
+  /** The descriptor for direct writes. It is undefined until the first use, and null if it could not be opened. */
+  #direct: number | null | undefined;
+  #canOverwrite = false;
   #open = true;
 
   constructor(
@@ -173,14 +179,66 @@ export class BunDiskFile implements DiskFile {
     attempt("sync", this.path, () => fdatasyncSync(this.#descriptor));
   }
 
+  canOverwrite(): boolean {
+    if (this.#direct === undefined) {
+      this.#direct = overwritesInPlace(this.path) ? this.#reopen(directFlags) : null;
+      this.#canOverwrite = this.#direct !== null && bypassesCache(this.#direct);
+    }
+    // The thread pool alone has too few threads for overlapping writes.
+    return this.#canOverwrite && !this.#kernel.isUnavailable;
+  }
+
+  overwrite(bytes: Uint8Array, length: number, position: number, onDone: OnSynced): void {
+    const descriptor = required(this.#direct, "the file takes no direct writes");
+    const request = { bytes, length, position };
+    const sinceMillis = performance.now();
+    const end: OnSynced = (failure) => {
+      const now = performance.now();
+      this.#lone.onSyncEnded(now, now - sinceMillis);
+      if (failure?.code === "EINVAL") {
+        this.#overwriteBuffered(request, onDone);
+      } else {
+        onDone(failure);
+      }
+    };
+    const onWritten = (cause: unknown, count: number): void =>
+      exitingOnError(() =>
+        end(!cause && count === length ? null : failureOf("write", this.path, cause)),
+      );
+    const onResult: OnResult = (errno) =>
+      end(errno === 0 ? null : diskFailure("write", this.path, errnoName(errno)));
+    // Submitting blocks while the device's queue is full, which is likely during a stall.
+    const maySubmit = !this.#lone.isDiskStalled(sinceMillis);
+    if (this.#lone.onSyncStarted(sinceMillis) && length <= maxKernelSyncBytes) {
+      queueMicrotask(() => onWritten(...writeBlocking(descriptor, request)));
+    } else if (!(maySubmit && this.#kernel.start(descriptor, onResult, request))) {
+      write(descriptor, bytes, 0, length, position, onWritten);
+    }
+  }
+
   [Symbol.dispose](): void {
     if (this.#open) {
       this.#open = false;
+      if (typeof this.#direct === "number") {
+        closeSync(this.#direct);
+      }
       for (const { descriptor } of this.#idle) {
         closeSync(descriptor);
       }
       this.#limit.closed();
     }
+  }
+
+  /** Repeats a direct write that the file system has refused. */
+  #overwriteBuffered({ bytes, length, position }: DirectWrite, onDone: OnSynced): void {
+    this.#canOverwrite = false;
+    try {
+      this.write(bytes, 0, length, position);
+    } catch (cause) {
+      onDone(failureOf("write", this.path, cause));
+      return;
+    }
+    this.sync(onDone);
   }
 
   #syncBlocking(descriptor: number): DiskError | null {
@@ -222,14 +280,19 @@ export class BunDiskFile implements DiskFile {
     onDone?.(failure);
   }
 
-  /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
   #another(): Syncer | null {
+    const descriptor = this.#reopen(flags.update);
+    return descriptor === null ? null : this.#syncerOf(descriptor);
+  }
+
+  /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
+  #reopen(access: string | number): number | null {
     try {
-      const descriptor = openSync(this.path, flags.update);
+      const descriptor = openSync(this.path, access);
       const own = fstatSync(this.#descriptor, { bigint: true });
       const found = fstatSync(descriptor, { bigint: true });
       if (own.ino === found.ino && own.dev === found.dev) {
-        return this.#syncerOf(descriptor);
+        return descriptor;
       }
       closeSync(descriptor);
       this.#limit.closed();
@@ -249,5 +312,16 @@ export class BunDiskFile implements DiskFile {
       }
       before += part.length;
     }
+  }
+}
+
+function writeBlocking(
+  descriptor: number,
+  { bytes, length, position }: DirectWrite,
+): [cause: unknown, count: number] {
+  try {
+    return [null, writeSync(descriptor, bytes, 0, length, position)];
+  } catch (cause) {
+    return [cause, 0];
   }
 }

@@ -35,6 +35,7 @@ import { exitingOnError } from "../fatal-errors.ts";
 import { hasReader, PipeWriter } from "../logging/pipe-writer.ts";
 import { OpenLimit } from "../open-limit.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
+import { alignedBytes } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { prefetch } from "./prefetch.ts";
@@ -254,6 +255,10 @@ export class BunDisk implements Disk {
       }
       return unknownSpace;
     }
+  }
+
+  alignedBytes(length: number): Uint8Array {
+    return alignedBytes(length);
   }
 
   volumeOf(path: string): number {

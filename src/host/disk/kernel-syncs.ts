@@ -1,8 +1,10 @@
 // Syncs files with Linux's asynchronous I/O, which avoids the two hand-offs between threads that the thread pool needs. The kernel
 // runs the same code as for fdatasync and signals an eventfd that the event loop watches, so the loop never waits for the disk.
+// The same queue carries direct writes, which sync themselves.
 
 import { FFIType, ptr } from "bun:ffi";
 import { writeSync } from "node:fs";
+import { constants } from "node:os";
 import { cFunctions } from "../c-library.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
 
@@ -14,10 +16,17 @@ const watchMillis = 50;
 /** Receives 0 on success, or the errno value. */
 export type OnResult = (errno: number) => void;
 
+/** A write of the start of `bytes`, which the caller keeps alive until it has ended. */
+export interface DirectWrite {
+  readonly bytes: Uint8Array;
+  readonly length: number;
+  readonly position: number;
+}
+
 /** A queue of syncs in the kernel. */
 export interface SyncQueue {
-  /** Starts a sync that is reported under `id`. Returns false if the kernel rejects it. */
-  submit(descriptor: number, id: number): boolean;
+  /** Starts a sync, or else `write`, that is reported under `id`. Returns false if the kernel rejects it. */
+  submit(descriptor: number, id: number, write?: DirectWrite): boolean;
   /** Reports the syncs that have ended. If `shouldWait` is set, blocks until there is one. */
   collect(shouldWait: boolean, onEnded: (id: number, errno: number) => void): void;
   /** Yields a chunk after a sync has ended, and after `signal`. */
@@ -44,13 +53,17 @@ export class KernelSyncs {
     this.#open = open;
   }
 
-  /** Starts a sync. Returns false if the caller must use the thread pool instead. */
-  start(descriptor: number, onResult: OnResult): boolean {
+  get isUnavailable(): boolean {
+    return this.#state === "unavailable";
+  }
+
+  /** Starts a sync, or else `write`. Returns false if the caller must use the thread pool instead. */
+  start(descriptor: number, onResult: OnResult, write?: DirectWrite): boolean {
     if (this.#state === "unopened") {
       this.#probe();
     }
     const id = this.#running.indexOf(null);
-    if (this.#state !== "ready" || id < 0 || this.#queue?.submit(descriptor, id) !== true) {
+    if (this.#state !== "ready" || id < 0 || this.#queue?.submit(descriptor, id, write) !== true) {
       return false;
     }
     this.#running[id] = onResult;
@@ -142,9 +155,20 @@ const callNumbers: Readonly<Record<string, { setUp: number; submit: number; coll
   arm64: { setUp: 0, submit: 2, collect: 4 },
 };
 /** The layout of `struct iocb` and `struct io_event` in linux/aio_abi.h. */
-const request = { bytes: 64, id: 0, opcode: 16, descriptor: 20, flags: 56, eventDescriptor: 60 };
+const request = {
+  bytes: 64,
+  id: 0,
+  opcode: 16,
+  descriptor: 20,
+  buffer: 24,
+  length: 32,
+  position: 40,
+  flags: 56,
+  eventDescriptor: 60,
+};
 const event = { bytes: 32, id: 0, result: 16 };
-/** IOCB_CMD_FDSYNC and IOCB_FLAG_RESFD. */
+/** IOCB_CMD_PWRITE, IOCB_CMD_FDSYNC and IOCB_FLAG_RESFD. */
+const writeOpcode = 1;
 const dataSyncOpcode = 3;
 const signalFlag = 1;
 /** EFD_CLOEXEC | EFD_NONBLOCK. */
@@ -173,13 +197,23 @@ export function openSyncQueue(): SyncQueue | null {
     return null;
   }
   memory.setBigUint64(listAt, BigInt(base + requestAt), true);
-  memory.setUint16(requestAt + request.opcode, dataSyncOpcode, true);
   memory.setUint32(requestAt + request.flags, signalFlag, true);
   memory.setUint32(requestAt + request.eventDescriptor, eventDescriptor, true);
+  const setField = (at: number, value = 0): void => {
+    memory.setUint32(requestAt + at, value % 2 ** 32, true);
+    memory.setUint32(requestAt + at + 4, Math.floor(value / 2 ** 32), true);
+  };
+  // The result that means success, by id. A short write is an error.
+  const expected = new Int32Array(maxKernelSyncs);
   return {
     signals: Bun.file(eventDescriptor).stream(),
     signal: () => writeSync(eventDescriptor, new BigUint64Array([1n])),
-    submit(descriptor, id): boolean {
+    submit(descriptor, id, write): boolean {
+      expected[id] = write?.length ?? 0;
+      memory.setUint16(requestAt + request.opcode, write ? writeOpcode : dataSyncOpcode, true);
+      setField(request.buffer, write && ptr(write.bytes));
+      setField(request.length, write?.length);
+      setField(request.position, write?.position);
       memory.setUint32(requestAt + request.id, id, true);
       memory.setUint32(requestAt + request.descriptor, descriptor, true);
       return syscall(numbers.submit, context, 1, base + listAt, 0, 0) === 1;
@@ -190,7 +224,9 @@ export function openSyncQueue(): SyncQueue | null {
       for (let index = 0; index < count; index++) {
         const at = eventsAt + index * event.bytes;
         const result = memory.getInt32(at + event.result, true);
-        onEnded(memory.getUint32(at + event.id, true), Math.abs(result));
+        const id = memory.getUint32(at + event.id, true);
+        const errno = result < 0 ? -result : constants.errno.EIO;
+        onEnded(id, result === expected[id] ? 0 : errno);
       }
     },
   };

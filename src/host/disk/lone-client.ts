@@ -24,6 +24,8 @@ export class LoneClient {
   #chunks = 0;
   #hasOtherTraffic = false;
   #runningSyncs = 0;
+  /** When a sync last ended, or began while none was running. */
+  #progressMillis = 0;
   #averageMillis = 0;
   /** No sync runs on the main thread before this time. */
   #notBeforeMillis = 0;
@@ -45,13 +47,20 @@ export class LoneClient {
     const isAwaited = this.#chunks > 0 && this.#runningSyncs === 0;
     this.#hasOtherTraffic = false;
     this.#chunks = 0;
+    this.#progressMillis = this.#runningSyncs === 0 ? now : this.#progressMillis;
     this.#runningSyncs++;
     const isFast = this.#averageMillis <= maxAverageMillis;
     return this.isEnabled && isAwaited && isFast && now >= this.#notBeforeMillis;
   }
 
+  /** True if syncs are running and none has ended for a long time. */
+  isDiskStalled(now: number): boolean {
+    return this.#runningSyncs > 0 && now - this.#progressMillis >= stallMillis;
+  }
+
   onSyncEnded(now: number, millis: number): void {
     this.#runningSyncs--;
+    this.#progressMillis = now;
     this.#averageMillis += (millis - this.#averageMillis) * latestWeight;
     if (millis >= stallMillis) {
       this.#pause(now + distrustMillis);

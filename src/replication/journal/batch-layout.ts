@@ -5,8 +5,8 @@
 //    +------+-------+-------+-- ... --+--------+------+
 //
 //    record: total length (u32), kind (u8), content, checksum (u64) XORed with the segment's salt
-//    head:   batch length (u32), count of all-zero sectors (u24), trial (u8), batch number, group summaries. The trial is
-//            incremented until the batch's last byte is non-zero, so that an incomplete write can be detected.
+//    head:   batch length (u32), zero (u32), batch number, group summaries. In a segment of version 1, the low 24 bits of the
+//            second field count the all-zero sectors, and the high ones make the batch's last byte non-zero.
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
@@ -22,7 +22,8 @@ import type { MemberId } from "../../raft/members.ts";
 import { readSnapshotPoint, writeSnapshotPoint } from "../../raft/message-layout.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
-import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
+import { sectorBytes } from "../../storage/log/torn.ts";
+import { blockContentBytes, sectorContentBytes } from "../../storage/wal/wal-format.ts";
 
 export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 
@@ -59,7 +60,7 @@ export interface GroupSummary {
 
 export interface BatchHead {
   readonly length: number;
-  /** The number of sectors in the batch that were written with only zeros. */
+  /** In version 1, the number of sectors in the batch that were written with only zeros. */
   readonly empty: number;
   readonly number: number;
   readonly summaries: readonly GroupSummary[];
@@ -119,13 +120,8 @@ export class BatchWriter {
     this.#sealer = sealer;
   }
 
-  /** Encodes a batch that will be written at file offset `offset`, as consecutive parts. They are valid until the next call of this or `trim`. */
-  write(
-    number: number,
-    parts: readonly GroupPart[],
-    offset: number,
-    salt: bigint,
-  ): readonly Uint8Array[] {
+  /** Encodes a batch as consecutive parts. They are valid until the next call of this or `trim`. */
+  write(number: number, parts: readonly GroupPart[], salt: bigint): readonly Uint8Array[] {
     this.#head(number, parts, salt);
     let summary = 0;
     for (const { runs } of parts) {
@@ -138,9 +134,7 @@ export class BatchWriter {
       }
       summary++;
     }
-    const batch = this.#tail(offset);
-    this.#complete(countEmptySectors(batch, offset));
-    return batch;
+    return this.#tail();
   }
 
   /**
@@ -150,7 +144,6 @@ export class BatchWriter {
   *writeInSteps(
     number: number,
     parts: readonly GroupPart[],
-    offset: number,
     salt: bigint,
     stepBytes: number,
   ): Gradual<readonly (readonly Uint8Array[])[]> {
@@ -170,14 +163,7 @@ export class BatchWriter {
         }
       }
     }
-    const slices = slicesOf(this.#tail(offset), offset, stepBytes);
-    let empty = 0;
-    for (const [at, slice] of slices.entries()) {
-      yield;
-      empty += countEmptySectors(slice, at === 0 ? offset : 0);
-    }
-    this.#complete(empty);
-    return slices;
+    return slicesOf(this.#tail(), stepBytes);
   }
 
   /** Releases a buffer that has grown beyond `max` bytes. */
@@ -208,10 +194,14 @@ export class BatchWriter {
     this.#headEnd = this.#length;
   }
 
-  #tail(offset: number): readonly Uint8Array[] {
+  #tail(): readonly Uint8Array[] {
     const headEnd = this.#headEnd;
-    this.#fill(offset, headEnd);
+    this.#fill(headEnd);
     const at = this.#begin(batchKind.tail, headEnd - recordOverhead);
+    this.#view.setUint32(contentAt, this.#length + this.#borrowedBytes, true);
+    if (this.#sealed > 0) {
+      this.#checksum.seal(this.#bytes, this.#view, 0, headEnd, this.#salt);
+    }
     this.#bytes.copyWithin(at, contentAt, headEnd);
     this.#seal();
     return this.#takeParts();
@@ -220,21 +210,6 @@ export class BatchWriter {
   #seal(): void {
     this.#checksum.seal(this.#bytes, this.#view, this.#sealed, this.#length, this.#salt);
     this.#sealed = this.#length;
-  }
-
-  #complete(empty: number): void {
-    let trial = 0;
-    do {
-      this.#completeHead(0, this.#headEnd, empty + trial * trialUnit);
-      this.#completeHead(this.#length - this.#headEnd, this.#length, empty + trial * trialUnit);
-      trial++;
-    } while (this.#bytes[this.#length - 1] === 0);
-  }
-
-  #completeHead(at: number, end: number, emptyAndTrial: number): void {
-    this.#view.setUint32(at + contentAt, this.#length + this.#borrowedBytes, true);
-    this.#view.setUint32(at + contentAt + 4, emptyAndTrial, true);
-    this.#checksum.seal(this.#bytes, this.#view, at, end, this.#salt);
   }
 
   #entry(summary: number, entry: Entry, previousTerm: number): void {
@@ -290,9 +265,9 @@ export class BatchWriter {
   }
 
   /** Adds padding so that the tail starts in a later sector than the one in which the head ends. */
-  #fill(offset: number, headEnd: number): void {
-    const free = Math.ceil((offset + headEnd) / sectorBytes) * sectorBytes;
-    const missing = free - (offset + this.#length + this.#borrowedBytes);
+  #fill(headEnd: number): void {
+    const free = Math.ceil(headEnd / sectorContentBytes) * sectorContentBytes;
+    const missing = free - (this.#length + this.#borrowedBytes);
     if (missing > 0) {
       const at = this.#begin(batchKind.filler, missing);
       this.#bytes.fill(fillerByte, at, at + missing);
@@ -343,12 +318,12 @@ export function entryBytesOf(
   return total;
 }
 
-/** Divides consecutive parts at sector boundaries, without copying. `origin` is the file offset of the first part. */
-function slicesOf(parts: readonly Uint8Array[], origin: number, bytes: number): Uint8Array[][] {
-  const sliceBytes = Math.ceil(bytes / sectorBytes) * sectorBytes;
+/** Divides consecutive parts into slices that fill whole blocks, without copying. */
+function slicesOf(parts: readonly Uint8Array[], bytes: number): Uint8Array[][] {
+  const sliceBytes = Math.ceil(bytes / blockContentBytes) * blockContentBytes;
   let slice: Uint8Array[] = [];
   const slices = [slice];
-  let left = sliceBytes - (origin % sectorBytes);
+  let left = sliceBytes;
   for (const part of parts) {
     for (let at = 0; at < part.length; ) {
       if (left === 0) {
@@ -432,45 +407,4 @@ function readSummary(reader: VarintReader): GroupSummary {
     lastIndex: reader.number(),
     lastTerm: reader.number(),
   };
-}
-
-/**
- * Counts the sectors whose share of the concatenated parts is all zeros. `origin` is the file offset of the first part. A disk
- * writes a sector completely or not at all, and an unwritten one reads as zeros, so the count distinguishes a torn write from
- * damage.
- */
-export function countEmptySectors(parts: readonly Uint8Array[], origin: number): number {
-  let count = 0;
-  let left = sectorBytes - (origin % sectorBytes);
-  // Null while no byte of the current sector has been seen.
-  let isZero: boolean | null = null;
-  for (const part of parts) {
-    let view: DataView | null = null;
-    for (let at = 0; at < part.length; ) {
-      const length = Math.min(left, part.length - at) | 0;
-      if (length === sectorBytes && areZeros(part, at, at + 8)) {
-        view ??= new DataView(part.buffer, part.byteOffset, part.length);
-        isZero = isEmptySector(view, at);
-      } else {
-        isZero = isZero !== false && areZeros(part, at, at + length);
-      }
-      at += length;
-      left -= length;
-      if (left === 0) {
-        count += Number(isZero);
-        isZero = null;
-        left = sectorBytes;
-      }
-    }
-  }
-  return count + (isZero === true ? 1 : 0);
-}
-
-/** Payloads of zeros are read in full, which is several times faster in words than in bytes. */
-function isEmptySector(view: DataView, start: number): boolean {
-  let bits = 0;
-  for (let at = start; at < start + sectorBytes; at += 8) {
-    bits |= view.getInt32(at, true) | view.getInt32(at + 4, true);
-  }
-  return bits === 0;
 }

@@ -1,5 +1,5 @@
-// Reads the whole journal at startup. A batch that was torn by a crash is discarded. Anything else that is unreadable or missing is
-// damage, which is reported for each group it may affect.
+// Reads the whole journal at startup. A batch that was torn by a crash is discarded with all later ones. Anything else that is
+// unreadable or missing is damage, which is reported for each group it may affect.
 
 import { DiskError, ServerError } from "../../base/server-error.ts";
 import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.ts";
@@ -7,15 +7,20 @@ import { RaftLog } from "../../raft/log.ts";
 import type { SavedMember } from "../../raft/member-store.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { areZeros, sectorBytes } from "../../storage/log/torn.ts";
+import { areZeros, type ByteRange, sectorBytes } from "../../storage/log/torn.ts";
+import { removeSpares } from "../../storage/wal/wal-file.ts";
+import { findExtent, unstamp } from "../../storage/wal/wal-format.ts";
 import type { BatchEntry, GroupSummary } from "./batch-layout.ts";
 import { GroupPosition } from "./journal-group.ts";
 import {
+  firstBatchAt,
+  hasVersionGuard,
   readSegmentHead,
   type SegmentHead,
   segmentHeadBytes,
   segmentName,
   segmentNumbers,
+  segmentSalt,
 } from "./journal-segment.ts";
 import { type FoundBatch, SegmentWalk } from "./segment-walk.ts";
 import { readWatermark, type Watermark, watermarkPath } from "./watermark.ts";
@@ -29,8 +34,6 @@ export interface FoundJournal {
   readonly segments: readonly number[];
   /** The offset at which the last segment's batches end. */
   readonly end: number;
-  /** True if the next batch can be appended at `end`. Otherwise stale bytes follow it, and a new segment must be started. */
-  readonly isAppendable: boolean;
   /** Segment and batch numbers are never reused. */
   readonly nextSegment: number;
   readonly nextBatch: number;
@@ -38,6 +41,8 @@ export interface FoundJournal {
   readonly hasLost: boolean;
   /** Some entries are not encrypted although there is a key now. */
   readonly hasPlaintext: boolean;
+  /** A segment still has contents from an earlier use of its file, which may be plaintext or belong to a removed group. */
+  readonly hasRecycled: boolean;
 }
 
 interface ReadSegment {
@@ -46,6 +51,13 @@ interface ReadSegment {
   readonly size: number;
   /** The start of the file, up to the size of a header. */
   readonly start: Uint8Array;
+}
+
+interface ParsedSegment {
+  readonly batches: readonly FoundBatch[];
+  /** The range of the file that may be readable without being durable. The batches end with it. */
+  readonly unsynced: ByteRange;
+  readonly isTorn: boolean;
 }
 
 /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
@@ -68,7 +80,8 @@ class JournalRecovery {
   #hasLost = false;
   #hasPlaintext = false;
   #end = 0;
-  #isAppendable = true;
+  #isTorn = false;
+  #hasRecycled = false;
 
   constructor(deps: LogDeps, directory: string, sealer: Sealer | null) {
     this.#deps = deps;
@@ -78,6 +91,7 @@ class JournalRecovery {
 
   run(): FoundJournal {
     const { disk, checksum } = this.#deps;
+    removeSpares(this.#deps, this.#directory);
     const names = disk.isDirectory(this.#directory) ? disk.list(this.#directory) : [];
     const all = segmentNumbers(names).map((number) => this.#read(number));
     const head = all
@@ -98,7 +112,7 @@ class JournalRecovery {
     this.#takeAll(segments, identity?.salt ?? 0n);
     if (watermark !== null) {
       this.#compare(watermark, segments);
-    } else if (stored === "damaged" && !this.#isAppendable) {
+    } else if (stored === "damaged" && this.#isTorn) {
       // A crash tears the last batch but does not damage the watermark, so this is probably a truncation.
       this.#loseBatches(this.#nextBatch + 1);
     }
@@ -108,7 +122,7 @@ class JournalRecovery {
       groups: this.#groups,
       segments: segments.map(({ number }) => number),
       end: this.#end,
-      isAppendable: this.#isAppendable,
+      hasRecycled: this.#hasRecycled,
       nextSegment: Math.max(all.at(-1)?.number ?? 0, watermark?.firstSegment ?? 0) + 1,
       nextBatch: this.#nextBatch,
       hasLost: this.#hasLost,
@@ -174,11 +188,21 @@ class JournalRecovery {
   #takeAll(segments: readonly ReadSegment[], salt: bigint): void {
     const buffer = new Uint8Array(segments.reduce((max, { size }) => Math.max(max, size), 0));
     const parsed: (readonly FoundBatch[])[] = segments.map(() => []);
-    for (const [at, { path, size }] of [...segments.entries()].reverse()) {
+    for (const [at, segment] of [...segments.entries()].reverse()) {
       const next = segments[at + 1];
-      const end = (next && readSegmentHead(next.start, this.#deps.checksum)?.previousEnd) ?? size;
-      const bytes = this.#readInto(path, buffer.subarray(0, Math.min(end, size)));
-      const batches = this.#parse(bytes, end, salt, next === undefined);
+      const end = next && readSegmentHead(next.start, this.#deps.checksum)?.previousEnd;
+      const bytes = this.#readInto(segment.path, buffer.subarray(0, segment.size));
+      const { batches, unsynced, isTorn } =
+        this.#parse(segment, bytes, end, salt) ??
+        this.#parseVersion1(bytes.subarray(0, end), salt, next === undefined);
+      if (next === undefined) {
+        this.#isTorn = isTorn;
+        this.#settle(segment.path, unsynced);
+      } else if (batches.length === 0) {
+        // If the oldest segment lost all its batches, the remaining batch numbers have no gap.
+        this.#hasLost ||=
+          (end ?? segment.size) > this.#firstBatchOf(segment) || segment.size < segmentHeadBytes;
+      }
       for (const batch of batches.toReversed()) {
         this.#keepNeeded(batch);
       }
@@ -189,10 +213,10 @@ class JournalRecovery {
         this.#add(batch, number);
       }
     }
-    const last = segments.at(-1);
-    if (last !== undefined) {
-      this.#settle(last.path, last.size, parsed.at(-1)?.at(-1));
-    }
+  }
+
+  #firstBatchOf({ start }: ReadSegment): number {
+    return readSegmentHead(start, this.#deps.checksum)?.isStamped ? firstBatchAt : segmentHeadBytes;
   }
 
   /** Copies the bytes of the entries that their group has not compacted, and drops those of the others. */
@@ -213,21 +237,52 @@ class JournalRecovery {
     }
   }
 
-  /** `end` is where the segment's last batch should end. */
-  #parse(bytes: Uint8Array, end: number, salt: bigint, isLast: boolean): readonly FoundBatch[] {
-    const walk = new SegmentWalk(bytes, salt, this.#deps.checksum, this.#sealer);
-    walk.run();
-    const { batches } = walk;
-    this.#hasPlaintext ||= walk.hasPlaintext;
-    // If the oldest segment lost all its batches, the remaining batch numbers have no gap, so check for an emptied segment here.
-    this.#hasLost ||=
-      !isLast && batches.length === 0 && (end > segmentHeadBytes || bytes.length < end);
-    const last = batches.at(-1);
-    if (isLast && last !== undefined && isUnfinished(last) && walk.isTorn(last)) {
-      batches.pop();
-      this.#isAppendable = false;
+  /** `knownEnd` is where the batches end according to the next segment. Returns null for a segment of version 1. */
+  #parse(
+    { number, start }: ReadSegment,
+    bytes: Uint8Array,
+    knownEnd: number | undefined,
+    salt: bigint,
+  ): ParsedSegment | null {
+    const extent = findExtent(bytes, firstBatchAt, number);
+    const head = readSegmentHead(start, this.#deps.checksum);
+    if (!(head?.isStamped ?? (extent.isStamped || hasVersionGuard(bytes)))) {
+      return null;
     }
-    return batches;
+    this.#hasRecycled ||= extent.isRecycled;
+    const to = knownEnd ?? extent.end;
+    const content = unstamp(bytes.subarray(0, to), firstBatchAt, number);
+    return {
+      batches: this.#walk(content, 0, segmentSalt(salt, number)).batches,
+      unsynced: { from: extent.durableEnd === firstBatchAt ? 0 : extent.durableEnd, to },
+      isTorn: extent.isTorn || bytes.length < firstBatchAt,
+    };
+  }
+
+  /** Version 1 wrote one batch at a time over zeros, so only the last one can be torn or unsynced. */
+  #parseVersion1(bytes: Uint8Array, salt: bigint, isLast: boolean): ParsedSegment {
+    const walk = this.#walk(bytes, segmentHeadBytes, salt);
+    const { batches } = walk;
+    const newest = batches.at(-1);
+    const isTorn = isLast && newest !== undefined && isUnfinished(newest) && walk.isTorn(newest);
+    if (isTorn) {
+      batches.pop();
+    }
+    const last = batches.at(-1);
+    if (last?.head === null) {
+      // Leave the damaged batch in place, so that the next startup detects the loss too.
+      return { batches, unsynced: { from: bytes.length, to: bytes.length }, isTorn: true };
+    }
+    const from = last === undefined || last.start === segmentHeadBytes ? 0 : last.start;
+    const to = last === undefined ? segmentHeadBytes : last.start + last.head.length;
+    return { batches, unsynced: { from, to }, isTorn: isTorn || bytes.length < to };
+  }
+
+  #walk(bytes: Uint8Array, start: number, salt: bigint): SegmentWalk {
+    const walk = new SegmentWalk(bytes, salt, this.#deps.checksum, this.#sealer);
+    walk.run(start);
+    this.#hasPlaintext ||= walk.hasPlaintext;
+    return walk;
   }
 
   #add({ head, entries }: FoundBatch, segment: number): void {
@@ -250,19 +305,11 @@ class JournalRecovery {
     });
   }
 
-  /** Rewrites and syncs the last batch before it is relied on. It is the only one that may be readable without being durable. */
-  #settle(path: string, size: number, last: FoundBatch | undefined): void {
+  /** Rewrites and syncs the last batches before they are relied on. */
+  #settle(path: string, { from, to }: ByteRange): void {
     const { files, rewriting, disk } = this.#deps;
-    if (last?.head === null) {
-      // Leave the damaged batch in place, so that the next startup detects the loss too.
-      this.#end = size;
-      this.#isAppendable = false;
-      return;
-    }
-    this.#end = last === undefined ? segmentHeadBytes : last.start + last.head.length;
-    const isFirst = last === undefined || last.start === segmentHeadBytes;
-    this.#isAppendable &&= size >= this.#end;
-    rewriting.rewrite(path, isFirst ? 0 : last.start, this.#end);
+    this.#end = to;
+    rewriting.rewrite(path, from, to);
     files.file(path).syncNow();
     disk.syncDirectoryNow(this.#directory);
   }

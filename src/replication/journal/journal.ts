@@ -1,24 +1,25 @@
 // Stores the Raft logs of all groups of a server in one journal, so that a turn costs one write and one sync however many groups
-// changed. A batch is written only after the previous one is durable, so only the last batch can be torn.
+// changed. Several batches may be in flight, and they become durable in order.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { newToken } from "../../base/ids.ts";
 import { traceUnlessFatal } from "../../base/input-guard.ts";
-import { clearList, lengthOfAll, pushAll } from "../../base/lists.ts";
+import { clearList, pushAll } from "../../base/lists.ts";
 import { failureOf, ServerError } from "../../base/server-error.ts";
+import type { DiskFile } from "../../ports/disk.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
 import { type MemberId, noMember } from "../../raft/members.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
-import { LogSync } from "../../storage/log/log-sync.ts";
 import { newSalt } from "../../storage/log/record-checksum.ts";
-import { WriteAhead } from "../../storage/log/write-ahead.ts";
+import { type Spare, WalFile } from "../../storage/wal/wal-file.ts";
+import { WalWriter } from "../../storage/wal/wal-writer.ts";
 import { BatchWriter, entryBytesOf } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
-import { encodeSegmentHead, segmentHeadBytes, segmentName } from "./journal-segment.ts";
+import { encodeSegmentHead, segmentName, segmentSalt } from "./journal-segment.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
@@ -35,9 +36,13 @@ const maxBusyBytes = 16 * 1024 * 1024;
 const minGain = 4;
 /** With this many batches between two calls of `rest`, the last segment is still filling, and ending it early would only cause rewrites. A follower outside the quorum writes few batches. */
 const minBusyBatches = 5;
+/** Retired segments that are kept to be overwritten, if the volume has space for as many again. */
+const maxSpares = 4;
+/** After this many calls of `rest` without load, the journal gives up its recycled files. */
+const maxQuietRests = 10;
 const ownerLength = 12;
 /** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
-const minReserveBytes = 32 * 1024;
+const minReserveBytes = 64 * 1024;
 const maxReserveBytes = 8 * 1024 * 1024;
 /** How far the term ceiling is raised above the highest term, so that few elections have to wait for its sync. */
 const termHeadroom = 64;
@@ -66,38 +71,47 @@ export interface FoundGroup {
   readonly saved: SavedMember;
 }
 
+/** What the watermark may record once a batch is durable. */
+interface Progress
+  extends Pick<Watermark, "batch" | "firstSegment" | "lastSegment" | "reservedBytes"> {
+  readonly ticket: number;
+}
+
 export class Journal {
   /** The server's peer ID. It changes if the journal is lost. */
   readonly owner: string;
   readonly found: Map<string, FoundGroup> = new Map();
   readonly #options: JournalOptions;
   readonly #owner: JournalOwner;
-  readonly #sync: LogSync;
+  readonly #wal: WalWriter;
   readonly #writer: BatchWriter;
   readonly #watermark: WatermarkFile;
-  #ahead: WriteAhead = WriteAhead.withLargeSteps();
   readonly #groups: Map<string, JournalGroup> = new Map();
   readonly #touched: JournalGroup[] = [];
   /** In ascending order, and never empty after the constructor. All are above those in `#retired` and below `#nextSegment`. */
   #segments: number[];
-  /** The sizes of the segments that this process has ended. */
-  readonly #endedBytes: Map<number, number> = new Map();
+  /** The segments that this process has begun. Only they are appended to, so batches after a torn one never come back. */
+  readonly #files: Map<number, WalFile> = new Map();
+  readonly #spares: Spare[] = [];
+  /** Segments below this number may hold erased messages, and are not recycled. */
+  #recycleFrom = 0;
+  #quietRests = 0;
   #nextSegment: number;
   /** True if the next batch must start a new segment. */
-  #isEnded: boolean;
+  #isEnded = true;
   readonly #salt: bigint;
-  /** The offset in the last segment at which the next batch is appended, unless `#isEnded`. */
-  #end: number;
-  /** The path of the last segment, which every batch needs. */
-  #lastPath: string | null = null;
-  /** The length to which this process extended the last segment. The length found at startup may not be durable. */
-  #reservedBytes = 0;
+  #segmentSalt = 0n;
+  /** Where the batches of the last segment ended at startup. */
+  readonly #recoveredEnd: number;
+  /** The length to which this process last extended a segment. The length found at startup may not be durable. */
+  #reserved = { segment: 0, bytes: 0 };
   #reserveBytes = minReserveBytes;
   #nextBatch: number;
-  /** The tickets of the last change that was accepted, written to the file, and synced: #durable <= #flushed <= #written. */
+  /** The ticket of the last change that was accepted. */
   #written = 0;
-  #flushed = 0;
-  #durable = 0;
+  /** The batches that are not durable yet, oldest first. */
+  readonly #inFlight: Progress[] = [];
+  #durable: Progress;
   /** Segments that no group needs. They are deleted once the watermark durably records that. */
   #retired: number[] = [];
   /** The watermark's `mayLackGroups` flag is cleared when this ticket is durable. */
@@ -128,18 +142,18 @@ export class Journal {
     );
     const recovered = recoverJournal(deps, directory, sealer);
     this.#segments = [...recovered.segments];
-    this.#end = recovered.end;
+    this.#recoveredEnd = recovered.end;
     this.#nextSegment = recovered.nextSegment;
     this.#nextBatch = Math.max(1, recovered.nextBatch);
     this.owner = recovered.identity?.owner ?? newToken(deps.random, ownerLength);
     this.#salt = recovered.identity?.salt ?? newSalt(deps.random);
-    this.#isEnded = !recovered.isAppendable;
     if (this.#segments.length === 0) {
       this.#create();
     }
     const watermark = this.#watermarkAfter(recovered);
     this.#isEnded ||= watermark.rewriteBelow >= this.#nextSegment;
     this.#watermark = new WatermarkFile(deps, watermarkPath(directory), watermark);
+    this.#durable = this.#progress();
     for (const [name, history] of recovered.groups) {
       const restored = history.restore();
       const member = history.last?.member ?? noMember;
@@ -154,8 +168,9 @@ export class Journal {
         `Replication: the journal in ${directory} is truncated or damaged; the affected replicas do not vote until they have caught up with their peers`,
       );
     }
-    this.#sync = new LogSync(deps, directory, {
-      onSynced: (ticket) => this.#onSynced(ticket),
+    this.#wal = new WalWriter(deps, directory, options.segmentBytes ?? maxSegmentBytes, {
+      beforeSync: (opened, file) => this.#reserve(opened, file),
+      onDurable: () => this.#onDurable(),
       onFailed: (reason) => this.#fail(reason),
     });
   }
@@ -164,9 +179,13 @@ export class Journal {
     return this.#failure;
   }
 
-  /** True while a batch is being written or synced. New changes are written after that. */
-  get isWriting(): boolean {
-    return this.#sync.isRunning || this.#steps !== null;
+  /** True while no further batch can be written. New changes wait until one has become durable. */
+  get isBusy(): boolean {
+    return this.#failure === null && (!this.#wal.hasRoom || this.#steps !== null);
+  }
+
+  get #isAllDurable(): boolean {
+    return this.#inFlight.length === 0 && this.#touched.length === 0;
   }
 
   /** True if changes wait for `flush`, or logs for `complete`. */
@@ -182,7 +201,7 @@ export class Journal {
   /** Declares that every group assigned to this server has been found or begun again. */
   confirmGroups(): void {
     this.#confirmedAt = this.#written;
-    if (!this.isWriting && this.#touched.length === 0) {
+    if (this.#isAllDurable) {
       this.#recordDurable();
     }
   }
@@ -213,6 +232,7 @@ export class Journal {
 
   /** Starts a new segment and deletes all existing ones, after their live entries have been rewritten. */
   rewrite(): void {
+    this.#stopRecycling();
     this.#isEnded = true;
     this.#watermark.value.rewriteBelow = this.#nextSegment;
     this.#attempt(() => this.#watermark.write());
@@ -267,9 +287,9 @@ export class Journal {
     }
   }
 
-  /** Writes the pending changes, unless the previous batch is still being synced. */
+  /** Writes the pending changes, unless the journal is busy. */
   flush(): void {
-    if (!this.isWriting && this.#touched.length > 0) {
+    if (!this.isBusy && this.#touched.length > 0) {
       this.#attempt(this.#writeBatch);
     }
   }
@@ -277,8 +297,16 @@ export class Journal {
   /** Called about once a second. Releases the memory of large batches, frees old segments and syncs the watermark. */
   rest(): void {
     this.#writer.trim(0);
+    const isBusy = this.#batchesSinceRest >= minBusyBatches;
+    this.#quietRests = isBusy ? 0 : this.#quietRests + 1;
+    if (!isBusy) {
+      this.#wal.trim();
+    }
+    if (this.#quietRests === maxQuietRests) {
+      this.#stopRecycling();
+      this.#plannedAt = -1;
+    }
     if (this.#plannedAt !== this.#nextBatch && this.#failure === null) {
-      const isBusy = this.#batchesSinceRest >= minBusyBatches;
       this.#plannedAt = isBusy ? -1 : this.#nextBatch;
       this.#freeSegments(isBusy ? this.#segments.slice(0, -1) : this.#segments);
     }
@@ -289,11 +317,12 @@ export class Journal {
   /** Resolves when all changes are durable or the journal has failed. */
   async close(): Promise<void> {
     await Promise.resolve();
-    while (this.#failure === null && (this.isWriting || this.#touched.length > 0)) {
+    while (this.#failure === null && !this.#isAllDurable) {
       this.flush();
       this.#step();
-      await this.#sync.ended();
+      await this.#wal.idle();
     }
+    this.#stopRecycling();
     await this.#watermark.synced();
     this.#syncWatermark();
     await this.#watermark.synced();
@@ -307,10 +336,12 @@ export class Journal {
   #freeSegments(candidates: readonly number[]): void {
     const { segmentBytes = maxSegmentBytes } = this.#options;
     const current = this.#lastSegment;
-    const sizes = candidates.map((number) => ({
-      number,
-      bytes: number === current ? this.#end : (this.#endedBytes.get(number) ?? segmentBytes),
-    }));
+    const sizes = candidates.map((number) => {
+      const file = this.#files.get(number);
+      // A quiet journal also frees the space that it has not overwritten yet.
+      const bytes = this.#quietRests < maxQuietRests ? file?.end : file?.allocatedEnd;
+      return { number, bytes: bytes ?? (number === current ? this.#recoveredEnd : segmentBytes) };
+    });
     const groups = [...this.#groups.values()].filter(({ member }) => member !== noMember);
     const last = lastSegmentToFree(sizes, groups, Math.min(minFreedBytes, segmentBytes));
     if (last === 0) {
@@ -319,14 +350,21 @@ export class Journal {
     const { value } = this.#watermark;
     this.#isEnded ||= last === current;
     value.rewriteBelow = Math.max(value.rewriteBelow, last + 1);
-    if (!this.isWriting && this.#touched.length === 0) {
+    if (this.#isAllDurable) {
       // No batch may follow, and everything that the groups have compacted is durable.
       this.#drop();
+      this.#durable.firstSegment = this.#firstSegment;
       this.#recordDurable();
     }
   }
 
-  #watermarkAfter({ watermark, groups, hasLost, hasPlaintext }: FoundJournal): Watermark {
+  #watermarkAfter({
+    watermark,
+    groups,
+    hasLost,
+    hasPlaintext,
+    hasRecycled,
+  }: FoundJournal): Watermark {
     let termCeiling = watermark?.termCeiling ?? 0;
     const headroom = watermark === null && hasLost ? maxLostTerms : termHeadroom;
     for (const { last } of groups.values()) {
@@ -338,7 +376,7 @@ export class Journal {
     }
     // The entries of a removed group may hold erased messages, and the previous run may have ended before it rewrote them.
     const hasRemoved = [...groups.values()].some(({ last }) => last?.member === noMember);
-    const mustRewrite = hasLost || hasPlaintext || hasRemoved;
+    const mustRewrite = hasLost || hasPlaintext || hasRemoved || hasRecycled;
     return {
       owner: this.owner,
       salt: this.#salt,
@@ -346,7 +384,7 @@ export class Journal {
       batch: this.#nextBatch - 1,
       firstSegment: this.#firstSegment,
       lastSegment: this.#lastSegment,
-      reservedBytes: this.#reservedBytes,
+      reservedBytes: 0,
       rewriteBelow: mustRewrite ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
       termCeiling: Math.max(termCeiling, headroom),
       mayLackGroups: hasLost || watermark?.mayLackGroups === true,
@@ -395,114 +433,82 @@ export class Journal {
     return `${this.#options.directory}/${segmentName(number)}`;
   }
 
-  #headOf(number: number): Uint8Array {
-    const { checksum } = this.#options.deps;
-    const previousEnd = this.#end;
-    return encodeSegmentHead(
-      { salt: this.#salt, number, previousEnd, owner: this.owner },
-      checksum,
-    );
-  }
-
   /** Creates the first segment and syncs it before returning, because peers learn the owner ID next. Throws DiskError. */
   #create(): void {
     const { deps, directory } = this.#options;
     deps.directories.settleNow(directory);
-    const number = this.#nextSegment;
-    const head = this.#headOf(number);
-    const file = deps.files.file(this.#pathOf(number), "create");
-    file.write(head, 0, head.length, 0);
-    file.syncNow();
+    const file = this.#beginSegment(0);
+    file.open(deps).syncNow();
     deps.disk.syncDirectoryNow(directory);
-    this.#segments = [number];
-    this.#nextSegment++;
-    this.#isEnded = false;
-    this.#end = head.length;
+    file.isListed = true;
   }
 
-  /** Writes a batch and starts its sync. Throws DiskError. */
+  /** Passes a batch to the writer. Throws DiskError. */
   #write(): void {
     const { deps, segmentBytes = maxSegmentBytes } = this.#options;
     this.#hasRewrites = false;
-    const isNew = this.#isEnded || this.#end >= segmentBytes;
-    const number = isNew ? this.#nextSegment : this.#lastSegment;
-    const head = isNew ? this.#headOf(number) : null;
-    const start = head?.length ?? this.#end;
-    assert(
-      this.#durable === this.#flushed,
-      "a batch is written before the previous one is durable",
-    );
     assert(this.#lastSegment < this.#nextSegment, "a new segment would replace an existing one");
-    assert(start >= segmentHeadBytes, "a batch would overwrite the segment's head");
-    assert(
-      isNew || this.#flushed === 0 || this.#sync.endsAt(number, start),
-      "a batch does not follow the previous one",
-    );
-    const groups = this.#touched;
     this.#raiseTermCeiling();
-    const path = (isNew ? null : this.#lastPath) ?? this.#pathOf(number);
-    this.#lastPath = path;
-    if (head !== null) {
-      this.#beginSegment(path, head);
-    }
-    this.#flushed = this.#written;
+    const last = this.#files.get(this.#lastSegment);
+    const isNew = last === undefined || this.#isEnded || last.end >= segmentBytes;
+    const file = isNew ? this.#beginSegment(last?.end ?? this.#recoveredEnd) : last;
+    const groups = this.#touched;
+    const number = this.#nextBatch++;
+    const progress = this.#progress();
+    this.#inFlight.push(progress);
     if (entryBytesOf(groups) > segmentBytes * stepShare) {
-      this.#steps = this.#writeInSteps(path, segmentBytes * stepShare);
+      this.#steps = this.#writeInSteps(file, number, segmentBytes * stepShare);
       // The first step takes what it needs from the groups.
       this.#steps.next();
       deps.timers.endOfTurn(this.#step);
     } else {
-      const batch = this.#writer.write(this.#nextBatch, groups, start, this.#salt);
-      this.#ahead.write(deps.files.file(path), batch, start, deps.clock.monotonicMillis());
-      this.#end += lengthOfAll(batch);
+      this.#wal.append(file, this.#writer.write(number, groups, this.#segmentSalt));
       this.#writer.trim(maxBusyBytes);
     }
     for (const group of groups) {
-      group.encoded(number);
+      group.encoded(file.generation);
     }
     clearList(groups);
-    this.#nextBatch++;
     this.#batchesSinceRest++;
     if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
       this.#drop();
-    }
-    if (this.#steps === null) {
-      this.#startSync(path);
+      progress.firstSegment = this.#firstSegment;
     }
   }
 
-  /** Throws DiskError. */
-  #beginSegment(path: string, head: Uint8Array): void {
-    this.#ahead = WriteAhead.withLargeSteps();
-    this.#reservedBytes = 0;
-    this.#sync.makeDirectory();
-    this.#options.deps.files.file(path, "create").write(head, 0, head.length, 0);
-    this.#sync.madeFile();
-    this.#endedBytes.set(this.#lastSegment, this.#end);
-    this.#segments.push(this.#nextSegment++);
+  #progress(): Progress {
+    return {
+      ticket: this.#written,
+      batch: this.#nextBatch - 1,
+      firstSegment: this.#firstSegment,
+      lastSegment: this.#lastSegment,
+      reservedBytes: this.#reservedIn(this.#lastSegment),
+    };
+  }
+
+  #beginSegment(previousEnd: number): WalFile {
+    const number = this.#nextSegment++;
+    const fields = { salt: this.#salt, number, previousEnd, owner: this.owner };
+    const head = encodeSegmentHead(fields, this.#options.deps.checksum);
+    const file = new WalFile(this.#pathOf(number), number, head, this.#spares.pop());
+    this.#files.set(number, file);
+    this.#segments.push(number);
+    this.#segmentSalt = segmentSalt(this.#salt, number);
     this.#isEnded = false;
-    this.#end = head.length;
+    return file;
   }
 
-  /** A crash between two steps leaves a torn batch, like a power failure during one write. Throws DiskError. */
-  *#writeInSteps(path: string, stepBytes: number): Gradual<void> {
+  /** A crash between two steps leaves a torn batch, like a power failure during one write. */
+  *#writeInSteps(file: WalFile, number: number, stepBytes: number): Gradual<void> {
     const { deps, sealer } = this.#options;
     // The usual writer's buffer is valid only within a turn.
     const writer = new BatchWriter(deps.checksum, sealer);
-    const steps = writer.writeInSteps(
-      this.#nextBatch,
-      this.#touched,
-      this.#end,
-      this.#salt,
-      stepBytes,
-    );
-    for (const slice of yield* steps) {
+    const slices = yield* writer.writeInSteps(number, this.#touched, this.#segmentSalt, stepBytes);
+    for (const slice of slices) {
       yield;
-      deps.files.file(path).writeAll(slice, this.#end);
-      this.#end += lengthOfAll(slice);
+      this.#wal.append(file, slice, slice === slices.at(-1));
     }
     this.#steps = null;
-    this.#startSync(path);
   }
 
   readonly #step = (): void => {
@@ -511,15 +517,6 @@ export class Journal {
       this.#options.deps.timers.endOfTurn(this.#step);
     }
   };
-
-  /** Throws DiskError. */
-  #startSync(path: string): void {
-    this.#sync.wrote(path, this.#lastSegment, this.#end, false);
-    if (this.#end + this.#reserveBytes / 4 > this.#reservedBytes) {
-      this.#reserve(path, this.#options.segmentBytes ?? maxSegmentBytes);
-    }
-    this.#sync.start(this.#flushed);
-  }
 
   /** Throws DiskError. */
   #raiseTermCeiling(): void {
@@ -533,13 +530,22 @@ export class Journal {
     }
   }
 
+  #reservedIn(segment: number): number {
+    return this.#reserved.segment === segment ? this.#reserved.bytes : 0;
+  }
+
   /** Extends the segment well before the batches reach its recorded length, so that a shorter file is always a truncated one. */
-  #reserve(path: string, segmentBytes: number): void {
-    const file = this.#options.deps.files.file(path);
-    const length = Math.max(this.#end + this.#reserveBytes, file.size());
+  #reserve(file: DiskFile, { generation: segment, allocatedEnd }: WalFile): void {
+    if (allocatedEnd + this.#reserveBytes / 4 <= this.#reservedIn(segment)) {
+      return;
+    }
+    const { segmentBytes = maxSegmentBytes } = this.#options;
+    const length = Math.max(allocatedEnd + this.#reserveBytes, file.size());
     // A full disk may refuse, and still have room for batches.
     if (failureOf(() => file.truncate(length)) === null) {
-      this.#reservedBytes = length;
+      this.#reserved = { segment, bytes: length };
+      // No batch is written while another waits for a sync, so this sync belongs to the newest one.
+      required(this.#inFlight.at(-1), "a sync has no batch").reservedBytes = length;
       this.#reserveBytes = Math.min(
         2 * this.#reserveBytes,
         maxReserveBytes,
@@ -570,8 +576,9 @@ export class Journal {
     }
   }
 
-  #onSynced(ticket: number): void {
-    this.#durable = ticket;
+  #onDurable(): void {
+    this.#durable = required(this.#inFlight.shift(), "an unknown batch has become durable");
+    const { ticket } = this.#durable;
     if (this.#recordDurable()) {
       this.#owner.onDurable(ticket);
     }
@@ -588,19 +595,14 @@ export class Journal {
 
   /** Throws DiskError. */
   #writeWatermark(): void {
-    assert(
-      this.#durable === this.#flushed,
-      "the watermark would cover a batch that is not durable",
-    );
     const { value } = this.#watermark;
-    const lastSegment = this.#lastSegment;
-    this.#isSyncDue ||=
-      value.lastSegment !== lastSegment || value.reservedBytes !== this.#reservedBytes;
+    const { ticket, batch, firstSegment, lastSegment, reservedBytes } = this.#durable;
+    this.#isSyncDue ||= value.lastSegment !== lastSegment || value.reservedBytes !== reservedBytes;
     value.lastSegment = lastSegment;
-    value.reservedBytes = this.#reservedBytes;
-    value.batch = this.#nextBatch - 1;
-    value.firstSegment = this.#firstSegment;
-    value.mayLackGroups &&= this.#durable < this.#confirmedAt;
+    value.reservedBytes = reservedBytes;
+    value.batch = batch;
+    value.firstSegment = firstSegment;
+    value.mayLackGroups &&= ticket < this.#confirmedAt;
     this.#watermark.write();
   }
 
@@ -609,6 +611,9 @@ export class Journal {
     const onSynced = (failure: string | null): void => {
       if (failure === null) {
         this.#attempt(() => this.#deleteRetired(firstSegment));
+        if (this.#isSyncDue) {
+          this.#syncWatermark();
+        }
       } else {
         this.#fail(failure);
       }
@@ -620,23 +625,47 @@ export class Journal {
   }
 
   #deleteRetired(below: number): void {
-    const { files, log } = this.#options.deps;
+    const { deps, directory, segmentBytes = maxSegmentBytes } = this.#options;
     assert(below <= this.#firstSegment, "a segment in use would be deleted");
     for (const number of this.#retired.filter((one) => one < below)) {
-      this.#endedBytes.delete(number);
-      const failure = failureOf(() => files.remove(this.#pathOf(number)));
-      if (failure !== null) {
-        // The next start tries again.
-        log.warn(`Replication: ${failure.message}`);
-      }
+      const file = this.#files.get(number);
+      this.#files.delete(number);
+      const isWanted =
+        number >= this.#recycleFrom &&
+        this.#spares.length < maxSpares &&
+        this.#quietRests < maxQuietRests;
+      this.#cleanUp(() => {
+        if (file && isWanted && deps.disk.space(directory).free >= maxSpares * segmentBytes) {
+          this.#spares.push(file.retire(deps));
+        } else {
+          deps.files.remove(this.#pathOf(number));
+        }
+      });
     }
     this.#retired = this.#retired.filter((number) => number >= below);
+  }
+
+  /** Deletes the spares, and keeps the existing segments from becoming spares. */
+  #stopRecycling(): void {
+    this.#recycleFrom = this.#nextSegment;
+    for (const { path } of this.#spares.splice(0)) {
+      this.#cleanUp(() => this.#options.deps.files.remove(path));
+    }
+  }
+
+  /** If the removal fails, the next start tries again. */
+  #cleanUp(remove: () => void): void {
+    const failure = failureOf(remove);
+    if (failure !== null) {
+      this.#options.deps.log.warn(`Replication: ${failure.message}`);
+    }
   }
 
   #fail(reason: string): void {
     if (this.#failure === null) {
       this.#failure = reason;
       this.#steps = null;
+      this.#wal.fail(reason);
       this.#owner.onFailed(reason);
     }
   }

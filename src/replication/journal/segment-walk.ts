@@ -8,15 +8,13 @@ import {
   type BatchHead,
   batchKind,
   contentOf,
-  countEmptySectors,
   minRecordBytes,
   readEntry,
   readHead,
 } from "./batch-layout.ts";
-import { segmentHeadBytes } from "./journal-segment.ts";
 
 export interface FoundBatch {
-  /** The file offset of the batch; an estimate if it is damaged. */
+  /** The offset of the batch in the parsed bytes; an estimate if it is damaged. */
   start: number;
   /** Null if neither the head nor the tail is readable. */
   head: BatchHead | null;
@@ -48,9 +46,9 @@ export class SegmentWalk {
     this.#sealer = sealer;
   }
 
-  run(): void {
+  run(start: number): void {
     const { length } = this.#bytes;
-    for (let at = segmentHeadBytes; at < length; ) {
+    for (let at = start; at < length; ) {
       const good = this.#checksum.check(
         this.#bytes,
         this.#view,
@@ -86,7 +84,7 @@ export class SegmentWalk {
     }
   }
 
-  /** True if parts of the batch were never written, as after a power failure during the write. */
+  /** True if parts of a batch of version 1 were never written, as after a power failure during the write. */
   isTorn({ start, head }: FoundBatch): boolean {
     if (head === null) {
       return this.#isHeadTorn(start);
@@ -111,8 +109,14 @@ export class SegmentWalk {
     return isHead && (isShort || this.#emptyIn(start, recordLength) > 0);
   }
 
+  /** Counts the sectors whose share of the range is all zeros. */
   #emptyIn(start: number, length: number): number {
-    return countEmptySectors([this.#bytes.subarray(start, start + length)], start);
+    const end = Math.min(start + length, this.#bytes.length);
+    let count = 0;
+    for (let at = start - (start % sectorBytes); at < end; at += sectorBytes) {
+      count += Number(areZeros(this.#bytes, Math.max(at, start), Math.min(at + sectorBytes, end)));
+    }
+    return count;
   }
 
   get #writtenEnd(): number {

@@ -47,6 +47,11 @@ export class ChangedFile {
         void Promise.resolve().then(() => onDone(null));
       },
       syncNow: () => undefined,
+      canOverwrite: () => true,
+      overwrite: (bytes, length, position, onDone) => {
+        this.write(bytes, 0, length, position);
+        void Promise.resolve().then(() => onDone(null));
+      },
       // Closing keeps the changed pages.
       [Symbol.dispose]: () => {
         this.#users -= isOpen ? 1 : 0;

@@ -36,7 +36,7 @@ export class GroupCommit {
   /** Null if every file is synced separately. */
   redo: Redo | null = null;
   readonly #minSharers: number;
-  /** The logs and journals that wait for the redo log's running sync to end. They are flushed together afterwards. */
+  /** The logs and journals that wait until the redo log takes another batch. They are flushed together afterwards. */
   readonly #sharers: Set<Committed> = new Set();
   /** True if the last flush of small changes used the redo log. */
   #isSharing = false;
@@ -64,9 +64,10 @@ export class GroupCommit {
     return this.#syncs;
   }
 
-  /** True if a small batch should wait for the end of the turn, where it will probably share a sync. */
-  get isContended(): boolean {
-    return this.redo !== null && (this.#isSharing || this.#runningSyncs + 1 >= this.#minSharers);
+  /** True if the changes should wait for the end of the turn, where they will probably go to the redo log. */
+  willShare(committed: Committed): boolean {
+    const isContended = this.#isSharing || this.#runningSyncs + 1 >= this.#minSharers;
+    return this.redo !== null && committed.canShareSync && (isContended || prefersRedo(committed));
   }
 
   /** Schedules a flush at the end of the turn. One call per flush is enough. */
@@ -151,7 +152,7 @@ export class GroupCommit {
         }
       }
     }
-    if (this.#sharers.size > 0 && redo?.isSyncing === false) {
+    if (this.#sharers.size > 0 && redo?.hasRoom === true) {
       this.#flushSharers(redo);
     }
   }
@@ -161,7 +162,7 @@ export class GroupCommit {
     const dirty = this.#dirty;
     this.#dirty = [];
     for (const committed of dirty) {
-      if (committed.commitsInParts && !(this.isContended && committed.canShareSync)) {
+      if (committed.commitsInParts && !this.willShare(committed)) {
         committed.flush();
       } else {
         this.#dirty.push(committed);
@@ -180,7 +181,8 @@ export class GroupCommit {
     const sharers = [...this.#sharers];
     this.#sharers.clear();
     const isWorthwhile =
-      sharers.length + this.#runningSyncs >= this.#minSharers || sharers.some(prefersRedo);
+      sharers.length + Math.max(this.#runningSyncs, redo.pendingRecords) >= this.#minSharers ||
+      sharers.some(prefersRedo);
     const batch = isWorthwhile ? redo.begin() : null;
     this.#isSharing = batch !== null;
     for (const committed of sharers) {

@@ -97,7 +97,7 @@ export class JournalFile implements Committed {
 
   get canShareSync(): boolean {
     return (
-      this.#wanted > this.durable &&
+      this.#wanted > Math.max(this.durable, this.#sync.covered) &&
       !this.#options.isRelaxed &&
       !this.#isNew &&
       !this.#hasDropped &&

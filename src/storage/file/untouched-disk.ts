@@ -108,6 +108,10 @@ export class UntouchedDisk implements Disk {
     return this.#disk.space(path);
   }
 
+  alignedBytes(length: number): Uint8Array {
+    return new Uint8Array(length);
+  }
+
   volumeOf(path: string): number {
     return this.#disk.volumeOf(path);
   }

@@ -75,6 +75,8 @@ export class LogSync {
   hasMoved = true;
   /** All changes up to this ticket are durable and covered by a durable sync marker. */
   marked = 0;
+  /** The duration of the last sync of the log's own files. */
+  lastMillis = 0;
   /** The ticket of the last sync that took effect: marked <= #writtenMark <= #synced <= the tickets in `#running`. */
   #synced = 0;
   /** The value that `marked` takes once the data written so far is durable. */
@@ -108,6 +110,11 @@ export class LogSync {
     return this.#running.length > 0;
   }
 
+  /** The ticket that is durable once the running syncs have ended. */
+  get covered(): number {
+    return this.#running.at(-1)?.ticket ?? this.#synced;
+  }
+
   /** True if another sync may start. */
   get hasRoom(): boolean {
     return this.#running.length < maxSyncs;
@@ -123,11 +130,14 @@ export class LogSync {
     return !this.isBehind && this.#sharedPath === null;
   }
 
-  /** True if the redo log could make all unsynced writes durable, given that the caller still has those to `path`. */
+  /**
+   * True if the redo log could make all unsynced writes durable, given that the caller still has those to `path`. Earlier writes
+   * must be durable or in the redo log too, so that a replay leaves no gap.
+   */
   canShare(path: string): boolean {
     const unsynced = this.#unsynced;
     return (
-      this.#running.length === 0 &&
+      this.#running.every(isShared) &&
       this.#syncedPath === path &&
       this.#directories.length === 0 &&
       (unsynced.length === 0 || (unsynced.length === 1 && unsynced[0] === path))
@@ -257,8 +267,7 @@ export class LogSync {
   }
 
   #upToWritten(ticket: number): RunningSync {
-    const previous = this.#running.at(-1)?.ticket ?? this.#synced;
-    assert(ticket >= previous, "a sync covers less than the one before it");
+    assert(ticket >= this.covered, "a sync covers less than the one before it");
     const sync = spareSyncs.take();
     sync.ticket = ticket;
     sync.segment = this.#writtenSegment;
@@ -377,7 +386,8 @@ export class LogSync {
     const { ticket, segment, offset, mark, sinceMillis } = sync;
     const { group, clock } = this.#deps;
     if (sync.path !== null) {
-      group.syncTimes.add(clock.monotonicMillis() - sinceMillis);
+      this.lastMillis = clock.monotonicMillis() - sinceMillis;
+      group.syncTimes.add(this.lastMillis);
       this.#syncedPath = sync.path;
       // `#securing` recognizes a sync by its identity.
       if (this.#securing.length === 0) {
@@ -407,4 +417,8 @@ export class LogSync {
       }
     }
   }
+}
+
+function isShared({ path }: RunningSync): boolean {
+  return path === null;
 }

@@ -24,6 +24,7 @@ import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
 import { PendingRemovals } from "./pending-removals.ts";
 import type { MessageContent } from "./record.ts";
+import { RedoPreference } from "./redo-preference.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
@@ -83,6 +84,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly list: SegmentList;
   readonly #writer: LogWriter;
   readonly #sync: LogSync;
+  readonly #preference: RedoPreference;
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #erasing: LogErasing;
   readonly compaction: LogCompaction;
@@ -163,6 +165,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
       onFailed: (reason) => this.fail(reason),
     });
+    this.#preference = new RedoPreference(deps, this.#sync);
     this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
     this.compaction.start();
   }
@@ -177,12 +180,16 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     return (
       this.#hasBatch &&
       !this.#isRelaxed &&
-      this.#writer.pendingBytes <= maxSharedWriteBytes &&
+      (this.#writer.pendingBytes <= maxSharedWriteBytes || this.prefersRedo) &&
       this.#sync.canShare(this.#active.path) &&
       !this.#sync.isBehind &&
       !this.#active.isCompacted &&
       !this.isErasing
     );
+  }
+
+  get prefersRedo(): boolean {
+    return this.#preference.holdsFor(this.#writer.pendingBytes) && !this.isErasing;
   }
 
   get active(): Segment {
@@ -500,11 +507,12 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   // A sync may overlap another only if the active segment's file exists, because recovery looks for a torn tail in the last
   // segment; and only if no erase is pending, because a message to erase must precede the sync marker of the batch that removed
-  // it.
-  get #mayWrite(): boolean {
+  // it. `canShareSync` implies both.
+  #mayWrite(isShared: boolean): boolean {
     const mayOverlap = !this.#isActiveNew && !this.#erasing.needsMarker && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
-    const maySync = !this.#sync.isRunning || (mayOverlap && isLong);
+    const maySync =
+      !this.#sync.isRunning || isShared || (mayOverlap && isLong && !this.prefersRedo);
     return (
       !this.isHeld && !this.isBlocked && this.#releasing === null && (this.#isRelaxed || maySync)
     );
@@ -547,6 +555,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** Starts a batch: rolls the segment if it is full, reserves the sync marker, and registers with the group commit. */
   #beginBatch(): void {
     this.#hasBatch = true;
+    this.#preference.onBatchBegun();
     if (this.#isFull()) {
       this.#roll();
     }
@@ -643,6 +652,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
     this.#flushed = this.written;
     this.#sync.wrote(active.path, active.number, end, this.#isMarked);
+    this.#preference.onWritten(active.number, start, end);
     if (batch !== undefined) {
       // The parts are valid only until their blocks are released.
       const write = { path: active.path, headBytes: headerBytes, offset: start, parts };
@@ -710,7 +720,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#writer.releaseTail();
     }
     const { group } = this.#deps;
-    const willShare = group.isContended && this.canShareSync;
+    const willShare = group.willShare(this);
     if (willShare) {
       group.mark(this);
     }
@@ -752,7 +762,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** Writes the pending batch if that is allowed now. Returns the reason why the log must fail, or null. */
   #flushNow(batch?: RedoBatch): string | null {
     try {
-      if (this.#hasBatch && this.failure === null && this.#mayWrite) {
+      if (this.#hasBatch && this.failure === null && this.#mayWrite(batch !== undefined)) {
         this.#write(batch);
       }
       return null;

@@ -11,11 +11,16 @@ const maxBatchBytes = 32 * 1024;
 const minBatches = 8;
 const soonMillis = 250;
 const firstStep = 16 * 1024;
-const usualStep = 256 * 1024;
-/** Each step makes one sync several times slower. A file that exists once per server can afford fewer and larger steps. */
-const largeStep = 1024 * 1024;
+const maxStep = 256 * 1024;
 
-const zeros: Uint8Array = new Uint8Array(largeStep);
+const zeros: Uint8Array = new Uint8Array(maxStep);
+
+/** Returns `length` zeros, as views of one shared buffer. */
+export function zeroParts(length: number): readonly Uint8Array[] {
+  return Array.from({ length: Math.ceil(length / maxStep) }, (_, at) =>
+    zeros.subarray(0, length - at * maxStep),
+  );
+}
 
 /** Detects a file that is synced frequently. */
 export class BatchPace {
@@ -41,17 +46,6 @@ export class WriteAhead {
   #fileEnd = 0;
   readonly #pace: BatchPace = new BatchPace();
   #step = firstStep;
-  readonly #maxBatchBytes: number;
-  readonly #maxStep: number;
-
-  static withLargeSteps(): WriteAhead {
-    return new WriteAhead(maxBatchBytes, largeStep);
-  }
-
-  constructor(batchBytes: number = maxBatchBytes, maxStep: number = usualStep) {
-    this.#maxStep = maxStep;
-    this.#maxBatchBytes = batchBytes;
-  }
 
   /** Writes a batch at offset `offset`, followed by zeros if that is worthwhile. Throws DiskError. */
   write(file: DiskFile, parts: readonly Uint8Array[], offset: number, nowMillis: number): void {
@@ -62,7 +56,7 @@ export class WriteAhead {
       try {
         file.writeAll([...parts, zeros.subarray(0, ahead)], offset);
         this.#fileEnd = end + ahead;
-        this.#step = Math.min(this.#maxStep, this.#step * 2);
+        this.#step = Math.min(maxStep, this.#step * 2);
         return;
       } catch (failure) {
         if (!(failure instanceof DiskError)) {
@@ -86,7 +80,7 @@ export class WriteAhead {
   /** Returns the number of zeros to write after a batch that ends at `end`. */
   #plan(nowMillis: number, end: number, batchBytes: number): number {
     this.#pace.note(nowMillis);
-    if (batchBytes > this.#maxBatchBytes) {
+    if (batchBytes > maxBatchBytes) {
       this.#pace.reset();
     }
     return end > this.#fileEnd && this.#pace.isFrequent ? this.#step : 0;

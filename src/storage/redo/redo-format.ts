@@ -1,6 +1,7 @@
 // Defines the format of a redo file, and replays its records. The header and the framing of records are those of a journal.
+// The records are stored in stamped blocks after the header's block; in version 1, they follow the header directly.
 //
-//    record:   length (u32), batch start (u32), offset (u64), identity, bytes, checksum (u64) XORed with the salt
+//    record:   length (u32), zero (u32; batch start in version 1), offset (u64), identity, bytes, checksum (u64) XORed with the salt
 //    identity: checksums of the two copies of the file's header (u64 each), length of a copy (u16), path length (u16), path
 
 import { required } from "../../base/assert.ts";
@@ -11,9 +12,11 @@ import { journalHeadBytes, readJournalHead } from "../file/journal-format.ts";
 import { readAll } from "../file/open-files.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { checksumBytes, readUint64, writeUint64 } from "../log/record.ts";
+import { findExtent, unstamp, walBlockBytes } from "../wal/wal-format.ts";
 
-/** "MIDGERD1". The last character is the version of the format. */
-export const redoMagic = 0x314452454744494dn;
+/** "MIDGERD2". The last character is the version of the format. */
+export const redoMagic = 0x324452454744494dn;
+const version1Magic = 0x314452454744494dn;
 
 const at = { batchStart: 4, offset: 8, identity: 16 } as const;
 /** Offsets within an identity. */
@@ -60,39 +63,53 @@ export function identityOf(
   return identity;
 }
 
-/** Writes the fields before the identity, and returns its position. The redo file was durable up to `batchStart`. */
+/** Writes the fields before the identity, and returns its position. */
 export function writeRedoHead(
   view: DataView,
   start: number,
   length: number,
-  batchStart: number,
   offset: number,
 ): number {
   view.setUint32(start, length, true);
-  view.setUint32(start + at.batchStart, batchStart, true);
+  view.setUint32(start + at.batchStart, 0, true);
   writeUint64(view, start + at.offset, offset);
   return start + at.identity;
 }
 
-/**
- * Returns every valid record. Those of an unfinished batch are safe to replay too, because a batch has at most one record per file,
- * and everything before that record's offset was already durable. Throws DiskError.
- */
-export function readRedo({ disk, checksum }: LogDeps, path: string): FoundRedo {
-  const bytes = readAll(disk, path);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const head = readJournalHead(bytes, checksum, redoMagic);
-  if (head === null) {
+/** Returns the valid records before the first torn batch, so a replay leaves no gap in any file. Throws DiskError. */
+export function readRedo(deps: LogDeps, path: string): FoundRedo {
+  const bytes = readAll(deps.disk, path);
+  const head = readJournalHead(bytes, deps.checksum, redoMagic);
+  if (head !== null) {
+    const { end } = findExtent(bytes, walBlockBytes, head.generation);
+    const content = unstamp(bytes.subarray(0, end), walBlockBytes, head.generation);
+    const { records, firstGap } = findRecords(deps, content, 0, head.salt);
+    return { records, isDamaged: firstGap < content.length };
+  }
+  const old = readJournalHead(bytes, deps.checksum, version1Magic);
+  if (old === null) {
     return { records: [], isDamaged: bytes.subarray(0, journalHeadBytes).some((byte) => byte > 0) };
   }
+  // Version 1 wrote one batch at a time, with at most one record per file, so the records of a torn one are safe to replay too.
+  const { records, firstGap, durableEnd } = findRecords(deps, bytes, journalHeadBytes, old.salt);
+  return { records, isDamaged: firstGap < durableEnd };
+}
+
+function findRecords(
+  { checksum }: LogDeps,
+  bytes: Uint8Array,
+  from: number,
+  salt: bigint,
+): { records: readonly RedoRecord[]; firstGap: number; durableEnd: number } {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const records: RedoRecord[] = [];
   let firstGap = Number.POSITIVE_INFINITY;
   let durableEnd = 0;
-  for (let start = journalHeadBytes; start + minRecordBytes <= bytes.length; ) {
+  for (let start = from; start + minRecordBytes <= bytes.length; ) {
     const batchStart = view.getUint32(start + at.batchStart, true);
     const isValid =
       batchStart <= start &&
-      checksum.isSound(bytes, view, start, bytes.length, head.salt, minRecordBytes);
+      checksum.isSound(bytes, view, start, bytes.length, salt, minRecordBytes);
     if (isValid) {
       records.push(recordAt(bytes, view, start));
       durableEnd = batchStart;
@@ -102,7 +119,7 @@ export function readRedo({ disk, checksum }: LogDeps, path: string): FoundRedo {
       start++;
     }
   }
-  return { records, isDamaged: firstGap < durableEnd };
+  return { records, firstGap, durableEnd };
 }
 
 /**

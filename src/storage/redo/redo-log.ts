@@ -1,13 +1,15 @@
 // Manages the redo log: at most two files with copies of recent small writes, so that one sync makes writes to many files durable.
-// A redo file is retired by syncing the files that it covers and then deleting it. Startup replays the redo files that are left.
+// A redo file is retired by syncing the files that it covers and then deleting or recycling it. Startup replays the redo files that are left.
 
 import { trampoline } from "../../base/lists.ts";
-import { failureOf, type ServerError } from "../../base/server-error.ts";
-import { journalPath } from "../file/journal-format.ts";
+import { DiskError, failureOf, type ServerError } from "../../base/server-error.ts";
+import { encodeJournalHead, journalPath } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
+import { newSalt } from "../log/record-checksum.ts";
+import { removeSpares, type Spare, WalFile } from "../wal/wal-file.ts";
 import type { Redo, RedoBatch, SharedFile } from "./redo.ts";
-import { type RedoRecord, readRedo, replay } from "./redo-format.ts";
-import { RedoWriter } from "./redo-writer.ts";
+import { type RedoRecord, readRedo, redoMagic, replay } from "./redo-format.ts";
+import { type RedoTarget, RedoWriter } from "./redo-writer.ts";
 
 const redoName = ".redo";
 /** A redo file is retired at this age, even if it is not full. */
@@ -19,6 +21,16 @@ const minFreeFiles = 4;
 /** Retiring syncs one file at a time per this many files, to leave threads for the syncs that clients wait for. */
 const filesPerSync = 64;
 const maxRetiringSyncs = 16;
+/**
+ * A log waits while retiring syncs its file, so redo files are smaller where retiring is cheap: this size for each covered file, or for
+ * each millisecond of the device's latency, and at least `minRedoFileBytes`.
+ */
+const redoBytesPerCost = 1024 * 1024;
+const minRedoFileBytes = 4 * 1024 * 1024;
+/** The spare is deleted when there has been no redo file for this long. */
+const spareMillis = 500;
+/** A file is deleted after this many uses, because its end may still hold removed messages from the first one. */
+const maxUses = 32;
 
 type CoveredFile = Pick<SharedFile, "path" | "directory" | "isSuspect" | "secure">;
 
@@ -26,8 +38,12 @@ interface RedoFile {
   readonly path: string;
   /** The files that may still depend on the records. */
   readonly covered: Set<CoveredFile>;
-  /** The directories of all files that have records. */
+  /** The directories of all files that have records, including those from earlier uses of a recycled file. */
   readonly directories: Set<string>;
+  /** Null if this is not a file that the process has been writing. */
+  readonly wal: WalFile | null;
+  /** How often the file may still be recycled. */
+  usesLeft: number;
 }
 
 interface Waiting {
@@ -41,13 +57,18 @@ export class RedoLog implements Redo {
   readonly #directory: string;
   /** Oldest first. */
   readonly #files: RedoFile[] = [];
-  /** Appends to the last file, unless that is waiting to be retired. */
-  #writer: RedoWriter | null = null;
-  /** True if the writer stops after its current batch. */
-  #isEnding = false;
+  #writer: RedoWriter;
+  /** The last file, unless that is waiting to be retired. */
+  #target: RedoTarget | null = null;
+  #generation = 0;
+  #spare: (Spare & Pick<RedoFile, "directories" | "usesLeft">) | null = null;
+  #isIdle = false;
+  /** Ends the target at its maximum age or, if there is no file, sets `#isIdle`. */
   #ageTimer: Disposable | null = null;
   #pause: Disposable | null = null;
   #isRetiring = false;
+  /** True if the oldest file is retired as soon as its last batches have ended. */
+  #awaitsWrites = false;
   #isClosed = false;
   #waiting: Waiting[] = [];
 
@@ -55,24 +76,38 @@ export class RedoLog implements Redo {
   constructor(deps: LogDeps, directory: string) {
     this.#deps = deps;
     this.#directory = directory;
+    this.#writer = this.#newWriter();
+    removeSpares(deps, directory);
     for (const path of this.#paths().filter((one) => deps.disk.exists(one))) {
       this.#recover(path);
     }
   }
 
-  get isSyncing(): boolean {
-    return this.#writer?.isBusy === true;
+  get hasRoom(): boolean {
+    return this.#writer.wal.hasRoom;
+  }
+
+  get pendingRecords(): number {
+    return this.#writer.pendingRecords;
+  }
+
+  get isLatencyBound(): boolean {
+    return this.#pause === null && this.#writer.wal.isLatencyBound;
+  }
+
+  get baseMillis(): number | null {
+    return this.#writer.wal.baseMillis;
   }
 
   begin(): RedoBatch | null {
-    if (this.#writer === null && this.#pause === null && !this.#isClosed) {
+    if (this.#target === null) {
       this.#create();
     }
-    return this.#writer;
+    return this.#target && this.#writer.begin(this.#target);
   }
 
   holds(directory: string): boolean {
-    return this.#files.some(({ directories }) => directories.has(directory));
+    return [...this.#files, this.#spare].some((file) => file?.directories.has(directory));
   }
 
   release(directory: string, onDone: () => void): void {
@@ -86,6 +121,10 @@ export class RedoLog implements Redo {
   }
 
   repair(directory: string): void {
+    if (this.#writer.isWritingSuspect(directory)) {
+      // Recovery could truncate the file before that record, and a replay would then overwrite newer data.
+      throw new DiskError("EBUSY", `open ${directory}: the redo log is still being written`);
+    }
     for (const file of this.#files) {
       const isNeeded =
         file.directories.has(directory) &&
@@ -144,7 +183,7 @@ export class RedoLog implements Redo {
       secure: (onDone: () => void) => onDone(),
     }));
     const directories = new Set(records.map((record) => directoryOf(record.path)));
-    this.#files.push({ path, covered: new Set(covered), directories });
+    this.#files.push({ path, covered: new Set(covered), directories, wal: null, usesLeft: 0 });
     this.#pauseAfterError();
   }
 
@@ -160,41 +199,79 @@ export class RedoLog implements Redo {
 
   // --- writing
 
+  #newWriter(): RedoWriter {
+    return new RedoWriter(this.#deps, this.#directory, (failure) => this.#onBatchEnded(failure));
+  }
+
   #create(): void {
-    const { disk, timers, redoFileBytes } = this.#deps;
+    const { disk, redoFileBytes } = this.#deps;
     const path = this.#paths().find((free) => this.#files.every((used) => used.path !== free));
-    if (path === undefined) {
+    if (path === undefined || this.#pause !== null || this.#isClosed) {
       return;
     }
-    const file: RedoFile = { path, covered: new Set(), directories: new Set() };
     const failure = failureOf(() => {
       if (disk.space(this.#directory).free < minFreeFiles * redoFileBytes) {
         this.#pauseAfterError();
-        return;
+      } else {
+        this.#beginFile(path);
       }
-      this.#files.push(file);
-      this.#writer = new RedoWriter(this.#deps, this.#directory, path, {
-        onRecord: (shared) => {
-          if (!file.covered.has(shared)) {
-            file.covered.add(shared);
-            file.directories.add(shared.directory);
-          }
-        },
-        onBatchEnded: (reason) => this.#onBatchEnded(reason),
-      });
-      this.#ageTimer = timers.after(maxRedoAgeMillis, () => this.#endWriter());
     });
     if (failure !== null) {
       this.#onWriteFailed(failure.message);
     }
   }
 
+  #beginFile(path: string): void {
+    const { timers, random, checksum } = this.#deps;
+    // An erasure that waits for the spare's deletion must not have to wait for the new file too.
+    const spare = this.#waiting.length === 0 ? this.#spare : null;
+    this.#spare = spare === null ? this.#spare : null;
+    const salt = newSalt(random);
+    const head = encodeJournalHead(salt, ++this.#generation, checksum, redoMagic);
+    const wal = new WalFile(path, this.#generation, head, spare ?? undefined);
+    const covered = new Set<CoveredFile>();
+    const directories = spare?.directories ?? new Set();
+    this.#files.push({
+      path,
+      covered,
+      directories,
+      wal,
+      usesLeft: (spare?.usesLeft ?? maxUses) - 1,
+    });
+    const onRecord = (shared: SharedFile): void => {
+      if (!covered.has(shared)) {
+        covered.add(shared);
+        directories.add(shared.directory);
+      }
+    };
+    this.#target = { wal, salt, onRecord };
+    this.#isIdle = false;
+    this.#ageTimer?.[Symbol.dispose]();
+    this.#ageTimer = timers.after(maxRedoAgeMillis, () => this.#endWriter());
+  }
+
+  get #isFull(): boolean {
+    const cost = Math.max(this.#files.at(-1)?.covered.size ?? 0, this.baseMillis ?? 0);
+    const bytes = Math.max(minRedoFileBytes, cost * redoBytesPerCost);
+    return (this.#target?.wal.end ?? 0) >= Math.min(bytes, this.#deps.redoFileBytes);
+  }
+
   #onBatchEnded(failure: string | null): void {
     if (failure !== null) {
+      this.#writer = this.#newWriter();
+      for (const file of this.#files) {
+        file.usesLeft = 0;
+      }
       this.#onWriteFailed(failure);
-    }
-    if (failure !== null || this.#isEnding || this.#writer?.isFull === true) {
       this.#endWriter();
+    } else if (this.#isFull) {
+      this.#endWriter();
+      if (this.#spare !== null && this.#target === null && this.#waiting.length === 0) {
+        // Only one spare is kept, and the full file is about to become the next.
+        this.#create();
+      }
+    } else if (this.#awaitsWrites) {
+      this.#retireNext();
     }
     this.#deps.group.onRedoIdle();
   }
@@ -212,23 +289,28 @@ export class RedoLog implements Redo {
   }
 
   #endWriter(): void {
-    this.#isEnding = this.isSyncing;
-    if (!this.#isEnding) {
-      this.#writer = null;
-      this.#ageTimer?.[Symbol.dispose]();
-      this.#retireNext();
-    }
+    this.#target = null;
+    this.#ageTimer?.[Symbol.dispose]();
+    this.#retireNext();
   }
 
   // --- retiring
 
   #retireNext(): void {
+    if (this.#spare !== null && !this.#isRetiring && (this.#isIdle || this.#waiting.length > 0)) {
+      const { path, directories } = this.#spare;
+      this.#spare = null;
+      this.#files.unshift({ path, covered: new Set(), directories, wal: null, usesLeft: 0 });
+    }
     this.#notify(({ directory }) =>
       directory === null ? this.#files.length === 0 : !this.holds(directory),
     );
     const [file] = this.#files;
-    const isInUse = this.#writer !== null && this.#files.length === 1;
-    if (file === undefined || isInUse || this.#isRetiring) {
+    if (file === undefined || file.wal === this.#target?.wal || this.#isRetiring) {
+      return;
+    }
+    this.#awaitsWrites = this.#writer.isWritingTo(file.wal);
+    if (this.#awaitsWrites) {
       return;
     }
     this.#isRetiring = true;
@@ -246,19 +328,30 @@ export class RedoLog implements Redo {
     }
   }
 
-  /** Deletes a file whose covered files have all been synced or have failed. */
+  /** Deletes or recycles a file whose covered files have all been synced or have failed. */
   #delete(file: RedoFile): void {
     const { disk, files, directories } = this.#deps;
     const failure = failureOf(() => {
       for (const unrepaired of this.#repairSuspects(file).values()) {
         throw unrepaired;
       }
-      files.close(file.path);
-      if (disk.exists(file.path)) {
-        disk.remove(file.path);
+      const { wal, usesLeft } = file;
+      const isWanted = usesLeft > 0 && this.#spare === null && this.#waiting.length === 0;
+      // If this attempt fails, the next one deletes the file.
+      file.usesLeft = 0;
+      const spare = isWanted && wal?.isListed ? wal.retire(this.#deps) : null;
+      const path = wal?.currentPath ?? file.path;
+      files.close(path);
+      if (spare === null && disk.exists(path)) {
+        disk.remove(path);
       }
       file.covered.clear();
-      directories.sync(this.#directory, (failed) => this.#onRetired(file, failed));
+      directories.sync(this.#directory, (failed) => {
+        if (spare !== null && failed === null) {
+          this.#spare = { ...spare, directories: file.directories, usesLeft };
+        }
+        this.#onRetired(file, failed);
+      });
     });
     if (failure !== null) {
       this.#onRetired(file, failure);
@@ -269,12 +362,24 @@ export class RedoLog implements Redo {
     this.#isRetiring = false;
     if (failure === null) {
       this.#files.shift();
+      this.#watchIdleness();
       this.#retireNext();
       return;
     }
     this.#deps.log.warn(`JetStream: cannot delete ${file.path} yet: ${failure.message}`);
     this.#pauseAfterError();
     this.#notify(() => true);
+  }
+
+  #watchIdleness(): void {
+    if (this.#files.length === 0 && !this.#isIdle && !this.#isClosed) {
+      this.#ageTimer?.[Symbol.dispose]();
+      this.#ageTimer = this.#deps.timers.after(spareMillis, () => {
+        this.#isIdle = true;
+        this.#writer.trim();
+        this.#retireNext();
+      });
+    }
   }
 
   /**
@@ -284,7 +389,11 @@ export class RedoLog implements Redo {
   #repairSuspects(file: RedoFile): Map<CoveredFile, ServerError> {
     const suspects = [...file.covered].filter(({ isSuspect }) => isSuspect);
     const unrepaired = new Map<CoveredFile, ServerError>();
-    if (suspects.length === 0) {
+    // If the first batch failed before the file got its name, no record was acknowledged and none can be replayed.
+    if (
+      suspects.length === 0 ||
+      (file.wal?.isListed === false && !this.#deps.disk.exists(file.path))
+    ) {
       return unrepaired;
     }
     const relative = ({ path }: CoveredFile): string => path.slice(this.#directory.length + 1);

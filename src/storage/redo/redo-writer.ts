@@ -1,68 +1,71 @@
-// Appends batches of records to one redo file, and syncs each batch before the next one begins.
+// Collects redo records into batches, passes them to the writer, and reports each record's outcome.
 
-import { assert } from "../../base/assert.ts";
+import { assert, required } from "../../base/assert.ts";
+import { lengthOfAll } from "../../base/lists.ts";
 import { failureReasonOf } from "../contained-bug.ts";
-import { encodeJournalHead, journalHeadBytes } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
-import { LogSync } from "../log/log-sync.ts";
-import { newSalt } from "../log/record-checksum.ts";
-import { WriteAhead } from "../log/write-ahead.ts";
-import { maxSharedWriteBytes, type RedoBatch, type SharedFile } from "./redo.ts";
-import { identityOf, redoMagic, redoOverhead, writeRedoHead } from "./redo-format.ts";
+import type { WalFile } from "../wal/wal-file.ts";
+import { WalWriter } from "../wal/wal-writer.ts";
+import type { RedoBatch, SharedFile } from "./redo.ts";
+import { identityOf, redoOverhead, writeRedoHead } from "./redo-format.ts";
 
-/** A longer batch is written in pieces of this size. */
-const bufferBytes = 8 * maxSharedWriteBytes;
+/** Further writes of the same turn are synced in their own files. */
+const maxRedoBatchBytes = 8 * 1024 * 1024;
+const noBytes: Uint8Array = new Uint8Array(0);
 
 type OnDone = (isDurable: boolean) => void;
 
-export interface RedoWriterOwner {
+/** The redo file that takes new records. */
+export interface RedoTarget {
+  readonly wal: WalFile;
+  readonly salt: bigint;
   /** Called for each record, before it is written. */
   onRecord(file: SharedFile): void;
-  /** Called after a batch's callbacks. After a failure, the writer must not be used again. */
-  onBatchEnded(failure: string | null): void;
+}
+
+interface Batch {
+  readonly target: RedoTarget;
+  readonly records: { readonly file: SharedFile; readonly onDone: OnDone }[];
 }
 
 export class RedoWriter implements RedoBatch {
+  readonly wal: WalWriter;
+  /** The number of records whose outcome has not been reported. */
+  pendingRecords = 0;
   readonly #deps: LogDeps;
   readonly #directory: string;
-  readonly #path: string;
-  readonly #owner: RedoWriterOwner;
-  readonly #sync: LogSync;
-  readonly #ahead: WriteAhead = new WriteAhead(bufferBytes);
-  readonly #salt: bigint;
-  readonly #bytes: Uint8Array = new Uint8Array(bufferBytes);
-  readonly #view: DataView = new DataView(this.#bytes.buffer);
-  /** The size of the unwritten records. It never exceeds the buffer. */
+  readonly #onBatchEnded: (failure: string | null) => void;
+  #bytes: Uint8Array = noBytes;
+  #view: DataView = new DataView(noBytes.buffer);
   #used = 0;
-  /** The end of the written records, and of the synced ones: journalHeadBytes <= #batchStart <= #end. */
-  #end = journalHeadBytes;
-  #batchStart = journalHeadBytes;
-  #waiting: OnDone[] = [];
-  #failure: string | null = null;
+  /** Oldest first. Between `begin` and `commit`, the last one is taking records. */
+  readonly #batches: Batch[] = [];
 
-  /** Creates the file. Throws DiskError. */
-  constructor(deps: LogDeps, directory: string, path: string, owner: RedoWriterOwner) {
+  /** `onBatchEnded` is called after a batch's callbacks. After a failure, the writer must not be used again. */
+  constructor(deps: LogDeps, directory: string, onBatchEnded: (failure: string | null) => void) {
     this.#deps = deps;
     this.#directory = directory;
-    this.#path = path;
-    this.#owner = owner;
-    this.#salt = newSalt(deps.random);
-    this.#sync = new LogSync(deps, directory, {
-      onSynced: () => this.#ended(),
-      onFailed: (reason) => this.#fail(reason),
+    this.#onBatchEnded = onBatchEnded;
+    this.wal = new WalWriter(deps, directory, deps.redoFileBytes, {
+      onDurable: () => this.#end(1, null),
+      onFailed: (reason) => this.#end(this.#batches.length, reason),
     });
-    const head = encodeJournalHead(this.#salt, 0, deps.checksum, redoMagic);
-    deps.files.file(path, "create").write(head, 0, head.length, 0);
-    this.#sync.madeFile();
   }
 
-  /** True from a batch's first record until its sync has ended. */
-  get isBusy(): boolean {
-    return this.#waiting.length > 0;
+  isWritingTo(file: WalFile | null): boolean {
+    return this.#batches.some(({ target }) => target.wal === file);
   }
 
-  get isFull(): boolean {
-    return this.#end + this.#used >= this.#deps.redoFileBytes;
+  /** True if a record of a failed file in this directory may still reach the redo log. */
+  isWritingSuspect(directory: string): boolean {
+    return this.#batches.some(({ records }) =>
+      records.some(({ file }) => file.isSuspect && file.directory === directory),
+    );
+  }
+
+  begin(target: RedoTarget): RedoBatch {
+    this.#batches.push({ target, records: [] });
+    return this;
   }
 
   identify(path: string, headBytes: number): Uint8Array {
@@ -73,19 +76,18 @@ export class RedoWriter implements RedoBatch {
   add(file: SharedFile, offset: number, parts: readonly Uint8Array[], onDone: OnDone): boolean {
     // This runs within the flush of the file's owner, which an exception halts. The batch is not changed before it.
     assert(Number.isSafeInteger(offset) && offset > 0, "a redo record has an invalid offset");
-    let contentBytes = 0;
-    for (const part of parts) {
-      contentBytes += part.length;
-    }
+    const { target, records } = required(this.#batches.at(-1), "no redo batch has begun");
     const { identity } = file;
-    const length = redoOverhead + identity.length + contentBytes;
-    if (contentBytes > 2 * maxSharedWriteBytes || this.isFull) {
+    const length = redoOverhead + identity.length + lengthOfAll(parts);
+    if (this.#used + length > maxRedoBatchBytes) {
       return false;
     }
-    if (this.#used + length > bufferBytes) {
-      this.#write();
+    if (this.#used + length > this.#bytes.length) {
+      const grown = new Uint8Array(Math.min(maxRedoBatchBytes, 2 * (this.#used + length)));
+      grown.set(this.#bytes.subarray(0, this.#used));
+      this.#use(grown);
     }
-    let at = writeRedoHead(this.#view, this.#used, length, this.#batchStart, offset);
+    let at = writeRedoHead(this.#view, this.#used, length, offset);
     this.#bytes.set(identity, at);
     at += identity.length;
     for (const part of parts) {
@@ -93,60 +95,47 @@ export class RedoWriter implements RedoBatch {
       at += part.length;
     }
     this.#used += length;
-    this.#waiting.push(onDone);
-    this.#owner.onRecord(file);
+    this.pendingRecords++;
+    records.push({ file, onDone });
+    target.onRecord(file);
     return true;
   }
 
   commit(): void {
-    if (!this.isBusy) {
-      return;
-    }
-    this.#write();
-    if (this.#failure === null) {
-      this.#batchStart = this.#end;
-      this.#sync.wrote(this.#path, 0, 0, false);
-      this.#sync.start(0);
-    } else {
-      this.#ended();
-    }
-  }
-
-  #write(): void {
-    const { checksum, files, clock, log } = this.#deps;
+    const { target } = required(this.#batches.at(-1), "no redo batch has begun");
     const used = this.#used;
     this.#used = 0;
-    if (this.#failure !== null) {
+    if (used === 0) {
+      this.#batches.pop();
       return;
     }
-    // After a bug, as after a disk error, the files of this batch are synced separately (decision 0045).
     try {
-      assert(!this.#sync.isRunning, "a redo batch is written before the previous one is durable");
-      assert(used <= bufferBytes, "redo records exceed their buffer");
-      assert(
-        journalHeadBytes <= this.#batchStart && this.#batchStart <= this.#end,
-        "a redo batch would overwrite synced records",
-      );
-      checksum.seal(this.#bytes, this.#view, 0, used, this.#salt);
-      const parts = [this.#bytes.subarray(0, used)];
-      this.#ahead.write(files.file(this.#path), parts, this.#end, clock.monotonicMillis());
+      this.#deps.checksum.seal(this.#bytes, this.#view, 0, used, target.salt);
+      this.wal.append(target.wal, [this.#bytes.subarray(0, used)]);
     } catch (error) {
-      this.#failure = failureReasonOf(error, log, this.#path);
+      // After a bug, as after a disk error, the files are synced separately (decision 0045).
+      this.wal.fail(failureReasonOf(error, this.#deps.log, target.wal.path));
     }
-    this.#end += used;
   }
 
-  #fail(reason: string): void {
-    this.#failure = reason;
-    this.#ended();
+  /** Releases the buffers. No batch may be taking records. */
+  trim(): void {
+    this.#use(noBytes);
+    this.wal.trim();
   }
 
-  #ended(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const onDone of waiting) {
-      onDone(this.#failure === null);
+  #use(bytes: Uint8Array): void {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer);
+  }
+
+  #end(batches: number, failure: string | null): void {
+    for (const { records } of this.#batches.splice(0, batches)) {
+      this.pendingRecords -= records.length;
+      for (const { onDone } of records) {
+        onDone(failure === null);
+      }
     }
-    this.#owner.onBatchEnded(this.#failure);
+    this.#onBatchEnded(failure);
   }
 }

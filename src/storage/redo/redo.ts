@@ -1,6 +1,6 @@
 // Declares what logs and journals need from the redo log, which lets small writes to many files share one sync.
 
-/** A larger write is synced in its own file, because writing it twice would cost more than the sync. */
+/** A larger write is synced in its own file, because writing it twice would cost more than the sync, unless latency limits the device. */
 export const maxSharedWriteBytes: number = 32 * 1024;
 
 /** A file that has records in the redo log. */
@@ -35,8 +35,14 @@ export interface RedoBatch {
 }
 
 export interface Redo {
-  /** True while a batch is being synced. The next batch begins afterwards. */
-  readonly isSyncing: boolean;
+  /** False while the next batch must wait for one that is being written. */
+  readonly hasRoom: boolean;
+  /** The number of records that are being written. */
+  readonly pendingRecords: number;
+  /** True if the redo log is usable, and saving a wait for the device is worth writing data twice. */
+  readonly isLatencyBound: boolean;
+  /** The device's latency without a queue, or null if it has not been measured. */
+  readonly baseMillis: number | null;
   /** Returns null if the redo log is full or unusable at the moment. */
   begin(): RedoBatch | null;
   /** True if the redo log has records of files in the directory. */

@@ -38,6 +38,21 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(file.path).toBe(at("places"));
     });
 
+    test("concurrent overwrites change only their blocks, where the file system supports them", async () => {
+      using file = disk.openFile(at("overwritten"), "create");
+      file.writeAll([ascii("a".repeat(4 * 4096))], 0);
+      file.syncNow();
+      // On a real disk, the first rounds may use the thread pool, and later ones the kernel's queue.
+      for (const letter of file.canOverwrite() ? "bcdef" : "") {
+        const bytes = disk.alignedBytes(8192).fill(letter.charCodeAt(0));
+        const writes = [3, 1].map(
+          (block) => new Promise((resolve) => file.overwrite(bytes, 4096, block * 4096, resolve)),
+        );
+        expect(await Promise.all(writes)).toEqual([null, null]);
+        expect(textOf(file)).toBe(("a".repeat(4096) + letter.repeat(4096)).repeat(2));
+      }
+    });
+
     test("reading past the end returns fewer bytes, or none", () => {
       using file = disk.openFile(at("short"), "create");
       file.write(ascii("abc"), 0, 3, 0);

@@ -48,6 +48,10 @@ export class SimulatedDisk implements Disk {
   extraSyncMillis = 0;
   /** Called before every operation that can fail. */
   fault: Fault = () => null;
+  /** False for a file system that refuses direct writes. */
+  canOverwrite = true;
+  /** The file of each direct write in flight. */
+  readonly overwriting: SimulatedFile[] = [];
   capacity: number;
   /** Null while all data is cached. */
   pageCache: SimulatedPageCache | null = null;
@@ -72,11 +76,13 @@ export class SimulatedDisk implements Disk {
 
   /** Returns the disk as it is found after a power loss. This instance becomes unusable. */
   losePower(timers: Timers): SimulatedDisk {
+    this.#interrupt();
     return this.#succeededBy(this.#root.afterPowerLoss(this.#random), timers);
   }
 
-  /** Returns the disk after the process is killed. The machine keeps running, so no data is lost. */
+  /** Returns the disk after the process is killed. The machine keeps running, so only direct writes in flight are lost. */
   killProcess(timers: Timers): SimulatedDisk {
+    this.#interrupt();
     return this.#succeededBy(this.#root, timers);
   }
 
@@ -293,6 +299,10 @@ export class SimulatedDisk implements Disk {
     return { free: Math.max(0, this.capacity - this.#used), total: this.capacity };
   }
 
+  alignedBytes(length: number): Uint8Array {
+    return new Uint8Array(length);
+  }
+
   volumeOf(): number {
     return 0;
   }
@@ -361,13 +371,46 @@ export class SimulatedDisk implements Disk {
     file.synced(file.mark);
   }
 
+  /** The bytes are read when the write ends, which exposes a buffer that is reused too early. It can fail as a write or as a sync. */
+  overwrite(
+    file: SimulatedFile,
+    path: string,
+    bytes: Uint8Array,
+    position: number,
+    onDone: OnSynced,
+  ): void {
+    this.#alive(path);
+    const writeCode = this.fault("write", path);
+    const write = { position, bytes };
+    file.beginOverwrite(write);
+    this.overwriting.push(file);
+    // Most writes take similar times, so that the writer overlaps them. Some are slow, and later ones overtake them.
+    const spread = Math.ceil(this.maxSyncMillis * (this.#random.isOne(8) ? 0.6 : 0.2));
+    const millis = Math.floor(0.4 * this.maxSyncMillis) + this.#random.below(spread);
+    this.#timers.after(this.extraSyncMillis + millis, () => {
+      if (!this.#isDead) {
+        const code = writeCode ?? this.fault("sync", path);
+        this.overwriting.splice(this.overwriting.indexOf(file), 1);
+        file.endOverwrite(write, code === null ? null : this.#random);
+        onDone(code === null ? null : failure("write", path, code));
+      }
+    });
+  }
+
   // --- internals
+
+  #interrupt(): void {
+    for (const file of this.overwriting.splice(0)) {
+      file.interrupt(this.#random);
+    }
+  }
 
   #succeededBy(root: SimulatedDirectory, timers: Timers): SimulatedDisk {
     this.#isDead = true;
     const { capacity } = this;
     const found = new SimulatedDisk({ random: this.#random, timers, capacity }, root);
     found.#used = found.#count(root);
+    found.canOverwrite = this.canOverwrite;
     return found;
   }
 
@@ -510,6 +553,14 @@ class OpenedFile implements DiskFile {
 
   sync(onDone: OnSynced): void {
     this.#disk.syncFile(this.#file, this.path, onDone);
+  }
+
+  canOverwrite(): boolean {
+    return this.#disk.canOverwrite;
+  }
+
+  overwrite(bytes: Uint8Array, length: number, position: number, onDone: OnSynced): void {
+    this.#disk.overwrite(this.#file, this.path, bytes.subarray(0, length), position, onDone);
   }
 
   syncNow(): void {

@@ -1,6 +1,7 @@
 // Models a file of the simulated disk: its current contents, its durable contents and the operations since the last sync. After a
 // power loss, each sector may be in any state that it had since that sync.
 
+import { assert } from "../../../src/base/assert.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
 export const sectorBytes = 512;
@@ -27,6 +28,7 @@ export class SimulatedFile {
   readonly #operations: Operation[] = [];
   /** The number of operations made durable before those in `#operations`. */
   #settled = 0;
+  readonly #overwrites: Set<Write> = new Set();
 
   static durable(bytes: Uint8Array): SimulatedFile {
     const file = new SimulatedFile();
@@ -62,6 +64,38 @@ export class SimulatedFile {
 
   truncate(length: number): void {
     this.#do({ length });
+  }
+
+  /** Begins a direct write. No sync covers it, and reads do not see it until it ends. */
+  beginOverwrite(write: Write): void {
+    const end = write.position + write.bytes.length;
+    assert(write.position % 4096 === 0 && end % 4096 === 0, "a direct write is not aligned");
+    assert(end <= this.#durableSize, "a direct write extends the file");
+    for (const { position, bytes } of this.#overwrites) {
+      assert(position >= end || position + bytes.length <= write.position, "direct writes collide");
+    }
+    this.#overwrites.add(write);
+  }
+
+  /** Ends a direct write. With `tearing`, only some of its sectors reach the disk. */
+  endOverwrite(write: Write, tearing: SimulatedRandom | null): void {
+    this.#overwrites.delete(write);
+    const lostInEight = tearing?.pick([0, 0, 1, 4, 8]) ?? 0;
+    const step = lostInEight === 0 ? write.bytes.length : sectorBytes;
+    for (let at = 0; at < write.bytes.length; at += step) {
+      if ((tearing?.below(8) ?? 0) >= lostInEight) {
+        const piece = write.bytes.subarray(at, at + step);
+        this.#bytes.set(piece, write.position + at);
+        this.#durable.set(piece, write.position + at);
+      }
+    }
+  }
+
+  /** Tears each direct write in flight, independently of the others. */
+  interrupt(random: SimulatedRandom): void {
+    for (const write of this.#overwrites) {
+      this.endOverwrite(write, random);
+    }
   }
 
   /** A sync that began at `mark` succeeded. */

@@ -1,6 +1,7 @@
 // Provides a journal with several groups whose logs are randomly appended to, truncated and compacted. It records each group's
 // state after every change.
 
+import { expect } from "bun:test";
 import { concatBytes } from "../../../src/base/bytes.ts";
 import { checksumModule } from "../../../src/host/wasm-modules.ts";
 import { type Entry, entryKind } from "../../../src/raft/entry.ts";
@@ -18,8 +19,6 @@ import { SimulatedTime } from "../host/simulated-time.ts";
 import { ToySealer } from "../storage/toy-sealer.ts";
 
 export const journalDirectory = "/data/raft";
-
-const segmentBytes = 20_000;
 
 function ignore(): void {
   // The output is not used.
@@ -45,6 +44,7 @@ export class JournalStage {
   readonly random: SimulatedRandom;
   readonly time: SimulatedTime = new SimulatedTime();
   readonly #sealer: Sealer | null;
+  readonly segmentBytes: number;
   disk: SimulatedDisk;
   journal: Journal;
   readonly stores: Map<string, MemberStore> = new Map();
@@ -52,7 +52,8 @@ export class JournalStage {
   durable = 0;
   failure: string | null = null;
 
-  constructor(seed: number) {
+  constructor(seed: number, segmentBytes = 40_000) {
+    this.segmentBytes = segmentBytes;
     this.random = new SimulatedRandom(seed);
     this.#sealer = this.random.isOne(3) ? new ToySealer() : null;
     this.disk = new SimulatedDisk({ random: this.random, timers: this.time });
@@ -116,8 +117,8 @@ export class JournalStage {
     }
   }
 
-  endTurn(): void {
-    if (this.random.isOne(6)) {
+  endTurn(turnsPerRest = 6): void {
+    if (this.random.isOne(turnsPerRest)) {
       this.journal.rest();
     }
     for (const name of this.journal.stragglers()) {
@@ -127,6 +128,17 @@ export class JournalStage {
       }
     }
     this.journal.flush();
+  }
+
+  /** Checks that each group matches its last durable version or a later one. */
+  checkWhole(): void {
+    expect(this.journal.mayLackGroups).toBe(false);
+    for (const [name, versions] of this.versions) {
+      const durableAt = versions.findLastIndex(({ ticket }) => ticket <= this.durable);
+      const saved = this.journal.found.get(name)?.saved;
+      const possible = versions.slice(durableAt).map(({ picture }) => picture);
+      expect(possible).toContain(saved ? pictureOf(saved) : "nothing");
+    }
   }
 
   /** Restarts after a process kill, or after a power loss if `hasPower` is false. */
@@ -159,7 +171,12 @@ export class JournalStage {
 
   #open(): Journal {
     return new Journal(
-      { deps: this.#deps(), directory: journalDirectory, sealer: this.#sealer, segmentBytes },
+      {
+        deps: this.#deps(),
+        directory: journalDirectory,
+        sealer: this.#sealer,
+        segmentBytes: this.segmentBytes,
+      },
       {
         onDurable: (ticket) => {
           this.durable = ticket;

@@ -4,7 +4,13 @@
 import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
 import { batchKind } from "../../../src/replication/journal/batch-layout.ts";
-import { segmentHeadBytes } from "../../../src/replication/journal/journal-segment.ts";
+import { firstBatchAt } from "../../../src/replication/journal/journal-segment.ts";
+import {
+  findExtent,
+  sectorContentBytes,
+  unstamp,
+  walBlockBytes,
+} from "../../../src/storage/wal/wal-format.ts";
 import { allSeeds, seeds } from "../../support/seeds.ts";
 import { JournalStage, journalDirectory, pictureOf, pictureOfEntry } from "./journal-stage.ts";
 
@@ -17,17 +23,6 @@ function live(stage: JournalStage): void {
     stage.time.advance(stage.random.below(30));
   }
   expect(stage.failure).toBeNull();
-}
-
-/** Checks that each group matches its last durable version or a later one. */
-function checkWhole(stage: JournalStage): void {
-  expect(stage.journal.mayLackGroups).toBe(false);
-  for (const [name, versions] of stage.versions) {
-    const durableAt = versions.findLastIndex(({ ticket }) => ticket <= stage.durable);
-    const saved = stage.journal.found.get(name)?.saved;
-    const possible = versions.slice(durableAt).map(({ picture }) => picture);
-    expect(possible).toContain(saved ? pictureOf(saved) : "nothing");
-  }
 }
 
 /** Checks that all readable data is unchanged, and that all missing data is reported as missing. */
@@ -61,6 +56,7 @@ function checkDamaged(stage: JournalStage): number {
 function runAll(play: (stage: JournalStage) => void, chosen = seeds(40)): void {
   for (const seed of chosen) {
     const stage = new JournalStage(seed);
+    stage.disk.canOverwrite = seed % 5 !== 0;
     try {
       play(stage);
     } catch (failure) {
@@ -74,7 +70,7 @@ test("durable entries survive every power failure", () => {
     for (let life = 0; life < 3; life++) {
       live(stage);
       stage.restart(stage.random.isOne(4));
-      checkWhole(stage);
+      stage.checkWhole();
       stage.resumeFromRecovered();
     }
   });
@@ -85,7 +81,7 @@ test("a crash between the steps of a large batch loses nothing durable, and coun
     for (let life = 0; life < 4; life++) {
       live(stage);
       stage.time.advance(1000);
-      stage.appendTiny("group 1", 30);
+      stage.appendTiny("group 1", 60);
       for (let changes = 0; changes < 30; changes++) {
         stage.change();
       }
@@ -94,9 +90,9 @@ test("a crash between the steps of a large batch loses nothing durable, and coun
         stage.time.singleTurn();
         stage.change();
       }
-      expect(stage.journal.isWriting).toBe(true);
+      expect(stage.journal.isBusy || stage.disk.overwriting.length > 0).toBe(true);
       stage.restart(stage.random.isOne(2));
-      checkWhole(stage);
+      stage.checkWhole();
       stage.resumeFromRecovered();
     }
   });
@@ -109,7 +105,8 @@ test("the journal shrinks when the logs are compacted, although nothing more is 
     for (const name of stage.stores.keys()) {
       stage.compact(name);
     }
-    for (let second = 0; second < 5; second++) {
+    // Recycled files are kept for ten seconds.
+    for (let second = 0; second < 15; second++) {
       stage.journal.rest();
       stage.endTurn();
       stage.time.advance(1000);
@@ -117,9 +114,9 @@ test("the journal shrinks when the logs are compacted, although nothing more is 
     const segments = [...stage.disk.files()].filter(([path]) => path.endsWith(".raft"));
     const used = segments.reduce((sum, [, bytes]) => sum + bytes.findLastIndex(Boolean), 0);
     // Less than one segment of the stage is not worth freeing.
-    expect(used).toBeLessThan(20_000);
+    expect(used).toBeLessThan(stage.segmentBytes);
     stage.restart(false);
-    checkWhole(stage);
+    stage.checkWhole();
   });
 });
 
@@ -145,11 +142,11 @@ test("a disk failure during any operation preserves durable entries", () => {
         stage.time.advance(stage.random.below(30));
       }
       stage.reopen();
-      checkWhole(stage);
+      stage.checkWhole();
       stage.resumeFromRecovered();
       if (stage.random.isOne(2)) {
         stage.restart(false);
-        checkWhole(stage);
+        stage.checkWhole();
         stage.resumeFromRecovered();
       }
     }
@@ -161,12 +158,10 @@ test("damage across several sectors is detected, and no vote is cast twice", () 
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) =>
-      name.startsWith(`${journalDirectory}/`),
-    );
+    const files = segmentsOf(stage);
     // The last batch is left intact, because losing all of it is indistinguishable from never having written it.
     const [path, bytes] = stage.random.pick(files);
-    const place = segmentHeadBytes + stage.random.below((bytes.length - segmentHeadBytes) / 2);
+    const place = firstBatchAt + stage.random.below((bytes.length - firstBatchAt) / 2);
     const length = Math.min(stage.random.below(3000), (bytes.length - place) / 2);
     const file = stage.disk.openFile(path, "update");
     file.write(stage.random.bytes(length), 0, length, place);
@@ -181,9 +176,7 @@ test("a flipped bit is never mistaken for valid data or for unwritten space", ()
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) =>
-      name.startsWith(`${journalDirectory}/`),
-    );
+    const files = segmentsOf(stage);
     const [path, bytes] = stage.random.pick(files);
     const place = stage.random.below(bytes.length);
     const file = stage.disk.openFile(path, "update");
@@ -194,15 +187,40 @@ test("a flipped bit is never mistaken for valid data or for unwritten space", ()
   expect(hurt).toBeGreaterThan(0);
 }, 600_000);
 
-/** The offsets at which a record of the segment begins, and its end. */
-function recordBoundaries(bytes: Uint8Array): readonly number[] {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const offsets = [segmentHeadBytes];
-  for (let at = segmentHeadBytes; at + 4 <= bytes.length && view.getUint32(at, true) > 0; ) {
-    at += view.getUint32(at, true);
-    offsets.push(at);
+interface PlacedRecord {
+  readonly at: number;
+  readonly kind: number;
+}
+
+/** The file offsets at which the records of a segment begin. */
+function recordsOf(path: string, bytes: Uint8Array): readonly PlacedRecord[] {
+  const number = Number.parseInt(path.slice(journalDirectory.length + 1), 10);
+  const content = unstamp(
+    bytes.slice(0, findExtent(bytes, firstBatchAt, number).end),
+    firstBatchAt,
+    number,
+  );
+  const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
+  const records: PlacedRecord[] = [];
+  let [fileAt, contentAt] = [firstBatchAt - walBlockBytes, 0];
+  for (let at = 0; at < content.length; at += view.getUint32(at, true)) {
+    const kind = view.getUint8(at + 4);
+    if (kind === batchKind.head) {
+      fileAt = Buffer.from(bytes).indexOf(content.subarray(at, at + 20), fileAt + walBlockBytes);
+      contentAt = at;
+    }
+    const within = at - contentAt;
+    records.push({ at: fileAt + within + 8 * Math.floor(within / sectorContentBytes), kind });
   }
-  return offsets;
+  return records;
+}
+
+function recordBoundaries(path: string, bytes: Uint8Array): readonly number[] {
+  return [firstBatchAt, ...recordsOf(path, bytes).map(({ at }) => at)];
+}
+
+function segmentsOf({ disk }: JournalStage): [path: string, bytes: Uint8Array][] {
+  return [...disk.files()].filter(([name]) => name.endsWith(".raft"));
 }
 
 type Loss = (stage: JournalStage, path: string, bytes: Uint8Array) => void;
@@ -217,9 +235,9 @@ const losses: Record<string, Loss> = {
   "truncated anywhere": (stage, path, bytes) =>
     truncate(stage, path, stage.random.below(bytes.length)),
   "truncated on a record boundary": (stage, path, bytes) =>
-    truncate(stage, path, stage.random.pick(recordBoundaries(bytes))),
+    truncate(stage, path, stage.random.pick(recordBoundaries(path, bytes))),
   "overwritten with zeros from a record boundary on": (stage, path, bytes) => {
-    truncate(stage, path, stage.random.pick([0, ...recordBoundaries(bytes)]));
+    truncate(stage, path, stage.random.pick([0, ...recordBoundaries(path, bytes)]));
     truncate(stage, path, bytes.length);
   },
   emptied: (stage, path) => truncate(stage, path, 0),
@@ -235,9 +253,7 @@ test.each(Object.entries(losses))(
       live(stage);
       stage.time.advance(1000);
       const { owner } = stage.journal;
-      const files = [...stage.disk.files()].filter(([name]) =>
-        name.startsWith(`${journalDirectory}/`),
-      );
+      const files = segmentsOf(stage);
       lose(stage, ...stage.random.pick(files));
       // The loss is still known if the process ends again before, or just after, it has written anything.
       for (let restarts = 0; restarts < 3; restarts++) {
@@ -259,15 +275,16 @@ test("entries stay with their group when one batch loses its tail and the next i
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) =>
-      name.startsWith(`${journalDirectory}/`),
-    );
+    const files = segmentsOf(stage);
     const [path, bytes] = stage.random.pick(files);
-    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
-    const boundary = stage.random.pick([segmentHeadBytes, ...heads.slice(0, -1)]);
-    stage.disk.openFile(path, "update").write(new Uint8Array(40), 0, 40, boundary - 20);
+    const records = recordsOf(path, bytes);
+    const heads = records.filter(({ kind }) => kind === batchKind.head);
+    const head = records.indexOf(stage.random.pick(heads));
+    for (const { at } of records.slice(Math.max(0, head - 1), head + 1)) {
+      stage.disk.openFile(path, "update").write(new Uint8Array(20).fill(0xee), 0, 20, at);
+    }
     stage.restart(true);
-    checkWhole(stage);
+    stage.checkWhole();
   });
 }, 600_000);
 
@@ -276,15 +293,13 @@ test("a truncation is detected although a power failure rolled the watermark bac
     live(stage);
     stage.time.advance(1000);
     stage.disk = stage.disk.losePower(stage.time);
-    const files = [...stage.disk.files()].filter(([name]) =>
-      name.startsWith(`${journalDirectory}/`),
-    );
+    const files = segmentsOf(stage);
     const [path, bytes] = files.sort(([one], [other]) => (one < other ? 1 : -1))[0] ?? [
       "",
       new Uint8Array(),
     ];
-    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
-    truncate(stage, path, heads.at(-1) ?? 0);
+    const head = recordsOf(path, bytes).findLast(({ kind }) => kind === batchKind.head);
+    truncate(stage, path, head?.at ?? 0);
     stage.restart(true);
     expect(checkDamaged(stage)).toBe(stage.versions.size);
   });

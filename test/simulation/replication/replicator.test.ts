@@ -156,7 +156,7 @@ test("a full disk fails a server's replica, which recovers once space is availab
   const { disk } = full.machine;
   disk.capacity = disk.space().total - disk.space().free;
   // The value exceeds the space that the journal has reserved.
-  trio.put("one", "1".repeat(40_000));
+  trio.put("one", "1".repeat(200_000));
   trio.advance(4000);
   expect(full.running?.states.get("numbers")?.fault).toContain("no space");
   trio.put("two", "2");

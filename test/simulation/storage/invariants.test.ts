@@ -5,6 +5,7 @@ import { haltReason } from "../../../src/base/input-guard.ts";
 import { JournalFile } from "../../../src/storage/file/journal-file.ts";
 import { LogSync } from "../../../src/storage/log/log-sync.ts";
 import { SegmentedLog } from "../../../src/storage/log/segmented-log.ts";
+import { WalWriter } from "../../../src/storage/wal/wal-writer.ts";
 import { expectAssertions } from "../host/keeping-log.ts";
 import { RedoStage, type StagedStream } from "./redo-stage.ts";
 
@@ -110,16 +111,13 @@ test("a journal halts alone", async () => {
 
 test("after a broken invariant of the redo log, the streams are synced separately", async () => {
   const { stage } = await stageOf(6);
-  const { wrote } = LogSync.prototype;
-  let redoSync: LogSync | undefined;
-  spyOn(LogSync.prototype, "wrote").mockImplementation(function (this: LogSync, ...all) {
-    redoSync = all[0].includes(".redo") ? this : redoSync;
-    wrote.apply(this, all);
-  });
+  using appending = spyOn(WalWriter.prototype, "append");
   await stage.round("third");
-  Object.defineProperty(redoSync, "isRunning", { value: true });
+  for (const [file] of appending.mock.calls) {
+    file.end = 0;
+  }
   expect(await stage.round("fourth")).toBeGreaterThanOrEqual(6);
-  expect(stage.logged[0]).toContain("a redo batch is written before the previous one is durable");
+  expect(stage.logged[0]).toContain("a batch would overwrite durable ones");
   expect(stage.streams.map(({ store }) => store.failure)).toEqual(Array(6).fill(null));
   stage.crash("losePower");
   await stage.start();

@@ -221,11 +221,12 @@ async function live(seed: number, isFailing: boolean): Promise<void> {
     isSealed: seed % 3 === 0,
     // With the highest value, only frequently synced journals start a shared batch.
     minSharers: [2, 3, 2, 100][seed % 4] ?? 2,
-    redoFileBytes: seed % 5 < 2 ? 4000 : 1 << 20,
+    redoFileBytes: seed % 5 < 2 ? 30_000 : 1 << 20,
     segmentLimits: { minBytes: 4000, maxBytes: 10_000, minMillis: 0 },
     checkpointBytes: 3000,
   });
   const { random } = stage;
+  stage.disk.canOverwrite = seed % 7 !== 0;
   for (let life = 0; life < 3; life++) {
     const isFaulty = (action: string): boolean => action !== "read" && action !== "open";
     stage.disk.fault = (action) =>

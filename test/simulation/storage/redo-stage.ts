@@ -156,9 +156,9 @@ export class RedoStage {
     );
   }
 
-  /** The paths of the redo files. */
+  /** The paths of the redo files, including a spare. */
   get redoFiles(): readonly string[] {
-    const names = this.disk.list(storeDirectory).filter((name) => name.startsWith(".redo"));
+    const names = this.disk.list(storeDirectory).filter((name) => /^\.redo|\.spare$/.test(name));
     return names.map((name) => `${storeDirectory}/${name}`);
   }
 

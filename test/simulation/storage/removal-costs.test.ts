@@ -31,6 +31,8 @@ async function filled(
   const time = new SimulatedTime();
   const random = new SimulatedRandom(1);
   const disk = new SimulatedDisk({ random, timers: time });
+  // On a slow device the stream would use the redo log, which reads the header of each segment.
+  disk.maxSyncMillis = 1;
   const wake = (): void => void time.after(0, () => stores.commitTurn());
   const bytes = Math.max(perSegment * length, 1 << 20);
   const segmentLimits = { minBytes: bytes, maxBytes: bytes, minMillis: 0 };

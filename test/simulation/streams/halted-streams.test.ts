@@ -16,8 +16,8 @@ import { Ingest } from "../../../src/jetstream/stream/publish/ingest.ts";
 import { checkHealth } from "../../../src/monitor/diagnosis/server-checks.ts";
 import { noBytes } from "../../../src/raft/entry.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
-import { LogSync } from "../../../src/storage/log/log-sync.ts";
 import { SegmentedLog } from "../../../src/storage/log/segmented-log.ts";
+import { WalWriter } from "../../../src/storage/wal/wal-writer.ts";
 import { expectAssertions } from "../host/keeping-log.ts";
 import { healthOf, untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -278,11 +278,19 @@ describe("a broken invariant", () => {
     play(3, { num_replicas: 3 }, async (stage) => {
       using _ = expectAssertions();
       const { cluster } = stage;
-      spyOn(LogSync.prototype, "endsAt").mockReturnValueOnce(false);
+      const { append } = WalWriter.prototype;
+      spyOn(WalWriter.prototype, "append").mockImplementationOnce(function (
+        this: WalWriter,
+        file,
+        parts,
+      ) {
+        file.end = 0;
+        append.call(this, file, parts);
+      });
       cluster.client(0).publish("BAD.next", "x");
       await cluster.pause(100);
       expect(cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join()).toContain(
-        "the journal was halted by an internal error: AssertionError: a batch does not follow",
+        "the journal was halted by an internal error: AssertionError: a batch would overwrite",
       );
       await untilHealthy(cluster);
       await stage.expectReply("BAD.next", "x", '{"stream":"BAD","seq":');

@@ -107,6 +107,8 @@ test("a replicated large publish is copied once per hop", async () => {
       "base/buffer-pool.ts": 2,
       // Into the buffer that each follower's outbox borrows.
       "wasm/staged-text.ts": 2,
+      // Into the aligned buffer of each journal.
+      "storage/wal/wal-writer.ts": 3,
       // Into each replica's block.
       "storage/log/record.ts": 3,
     });
@@ -167,6 +169,9 @@ test.each([
     const cluster = replicas === 1 ? StreamCluster.standalone(1) : new StreamCluster(1);
     await cluster.play(async () => {
       const leader = await createBucket(cluster, { num_replicas: replicas, max_msgs: 12 });
+      // On a slow device, an unreplicated stream would also use the redo log.
+      cluster.limitSyncs(1);
+      const overwritten = spyOn(SimulatedDisk.prototype, "overwrite");
       const written = spyOn(SimulatedDisk.prototype, "writeTo");
       const read = spyOn(SimulatedDisk.prototype, "readFrom");
       const count = 20;
@@ -174,7 +179,9 @@ test.each([
         await cluster.ask(leader, "k.a", body, success);
       }
       await cluster.pause(150);
-      const large = written.mock.calls.filter(([, , bytes]) => bytes.length >= bodyBytes);
+      const large = [...written.mock.calls, ...overwritten.mock.calls].filter(
+        ([, , bytes]) => bytes.length >= bodyBytes,
+      );
       expect(large.length).toBe(count * writes);
       expect(read.mock.calls.filter(([path]) => path.includes("/messages/"))).toEqual([]);
     });

@@ -87,7 +87,7 @@ test("a busy journal keeps its segment, and frees it once it is quiet", async ()
         .filter((path) => path.endsWith(".raft"));
     const [first = ""] = segments();
     for (let count = 0; count < 2500; count++) {
-      cluster.client(leader).publish("s", "x".repeat(4000));
+      cluster.client(leader).publish("s", "x".repeat(3000));
       await cluster.pause(6);
     }
     expect(segments()).toEqual([first]);

@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import { store as clustered } from "../../support/release-stores/6f5ed1f.ts";
 import { store as edited } from "../../support/release-stores/8ef10403.ts";
+import { store as unstamped } from "../../support/release-stores/13f6a981.ts";
 import { store as checkpointed } from "../../support/release-stores/635b3c41.ts";
 import { store as standalone } from "../../support/release-stores/fae3a15.ts";
 import type { Received } from "../host/simulated-client.ts";
@@ -52,6 +53,7 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
+  ["a cluster of commit 13f6a981", unstamped, 3],
   ["a cluster of commit 635b3c41, with MIX2 checkpoints,", checkpointed, 3],
   ["a cluster of commit 8ef10403", edited, 3],
   ["a cluster of commit 6f5ed1f", clustered, 3],

@@ -4,6 +4,7 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DiskError } from "../../../../src/base/server-error.ts";
 import { BunDiskFile } from "../../../../src/host/disk/bun-disk-file.ts";
+import { alignedBytes } from "../../../../src/host/disk/direct-writes.ts";
 import {
   KernelSyncs,
   openSyncQueue,
@@ -103,6 +104,44 @@ test("a failed sync reports the kernel's error", async () => {
   await queue.end(0, constants.errno.ENOSPC);
   expect((await result)?.code).toBe("ENOSPC");
 });
+
+function allocatedFile(name: string, syncs: KernelSyncs): BunDiskFile {
+  const file = new BunDiskFile(
+    join(directory, name),
+    "create",
+    new OpenLimit(256),
+    syncs,
+    new LoneClient(),
+  );
+  file.writeAll([new Uint8Array(4096)], 0);
+  file.syncNow();
+  return file;
+}
+
+function hasDirectWrites(): boolean {
+  using file = allocatedFile("probed", new KernelSyncs(() => null));
+  return file.canOverwrite();
+}
+
+test.skipIf(!hasDirectWrites())(
+  "a failed direct write is reported, and a refused one is written and synced instead",
+  async () => {
+    const { queue, syncs } = await stage();
+    using file = allocatedFile("direct", syncs);
+    expect(file.canOverwrite()).toBe(true);
+    const results: unknown[] = [];
+    for (const errno of [constants.errno.EIO, constants.errno.EINVAL]) {
+      file.overwrite(alignedBytes(4096).fill(7), 4096, 0, (failure) =>
+        results.push(failure?.code ?? null),
+      );
+      await queue.end(0, errno);
+    }
+    expect(results).toEqual(["EIO"]);
+    await queue.end(0);
+    expect([results, file.canOverwrite()]).toEqual([["EIO", null], false]);
+    expect(await Bun.file(file.path).bytes()).toEqual(new Uint8Array(4096).fill(7));
+  },
+);
 
 test("the thread pool takes large syncs, rejected ones, and those beyond the queue's size", async () => {
   const { queue, syncs } = await stage();
