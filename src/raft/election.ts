@@ -24,6 +24,10 @@ export class Election {
   electorate: readonly MemberId[] | null = null;
   /** While recovering: an upper bound of each member's log, reported by that member when it had no leader. */
   readonly #logEnds: Map<MemberId, LogEnd> = new Map();
+  /** Since the last leader: whether each member that took part in an election has lost its write cache. */
+  #lostCaches: Map<MemberId, boolean> | null = null;
+  /** The candidates that were sent this member's request along with a pre-vote, since the last poll. */
+  #informed: readonly MemberId[] = [];
   readonly #self: MemberId;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
@@ -44,9 +48,9 @@ export class Election {
 
   /** Used while recovering: sends pre-vote requests only to exchange log positions with the electorate. */
   poll(): void {
-    const term = this.#store.state.term + 1;
+    this.#informed = [];
     for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
-      this.#outbox.sendStored(id, { kind: "requestPreVote", term, ...this.#logEnd });
+      this.#outbox.sendStored(id, this.#preVoteRequest);
     }
   }
 
@@ -56,9 +60,10 @@ export class Election {
    */
   noteLogEnd(from: MemberId, term: number, end: LogEnd = this.#logEnd): void {
     // A message of an earlier term may predate a leadership that counted on the lost entries.
+    // After a lost cache, the sender must also have left that term, or it could still receive and apply an entry that all others lost.
     if (
       this.#store.isRecovering &&
-      term > this.#store.state.lostTerm &&
+      term > this.#store.state.lostTerm + (this.#store.hasLostCache ? 1 : 0) &&
       this.electorate?.includes(from)
     ) {
       this.#logEnds.set(from, end);
@@ -83,14 +88,26 @@ export class Election {
     this.#early = null;
   }
 
+  /** Called when a leader is known. Returns whether the members that may have lost their write cache could have committed an entry. */
+  takePossibleLoss(): boolean {
+    const lost = this.#lostCaches?.set(this.#self, this.#store.hasLostCache);
+    this.#lostCaches = null;
+    return (
+      lost?.values().some(Boolean) === true &&
+      isQuorum(this.#store.log.members, (id) => lost.get(id) !== false)
+    );
+  }
+
+  /** A member that has lost its cache sends its own request before it grants a pre-vote, so a vote alone implies no loss. */
+  noteVoter(id: MemberId, hasLostCache: boolean = this.#lostCaches?.get(id) === true): void {
+    this.#lostCaches ??= new Map();
+    this.#lostCaches.set(id, hasLostCache);
+  }
+
   /** Starts a pre-vote, which changes no persistent state. */
   ask(): void {
     this.#candidacy = { isPre: true, agreeing: new Set(), change: 0 };
-    this.#sendToVoters({
-      kind: "requestPreVote",
-      term: this.#store.state.term + 1,
-      ...this.#logEnd,
-    });
+    this.#sendToVoters(this.#preVoteRequest);
     this.agreed(this.#self, true);
   }
 
@@ -134,6 +151,13 @@ export class Election {
     this.noteLogEnd(from, message.term, message);
     const isGranted = message.term > term && !hasLeader && this.#mayElect(message);
     this.#early = hasLeader ? { from, message } : null;
+    if (!hasLeader) {
+      this.noteVoter(from, message.hasLostCache === true);
+    }
+    if (isGranted && this.#store.hasLostCache && !this.#informed.includes(from)) {
+      this.#informed = [...this.#informed, from];
+      this.#outbox.sendStored(from, this.#preVoteRequest);
+    }
     this.#outbox.sendStored(from, {
       kind: "preVote",
       term: isGranted ? message.term : term,
@@ -176,6 +200,16 @@ export class Election {
 
   #isAheadOf(other: LogEnd): boolean {
     return isAhead(this.#logEnd, other);
+  }
+
+  get #preVoteRequest(): PreVoteRequest {
+    const { state, hasLostCache } = this.#store;
+    return {
+      kind: "requestPreVote",
+      term: state.term + 1,
+      ...this.#logEnd,
+      ...(hasLostCache && { hasLostCache }),
+    };
   }
 
   get #logEnd(): LogEnd {

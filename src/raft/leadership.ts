@@ -104,9 +104,12 @@ export class Leadership {
     this.#append(entryKind.first, noBytes);
   }
 
-  /** The highest index up to which the member's durable log matches the leader's. */
+  /** The highest index up to which the member's durable or cached log matches the leader's. */
   matchOf(id: MemberId): number {
-    return id === this.#self ? this.#store.storedIndex : (this.#progressOf(id)?.match ?? 0);
+    if (id !== this.#self) {
+      return this.#progressOf(id)?.match ?? 0;
+    }
+    return this.#store.isCaching ? this.#store.log.lastIndex : this.#store.storedIndex;
   }
 
   /** Whether the follower has all committed entries, apart from deferred ones: a message in flight and the one being collected. */
@@ -406,7 +409,7 @@ export class Leadership {
   }
 
   /**
-   * Advances the commit index. The leader counts towards the quorum only for its durable entries. Only an entry of the current
+   * Advances the commit index. The leader counts towards the quorum only for its durable or cached entries. Only an entry of the current
    * term is committed by counting replicas; earlier entries are committed with it.
    */
   commitAgreed(): void {

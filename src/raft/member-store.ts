@@ -7,6 +7,7 @@ import { Spares } from "../base/spares.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 import { isVoter, type MemberId, noMember } from "./members.ts";
+import { WriteCache } from "./write-cache.ts";
 
 export interface SavedState {
   readonly term: number;
@@ -17,6 +18,8 @@ export interface SavedState {
    * later term, because that term's leader had all committed entries.
    */
   readonly lostTerm: number;
+  /** The member may acknowledge entries before they are synced. After a crash, this stays set until it is whole again. */
+  readonly isCaching?: boolean;
 }
 
 export const noState: SavedState = { term: 0, vote: noMember, lostTerm: 0 };
@@ -95,6 +98,7 @@ export interface SavedMember {
  */
 export class MemberStore {
   readonly log: RaftLog;
+  readonly cache: WriteCache;
   /** The commit index that the leader last reported. It may be beyond the end of the local log. */
   leaderCommitted = 0;
   #committed: number;
@@ -114,6 +118,7 @@ export class MemberStore {
   constructor({ state, log }: SavedMember) {
     this.#state = state;
     this.log = log;
+    this.cache = new WriteCache(log.lastIndex);
     this.#committed = log.snapshotPoint.index;
     this.#storedIndex = log.lastIndex;
   }
@@ -165,6 +170,37 @@ export class MemberStore {
     return lostTerm > 0 && this.log.lastTerm <= lostTerm;
   }
 
+  /** The member is recovering because it crashed while it was caching. */
+  get hasLostCache(): boolean {
+    return this.#state.isCaching === true && this.isRecovering;
+  }
+
+  /** True if the whole log may be acknowledged now, whether or not it is synced. */
+  get isCaching(): boolean {
+    return (
+      this.#state.isCaching === true &&
+      this.#change - this.#unstored.length >= this.cache.barrierChange &&
+      this.isWhole &&
+      this.cache.acceptsTail
+    );
+  }
+
+  /**
+   * Starts or ends the caching. Only the voters of a stable membership cache: another member could be left with the longest log after
+   * a crash, and be unable to campaign. Changes are durable in order, so a stored end implies a complete log.
+   */
+  reviewCaching(self: MemberId): void {
+    const isCaching = this.cache.isWanted && this.#isStableVoter(self);
+    if (isCaching !== (this.#state.isCaching === true) && !this.isRecovering) {
+      this.save({ isCaching });
+    }
+  }
+
+  #isStableVoter(id: MemberId): boolean {
+    const { voters, leaving, learners } = this.log.members;
+    return voters.length > 1 && leaving.length + learners.length === 0 && voters.includes(id);
+  }
+
   save(state: Partial<SavedState>): void {
     const { term, vote } = this.#state;
     const next = { ...this.#state, ...state };
@@ -175,6 +211,7 @@ export class MemberStore {
     );
     this.#state = next;
     this.#isStateNew = true;
+    this.cache.barrierChange = this.wantedChange;
   }
 
   /** An index below the commit index changes nothing. */
@@ -192,6 +229,7 @@ export class MemberStore {
     this.#run ??= this.#pending.beginRun(this.log.lastTerm);
     this.log.append(entry);
     this.#run.push(entry);
+    this.cache.appended(entry);
   }
 
   cut(from: number): void {
@@ -238,6 +276,7 @@ export class MemberStore {
     this.#change = change;
     const { lastIndex, lastTerm } = this.log;
     this.#unstored.push(lastIndex);
+    this.cache.changeTaken();
     const taken = this.#pending ?? spareChanges.take();
     taken.change = change;
     taken.state = this.#isStateNew ? this.#state : null;
@@ -254,6 +293,7 @@ export class MemberStore {
     assert(change <= this.#change, "a change is durable that was never handed out");
     while (this.#unstored.length > this.#change - change) {
       this.#storedIndex = Math.max(this.#storedIndex, this.#unstored.shift() ?? 0);
+      this.cache.changeStored();
     }
   }
 
@@ -266,6 +306,10 @@ export class MemberStore {
   #write(write: Write): void {
     this.#pending ??= spareChanges.take();
     this.#pending.writes.push(write);
+    // Only the compaction of applied entries leaves the meaning of the stored log unchanged.
+    if (write.kind !== "compact" || write.snapshotPoint.index > this.cache.applied) {
+      this.cache.barrierChange = this.wantedChange;
+    }
     this.#run = null;
   }
 }

@@ -43,7 +43,9 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
     case "requestVote":
       writer.number(message.lastIndex);
       writer.number(message.lastTerm);
-      writer.byte(message.kind === "requestVote" && message.isTransfer ? 1 : 0);
+      writer.byte(
+        (message.kind === "requestVote" ? message.isTransfer : message.hasLostCache) ? 1 : 0,
+      );
       break;
     case "preVote":
     case "vote":
@@ -134,10 +136,10 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
     case kinds.requestPreVote:
     case kinds.requestVote: {
       const position = { lastIndex: reader.number(), lastTerm: reader.number() };
-      const isTransfer = readFlag(reader);
+      const isSet = readFlag(reader);
       return kind === kinds.requestVote
-        ? { kind: "requestVote", term, ...position, isTransfer }
-        : { kind: "requestPreVote", term, ...position };
+        ? { kind: "requestVote", term, ...position, isTransfer: isSet }
+        : { kind: "requestPreVote", term, ...position, ...(isSet && { hasLostCache: true }) };
     }
     case kinds.preVote:
       return { kind: "preVote", term, isGranted: readFlag(reader) };

@@ -5,6 +5,8 @@ import type { Entry, SnapshotPoint } from "./entry.ts";
 /** Asks whether the receiver would vote for the sender in `term`. It changes no persistent state. */
 export interface PreVoteRequest {
   readonly kind: "requestPreVote";
+  /** The sender crashed with write caching on, and has not caught up since. Earlier releases ignore this. */
+  readonly hasLostCache?: true;
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;

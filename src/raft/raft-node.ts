@@ -7,13 +7,13 @@ import type { ApplyPace } from "./apply-pace.ts";
 import type { ApplySlices } from "./apply-slices.ts";
 import { Election } from "./election.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
+import { acceptEntries, hintFor } from "./follower-log.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
 import { allOf, isQuorum, type MemberId, noMember } from "./members.ts";
 import type {
   Append,
-  EntryPosition,
   Fetch,
   Fetched,
   InstallSnapshot,
@@ -39,6 +39,8 @@ const minTurnTicks = 2;
 
 export class RaftNode {
   readonly id: MemberId;
+  /** True if this member was last elected after a quorum had crashed with write caching on. */
+  mayLackCommitted = false;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   readonly #election: Election;
@@ -57,8 +59,10 @@ export class RaftNode {
   #countedTerm = 0;
   /** For how long this member has been waiting for its disk during an election. */
   #syncTicks = 0;
-  /** At most the commit index and the durable index. It is below the snapshot index only while the node `lacksState`. */
+  /** At most the commit index and, without write caching, the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;
+  /** The last index that write caching allowed to be applied before it was durable. */
+  #aheadIndex = 0;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
   #catchUpIndex: number | null = null;
   /** The term of that leader. Its commit index may be out of date until it has committed an entry of its own term. */
@@ -92,7 +96,10 @@ export class RaftNode {
     this.#applied = stateIndex > saved.log.lastIndex ? saved.log.snapshotPoint.index : stateIndex;
     this.#store.commit(this.#applied);
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
-    const { term, lostTerm } = saved.state;
+    if (saved.state.isCaching === true && !this.isRecovering) {
+      this.#store.save({ lostTerm: saved.state.term });
+    }
+    const { term, lostTerm } = this.#store.state;
     if (saved.log.lastTerm > term) {
       // Earlier releases installed a snapshot without adopting its term.
       this.#store.save({ term: saved.log.lastTerm, vote: noMember });
@@ -106,7 +113,10 @@ export class RaftNode {
     return this.#store.state.term;
   }
 
-  get saved(): Pick<MemberStore, "state" | "log" | "wantedChange"> {
+  get saved(): Pick<
+    MemberStore,
+    "state" | "log" | "wantedChange" | "storedIndex" | "cache" | "isCaching"
+  > {
     return this.#store;
   }
 
@@ -295,6 +305,19 @@ export class RaftNode {
       : [];
   }
 
+  /** After a disk failure, appends again the entries up to `index` that the previous node applied and the disk did not keep. */
+  restoreTail(previous: RaftLog, index: number): void {
+    const { log } = this;
+    while (log.lastIndex < index) {
+      const entry = previous.at(log.lastIndex + 1);
+      if (entry === undefined || previous.termAt(log.lastIndex) !== log.lastTerm) {
+        this.halt("the journal has lost entries that were applied; restart the server");
+        return;
+      }
+      this.#store.append(entry);
+    }
+  }
+
   /** Stops participating in the group, because storage failed or an invariant was violated. */
   halt(reason: string): void {
     this.#error ??= reason;
@@ -374,9 +397,16 @@ export class RaftNode {
 
   // --- actions
 
-  /** True if an entry is committed and locally durable, but not applied. */
+  /** True if an entry can be applied. */
   get hasUnapplied(): boolean {
-    return this.#applied < Math.min(this.committed, this.#store.storedIndex);
+    return this.#applied < this.#applicableIndex;
+  }
+
+  /** The stored state must never be ahead of the stored log. A state that allows applying ahead ensures that by itself. */
+  get #applicableIndex(): number {
+    const { committed, storedIndex, isCaching, cache } = this.#store;
+    const isAhead = isCaching && this.#leadership !== null && cache.policy?.mayApplyAhead === true;
+    return isAhead ? committed : Math.min(committed, storedIndex);
   }
 
   /**
@@ -394,6 +424,7 @@ export class RaftNode {
   ): readonly Action[] {
     this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
     if (this.#error === null) {
+      this.#store.reviewCaching(this.id);
       this.#assertInvariants();
     }
     const changes = this.#store.take();
@@ -419,6 +450,7 @@ export class RaftNode {
       if (!waits && this.hasUnapplied) {
         this.#apply(actions);
       }
+      this.#store.cache.applied = this.#applied;
       this.#serve(actions);
     } else if (!this.#isErrorReported) {
       this.#isErrorReported = true;
@@ -442,7 +474,10 @@ export class RaftNode {
       "the durable index is outside the log",
     );
     assert(this.#applied <= committed, "an uncommitted entry was applied");
-    assert(this.#applied <= storedIndex, "an entry was applied before it was durable");
+    assert(
+      this.#applied <= Math.max(storedIndex, this.#aheadIndex),
+      "an entry was applied before it was durable",
+    );
     assert(log.lastTerm <= state.term, "the log has a higher term than the member");
     if (this.#leadership !== null) {
       assert(this.#leadership.term === state.term, "a leadership has outlived its term");
@@ -464,6 +499,10 @@ export class RaftNode {
   #isOfThisTerm(from: MemberId, message: Exclude<Message, Fetch | Fetched>): boolean {
     const { term } = this;
     if (message.kind === "requestPreVote") {
+      if (message.hasLostCache === true && message.term - 1 > term) {
+        // The sender relies on this log's end, so no leader of an earlier term may extend it.
+        this.#enterTerm(message.term - 1, true);
+      }
       return true;
     }
     if (message.kind === "preVote" && message.isGranted) {
@@ -476,8 +515,7 @@ export class RaftNode {
         this.#leader === noMember ||
         this.#leader === from;
       if (isHeeded) {
-        this.#store.save({ term: message.term, vote: noMember });
-        this.#follow(noMember);
+        this.#enterTerm(message.term, message.kind === "appended");
       }
       return isHeeded;
     }
@@ -488,6 +526,16 @@ export class RaftNode {
       this.#outbox.sendStored(from, { kind: "vote", term, isGranted: false });
     }
     return message.term === term;
+  }
+
+  /** With write caching, every follower that crashed returns in a new term. The leader then campaigns again without a timeout. */
+  #enterTerm(term: number, isFromFollower: boolean): void {
+    const campaigns = isFromFollower && this.isLeading && this.#store.state.isCaching === true;
+    this.#store.save({ term, vote: noMember });
+    this.#follow(noMember);
+    if (campaigns) {
+      this.campaign();
+    }
   }
 
   #handle(from: MemberId, message: Exclude<Message, Fetch | Fetched>): void {
@@ -538,6 +586,9 @@ export class RaftNode {
   }
 
   #countVote(from: MemberId, { kind, term }: PreVoteResponse | Vote): void {
+    if (this.#leader === noMember) {
+      this.#election.noteVoter(from);
+    }
     if (kind === "preVote") {
       this.#election.noteLogEnd(from, term);
     }
@@ -553,6 +604,7 @@ export class RaftNode {
 
   #lead(): void {
     this.#catchUpTo(this.committed);
+    this.mayLackCommitted = this.#election.takePossibleLoss();
     this.#election.end();
     this.#leader = this.id;
     this.#countTerm();
@@ -615,6 +667,7 @@ export class RaftNode {
     }
     if (this.#leader !== from) {
       this.#follow(from);
+      this.#election.takePossibleLoss();
     }
     if (message.kind === "installSnapshot") {
       this.#store.leaderCommitted = message.snapshotPoint.index;
@@ -670,12 +723,9 @@ export class RaftNode {
     }
   }
 
-  /**
-   * Applies only entries that are locally durable, even if more are committed, so that the state is never ahead of the log after
-   * a restart.
-   */
   #apply(actions: Action[]): void {
-    const upTo = this.#applyLimit(Math.min(this.committed, this.#store.storedIndex));
+    const upTo = this.#applyLimit(this.#applicableIndex);
+    this.#aheadIndex = Math.max(this.#aheadIndex, this.#store.isCaching ? upTo : 0);
     const entries: Entry[] = [];
     while (this.#applied < upTo) {
       const entry = this.log.at(this.#applied + 1);
@@ -722,42 +772,4 @@ export class RaftNode {
       actions.push({ kind: "read", tickets });
     }
   }
-}
-
-/**
- * Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
- * ones. The log must match at `previousIndex`. Returns false if the entries contradict committed ones.
- */
-function acceptEntries(store: MemberStore, message: Append): boolean {
-  const { log } = store;
-  const { previousIndex, entries } = message;
-  for (const entry of entries) {
-    const known = log.at(entry.index);
-    if (known?.term === entry.term) {
-      if (known.kind === entryKind.damaged) {
-        store.repair(entry);
-      }
-    } else if (entry.index > log.snapshotPoint.index) {
-      // The term of a compacted previous entry was not compared above.
-      if (entry.index <= store.committed || entry.term < log.termAt(entry.index - 1)) {
-        return false;
-      }
-      if (known !== undefined) {
-        store.cut(entry.index);
-      }
-      store.append(entry);
-    }
-  }
-  const same = previousIndex + entries.length;
-  store.commit(Math.min(message.committed, same));
-  return true;
-}
-
-/** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */
-function hintFor({ log }: MemberStore, { previousIndex, previousTerm }: Append): EntryPosition {
-  let index = Math.min(previousIndex - 1, log.lastIndex);
-  while (index > log.snapshotPoint.index && log.termAt(index) > previousTerm) {
-    index--;
-  }
-  return { index, term: log.termAt(index) };
 }

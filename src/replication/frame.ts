@@ -42,7 +42,7 @@ const itemKind = {
  * A server ignores the rest of a frame after an unknown item, so newer items go only to peers of a sufficient level. Heartbeats
  * carry the level as an entry for a group without a name, which servers of level 0 skip.
  */
-export const protocolLevel = 6;
+export const protocolLevel = 7;
 export const readIndexLevel = 1;
 /** From this level on, servers honour the metadata keys `midge.order.*` and `midge.reads`. Older ones ignore them. */
 export const guaranteesLevel = 2;
@@ -54,6 +54,8 @@ export const tierLevel = 4;
 export const pacingLevel = 5;
 /** From this level on, replicas keep the waiting pull requests that their leader reports, and continue them. */
 export const handoverLevel = 6;
+/** From this level on, servers honour the metadata key `midge.write_caching`. Older ones sync before they acknowledge. */
+export const cachingLevel = 7;
 
 /** Identifies the group and the sending and receiving replicas of an item. */
 export interface Address {

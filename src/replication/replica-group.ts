@@ -15,10 +15,12 @@ import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts
 import type { Message } from "../raft/message.ts";
 import type { Action, Send } from "../raft/outbox.ts";
 import { RaftNode } from "../raft/raft-node.ts";
+import type { WriteCache } from "../raft/write-cache.ts";
 import type { GroupItem, ReplicaMessage } from "./frame.ts";
 import { GroupPaths, type MemberPaths } from "./group-paths.ts";
 import { Lease } from "./lease.ts";
 import { Linger } from "./linger.ts";
+import { LogPurge } from "./log-purge.ts";
 import { LogRetention } from "./log-retention.ts";
 import { MemberLevels, type PeerLevels } from "./member-levels.ts";
 import { ReadIndex } from "./read-index.ts";
@@ -27,9 +29,6 @@ import { raftTickMillis } from "./ticker.ts";
 
 /** A replica that lacks at most this many committed entries counts as up to date. */
 const maxLagEntries = 1000;
-
-/** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
-const maxPurgeDelayTicks = 50;
 
 export interface GroupOwner extends PeerLevels, MemberPaths {
   readonly draw: IntegerSource;
@@ -66,6 +65,7 @@ export class ReplicaGroup {
   readonly readIndex: ReadIndex;
   readonly paths: GroupPaths;
   readonly retention: LogRetention;
+  readonly purge: LogPurge = new LogPurge(this, (index) => this.#compact(index));
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
   /** The lease of the current leadership, or null if this replica is not the leader. */
@@ -105,9 +105,6 @@ export class ReplicaGroup {
   lastLeader: MemberId = noMember;
   /** True if this replica has been the leader since this process started, so that peers may still believe that it is. */
   #hasBeenLeader = false;
-  /** The entries up to this index hold data that must not stay on disk; 0 if there are none. */
-  #purgeIndex = 0;
-  #purgeTicks = 0;
 
   /** `isIntact` means that the state includes all compacted entries. Otherwise the replica needs a snapshot from a peer. */
   constructor(
@@ -134,7 +131,10 @@ export class ReplicaGroup {
 
   #createNode(saved: SavedMember, stateIndex: number): RaftNode {
     const { id, paths } = this;
-    return new RaftNode(id, saved, this.#owner.draw, stateIndex, paths, this.#slices, this.#pace);
+    const { draw } = this.#owner;
+    const node = new RaftNode(id, saved, draw, stateIndex, paths, this.#slices, this.#pace);
+    node.saved.cache.policy = this.state.caching ?? null;
+    return node;
   }
 
   // --- interface for the state machine
@@ -155,6 +155,10 @@ export class ReplicaGroup {
   /** The term, vote and log from which the replica can be resumed. */
   get saved(): SavedMember {
     return this.#node.saved;
+  }
+
+  get cache(): WriteCache {
+    return this.#node.saved.cache;
   }
 
   /** True if all of `saved` is durable. */
@@ -228,12 +232,6 @@ export class ReplicaGroup {
   /** Lists every replica that may hold a committed entry; null if that is unknown. A recovering replica votes only after hearing from all. */
   set electorate(ids: readonly MemberId[] | null) {
     this.#node.electorate = ids;
-  }
-
-  /** Removes the applied entries up to `index` from the log and from the journal's files within a few seconds. */
-  purge(index: number): void {
-    this.#purgeIndex = Math.max(this.#purgeIndex, index);
-    this.#owner.touch(this);
   }
 
   /** The reason why this replica halted, or null. */
@@ -433,8 +431,9 @@ export class ReplicaGroup {
     this.#compactedBytes = 0;
     this.#storedChange = 0;
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
+    const { log } = this;
     this.#node = this.#createNode(saved, stateIndex);
-    this.#owner.touch(this);
+    this.withNode((node) => node.restoreTail(log, this.state.caching?.aheadIndex ?? 0));
   }
 
   tick(): void {
@@ -482,6 +481,7 @@ export class ReplicaGroup {
     this.#storedChange = change;
     try {
       this.#node.stored(change);
+      this.state.caching?.stored(this.#node.saved.storedIndex);
     } catch (error) {
       this.#contain(error);
     }
@@ -510,8 +510,17 @@ export class ReplicaGroup {
     }
   }
 
+  /** Ends write caching before a clean stop, so that the replica may vote at once when it is resumed. */
+  closeCache(): void {
+    this.cache.isClosed = true;
+    if (this.saved.state.isCaching === true) {
+      this.work(false);
+    }
+  }
+
   /** Halts the replica on request. Pending changes are passed to the journal, and the state is notified before this returns. */
   halt(reason: string): void {
+    this.closeCache();
     this.stopLingering();
     this.work(false);
     this.withNode((node) => node.halt(reason));
@@ -519,10 +528,11 @@ export class ReplicaGroup {
   }
 
   /**
-   * Performs the node's actions. If `isWriting`, the journal is busy, and new entries are sent when their own write can start.
+   * Performs the node's actions. While the journal is busy, new entries are sent when their own write can start, unless they are cached.
    * With `storesFirst`, the caller must call again after the journal's write if `hasUnapplied` is set.
    */
-  work(isWriting: boolean, storesFirst = false): void {
+  work(isJournalBusy: boolean, storesFirst = false): void {
+    const isWriting = isJournalBusy && !this.#node.saved.isCaching;
     const { linger, state } = this;
     const mayWait = linger.begin() && this.#node.refusal === null;
     this.#isCollecting = isWriting && mayWait && this.members.leaving.length === 0;
@@ -536,8 +546,8 @@ export class ReplicaGroup {
     this.#hasBeenLeader ||= this.#node.isLeading;
     this.#levels.scan();
     const due = this.#levels.dueForCompaction;
-    if (due > Math.max(this.#purgeIndex, this.log.snapshotPoint.index)) {
-      this.purge(due);
+    if (due > Math.max(this.purge.index, this.log.snapshotPoint.index)) {
+      this.purge.upTo(due);
     }
     const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = holdsCommit && linger.isRapid;
@@ -619,36 +629,8 @@ export class ReplicaGroup {
     return this.isLeading && (this.#isCollecting || this.#maxSendableIndex < this.log.lastIndex);
   }
 
-  /** True while a `purge` is unfinished. */
-  get isPurging(): boolean {
-    return this.#purgeIndex > 0;
-  }
-
   get needsTrimming(): boolean {
-    return this.log.snapshotPoint.index < this.log.lastIndex || this.#purgeIndex > 0;
-  }
-
-  /** Takes the next step of `purge`. Returns true if entries were compacted that must now be removed from the journal's files. */
-  continuePurge(ticks: number): boolean {
-    if (this.#purgeIndex === 0 || this.error !== null) {
-      return false;
-    }
-    const { log, applied, isLeading } = this.#node;
-    const index = Math.min(this.#purgeIndex, this.state.durableIndex, applied);
-    this.#purgeTicks += ticks;
-    if (this.state.durableIndex < this.#purgeIndex) {
-      this.state.makeDurable();
-    }
-    const isNeeded = isLeading && this.peers.some((id) => this.matchOf(id) < index);
-    if (isNeeded && this.#purgeTicks < maxPurgeDelayTicks) {
-      return false;
-    }
-    const before = log.snapshotPoint.index;
-    this.#compact(index);
-    const isDone = log.snapshotPoint.index >= this.#purgeIndex;
-    this.#purgeTicks = log.snapshotPoint.index > before ? 0 : this.#purgeTicks;
-    this.#purgeIndex = isDone ? 0 : this.#purgeIndex;
-    return isDone || log.snapshotPoint.index > before;
+    return this.log.snapshotPoint.index < this.log.lastIndex || this.purge.isPending;
   }
 
   /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
@@ -754,6 +736,9 @@ export class ReplicaGroup {
     if (this.error === null) {
       this.leaderSinceNanos = this.#owner.wallNanos;
       this.lease = new Lease(this, this.#owner);
+      if (this.#node.mayLackCommitted) {
+        this.state.caching?.reportPossibleLoss();
+      }
       this.guard(() => this.state.lead(term));
     }
   }
@@ -770,6 +755,9 @@ export class ReplicaGroup {
       try {
         assert(index - entries.length <= this.#stateIndex, "the state has skipped an entry");
         this.#stateIndex = index;
+        if (index > this.#node.saved.storedIndex) {
+          this.state.caching?.applyingAhead(fresh, index);
+        }
         if (!this.state.apply(fresh, index)) {
           this.#node.halt(this.state.failure ?? "a committed entry cannot be decoded");
           this.#owner.touch(this);

@@ -2,6 +2,7 @@
 // interprets.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
+import type { CachePolicy } from "../raft/write-cache.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
 export type { SnapshotPoint };
@@ -16,6 +17,8 @@ export interface CommittedEntry {
 export interface SnapshotSource {
   /** Replaces the current position in the log, for a source that continues an earlier snapshot. */
   readonly snapshotPoint?: SnapshotPoint;
+  /** While this returns true, `next` must not be called. */
+  isWaiting?(): boolean;
   /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
   /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */
@@ -36,7 +39,20 @@ export interface SnapshotTarget {
   abandon(): void;
 }
 
+/** A state that supports write caching must neither store nor send the effects of an entry that the local journal has not synced. */
+export interface StateCaching extends CachePolicy {
+  /** The last applied index while that is not synced, and otherwise 0. */
+  readonly aheadIndex: number;
+  /** Called before `apply` if the log is not synced up to `index`. */
+  applyingAhead(entries: readonly CommittedEntry[], index: number): void;
+  /** Reports that the log is synced up to `index`. */
+  stored(index: number): void;
+  /** Called before `lead` if committed entries may be missing from every log. */
+  reportPossibleLoss(): void;
+}
+
 export interface ReplicatedState {
+  readonly caching?: StateCaching;
   /** If true, a replica that is catching up applies its backlog over several turns. */
   readonly appliesInSlices?: boolean;
   /**

@@ -134,6 +134,9 @@ export class Replicator {
     this.#ticker[Symbol.dispose]();
     this.#lingerTimer?.[Symbol.dispose]();
     this.#snapshots.close();
+    for (const group of this.#groups.values()) {
+      group.closeCache();
+    }
     this.#rewriteIfDue();
     await this.#journal.close();
     this.#memory.close();
@@ -275,7 +278,7 @@ export class Replicator {
     this.#journal.found.delete(name);
     this.#receiving.delete(name);
     if (group !== undefined) {
-      this.#isRewriteDue ||= group.isPurging;
+      this.#isRewriteDue ||= group.purge.isPending;
       this.#forget(group);
     }
     this.#flushLater();
@@ -569,7 +572,7 @@ export class Replicator {
       this.#trim();
     }
     if (this.#ticks % purgeTicks === 0) {
-      const purged = [...this.#demand.untrimmed].filter((group) => group.continuePurge(purgeTicks));
+      const purged = [...this.#demand.untrimmed].filter((group) => group.purge.advance(purgeTicks));
       this.#isRewriteDue ||= purged.length > 0;
       this.#rewriteIfDue();
     }

@@ -42,6 +42,8 @@ export class SnapshotTransfers {
   /** In the order of their next turns. */
   readonly #outgoing: Map<OutgoingSnapshot, ReplicaGroup> = new Map();
   readonly #send = (): void => this.#sendChunks();
+  /** The source of an outgoing snapshot was not ready, and is tried again on the next tick. */
+  #isAnyWaiting = false;
 
   constructor(owner: SnapshotOwner, timers: Timers) {
     this.#owner = owner;
@@ -115,6 +117,10 @@ export class SnapshotTransfers {
   tick(): void {
     for (const snapshot of [...this.#incoming.values(), ...this.#outgoing.keys()]) {
       snapshot.tick();
+    }
+    if (this.#isAnyWaiting) {
+      this.#isAnyWaiting = false;
+      this.wake();
     }
     this.#sweep();
   }
@@ -202,6 +208,7 @@ export class SnapshotTransfers {
       if (group.error !== null) {
         snapshot.close();
       }
+      this.#isAnyWaiting ||= snapshot.isWaiting;
       if (!snapshot.hasNext(group.paths.to(to))) {
         continue;
       }

@@ -509,6 +509,9 @@ export class JetStreamService implements Service {
     if (settings.isStrict) {
       log.notice("  Strict:          true");
     }
+    if (jetStream.cachesWrites) {
+      log.notice("  Write Caching:   replicated streams acknowledge before they sync, by default");
+    }
     log.notice(`  Max Memory:      ${friendlyBytes(settings.maxMemory)}`);
     log.notice(`  Max Storage:     ${friendlyBytes(settings.maxStore)}`);
     if (jetStream.isInMemory) {

@@ -114,6 +114,7 @@ export function engineSettingsOf(
     duplicateWindowNanos: BigInt(Math.round(limits.duplicateWindowMillis * nanosPerMilli)),
     stream: {
       domain: jetStream.domain ?? "",
+      cachesWrites: jetStream.cachesWrites,
       maxPayload,
       maxPending,
       memory,

@@ -12,6 +12,7 @@ import { waitUntil } from "../support/wait-until.ts";
 const olderRelease = "6f5ed1f";
 const limitMillis = 60_000;
 const streamSettings = [
+  ["midge.write_caching", { "midge.write_caching": "true" }],
   ["midge.reads", { "midge.reads": "linearizable" }],
   ["tiered storage", { "midge.tier.local_bytes": "1GB" }],
 ] as const;

@@ -100,6 +100,7 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
   const parts: readonly (readonly [string, keyof JetStreamOptions, "shown" | "secret"])[] = [
     ["NoJetStreamStrict", "isStrict", "secret"],
     ["SyncInterval", "syncIntervalMillis", "secret"],
+    ["JetStreamWriteCaching", "cachesWrites", "shown"],
     ["JetStreamDomain", "domain", "shown"],
     ["JetStreamExtHint", "extensionHint", "shown"],
     ["JetStreamKey", "key", "secret"],
@@ -121,7 +122,7 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
     });
 }
 
-/** Removing the jetstream block resets these two options, which must not make the reload fail. */
+/** Removing the jetstream block resets these options, which must not make the reload fail. */
 function isInForce(field: keyof JetStreamOptions, next: JetStreamOptions): boolean {
-  return (field !== "maxConcurrentIo" && field !== "scrubRate") || next.isEnabled;
+  return !["maxConcurrentIo", "scrubRate", "cachesWrites"].includes(field) || next.isEnabled;
 }

@@ -152,6 +152,8 @@ export interface JetStreamOptions {
   readonly uniqueTag: string;
   /** Whether the server transfers and accepts stream leaderships to even out the load in its cluster. */
   readonly balancesLeaders: boolean;
+  /** The default of replicated streams for acknowledging a message once a quorum has received it. */
+  readonly cachesWrites: boolean;
   /** Limits on the publishes that a stream has received but not yet stored. Further publishes are rejected. */
   readonly maxBufferedBytes: number;
   readonly maxBufferedMessages: number;
@@ -359,6 +361,7 @@ export const defaultJetStreamOptions: JetStreamOptions = {
   cipher: "chachapoly",
   uniqueTag: "",
   balancesLeaders: true,
+  cachesWrites: false,
   maxBufferedBytes: 0,
   maxBufferedMessages: 0,
   requestQueueLimit: 0,

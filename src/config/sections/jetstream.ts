@@ -85,6 +85,7 @@ const readers: BlockKeys<JetStreamOptions> = {
   tiered_storage: section("tieredStorage", decodeTieredStorage),
   tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
   unique_tag: field("uniqueTag", (node) => stringOf(node).trim().toLowerCase()),
+  write_caching: field("cachesWrites", booleanOf),
   balance_leaders: field("balancesLeaders", booleanOf),
   max_outstanding_catchup: (_, node, diagnostics) => {
     sizeOf(node);

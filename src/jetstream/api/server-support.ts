@@ -1,10 +1,11 @@
 // Rejects a setting that an older server of the cluster would ignore, because that server could not keep its guarantee.
 
 import type { Result } from "../../base/result.ts";
-import { guaranteesLevel, tierLevel } from "../../replication/frame.ts";
+import { cachingLevel, guaranteesLevel, tierLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { orderKey } from "../consumer/config/key-order-config.ts";
+import { cachingKey, requestsCaching } from "../stream/config/caching-config.ts";
 import { readModeOf, readsKey } from "../stream/config/read-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
@@ -35,6 +36,7 @@ export function isSupportedEverywhere(
 
 /** The settings of a stream that need more than every release offers. */
 const streamSettings = [
+  { key: cachingKey, name: cachingKey, level: cachingLevel, isUsedBy: requestsCaching },
   {
     key: readsKey,
     name: readsKey,

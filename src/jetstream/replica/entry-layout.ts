@@ -54,6 +54,14 @@ export function isConfiguration(entry: Uint8Array): boolean {
   return entry[1] === entryKind.configure && entry[0] === entryVersion;
 }
 
+export function isErasure(entry: Uint8Array): boolean {
+  return (
+    entry[1] === entryKind.remove &&
+    entry[0] === entryVersion &&
+    ((entry[2] ?? 0) & removeFlag.erases) !== 0
+  );
+}
+
 export function isOfTier(entry: Uint8Array): boolean {
   const kind = entry[1] ?? 0;
   return kind >= entryKind.epoch && kind <= entryKind.adopt && entry[0] === entryVersion;

@@ -27,14 +27,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
-import {
-  changesLevel,
-  entryKind,
-  entryVersion,
-  isConfiguration,
-  isOfTier,
-  removeFlag,
-} from "./entry-layout.ts";
+import { changesLevel, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
@@ -43,6 +36,7 @@ import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
+import { WriteCaching } from "./write-caching.ts";
 
 /** Runs a stream's consumers while this server is the stream leader. */
 export interface ConsumerHost {
@@ -82,6 +76,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly appliesInSlices = true;
   readonly stream: Stream;
   readonly replica: StreamReplica;
+  readonly caching: WriteCaching = new WriteCaching(this);
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   /** Called when this replica has become the leader and its stream accepts messages. */
@@ -178,6 +173,7 @@ export class ReplicatedStream implements ReplicatedState {
       return;
     }
     this.stream.ages.compareClocks();
+    this.caching.maintain();
     this.#bytesUntilSave -= savedBytesPerSecond;
     this.#repair?.tick();
     this.#deps.consumers.maintain?.();
@@ -270,6 +266,7 @@ export class ReplicatedStream implements ReplicatedState {
       return false;
     }
     if (this.#configuration !== configuration) {
+      this.caching.configured();
       this.#deps.onConfigured?.();
     }
     this.#reads.applied(index);
@@ -290,7 +287,7 @@ export class ReplicatedStream implements ReplicatedState {
     if (isErasure(entry)) {
       this.#erased.add(entry);
       // The entry that stored the erased message must not stay readable in the journal.
-      this.group?.purge(index);
+      this.group?.purge.upTo(index);
       this.#bytesUntilSave = 0;
     } else if (isConfiguration(entry)) {
       this.#configuration = { entry: entry.slice(), index };
@@ -381,12 +378,16 @@ export class ReplicatedStream implements ReplicatedState {
       onDone(false);
       return;
     }
+    this.#isSaving = true;
+    this.caching.whenWritable(() => this.#saveNow(onDone));
+  }
+
+  #saveNow(onDone: (isDurable: boolean) => void): void {
     const index = this.#applied;
     const { state, integrity } = this.stream.store;
     const { lastSequence } = state;
     const removals = lastSequence - state.messages - (integrity?.lost.size ?? 0);
     const tier = tierProgressOf(this.stream);
-    this.#isSaving = true;
     this.#sync(index, (idsIndex) => {
       this.#stored = Math.max(this.#stored, index);
       this.#idsIndex = idsIndex;
@@ -407,8 +408,10 @@ export class ReplicatedStream implements ReplicatedState {
         this.#encoding = this.stream.scans.runNow(this.#content(), (result) => {
           const content = result === "unavailable" ? null : result;
           this.#encoding = null;
-          this.#encoded = content ?? this.#encoded;
-          content === null ? finish("the stream was closed") : this.#file?.replace(finish);
+          this.caching.whenStored(() => {
+            this.#encoded = content ?? this.#encoded;
+            content === null ? finish("the stream was closed") : this.#file?.replace(finish);
+          });
         });
       }
     });
@@ -420,7 +423,7 @@ export class ReplicatedStream implements ReplicatedState {
       store.whenSynced(() => onSynced(0));
     } else {
       ids.gone.checkpoint(index, store.state.lastSequence, (idsIndex) =>
-        store.whenSynced(() => onSynced(idsIndex)),
+        this.caching.whenWritable(() => store.whenSynced(() => onSynced(idsIndex))),
       );
     }
   }
@@ -504,7 +507,7 @@ export class ReplicatedStream implements ReplicatedState {
     if (isAhead) {
       snapshot.setConsumersIndex(recovered);
     }
-    return this.#erased.prependTo(snapshot);
+    return this.caching.restrict(this.#erased.prependTo(snapshot));
   }
 
   /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */
@@ -691,14 +694,6 @@ function lastSequenceOfChanges(reader: ChangesReader): number {
     last = change.kind === "append" ? change.endSequence : last;
   }
   return last;
-}
-
-function isErasure(entry: Uint8Array): boolean {
-  return (
-    entry[1] === entryKind.remove &&
-    entry[0] === entryVersion &&
-    ((entry[2] ?? 0) & removeFlag.erases) !== 0
-  );
 }
 
 /**

@@ -286,6 +286,15 @@ export class FileStore implements MessageStore {
     this.tier.active?.saving.wake();
   }
 
+  suspendWrites(): void {
+    this.#log.isSuspended = true;
+  }
+
+  resumeWrites(writesNow: boolean): void {
+    this.#log.isSuspended = false;
+    writesNow ? this.#log.flush() : this.#deps.group.markLater(this.#log);
+  }
+
   // --- writing
 
   append(run: MessageRun): void {
@@ -485,6 +494,10 @@ export class FileStore implements MessageStore {
     if (this.#log.isHeld) {
       // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");
+    }
+    if (this.#log.isSuspended) {
+      this.onFailed = (): void => {};
+      this.#log.fail("closed before the Raft log was synced");
     }
     this.#firstTimeRetry[Symbol.dispose]();
     this.integrity.close();

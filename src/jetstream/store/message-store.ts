@@ -232,6 +232,10 @@ export interface MessageStore {
    * Calls `onDone` once all changes so far are synced and erased, regardless of the sync mode. It is never called if the disk fails first.
    */
   whenSynced(onDone: () => void): void;
+  /** Keeps all unwritten changes in memory until `resumeWrites`. If the store is closed first, they are dropped as in a crash. */
+  suspendWrites?(): void;
+  /** Writes the changes before it returns if `writesNow` is set, and otherwise soon. */
+  resumeWrites?(writesNow: boolean): void;
   /** Called when `durable` has advanced, but never from within a call to this store. There is one listener, which is set once. */
   onDurable: () => void;
   /** Called once, when a write or sync has failed. The store then accepts no more changes, and none becomes durable. */

@@ -61,6 +61,8 @@ export interface BatchTotals {
 export interface StreamSettings {
   /** The JetStream domain, or "" if there is none. */
   readonly domain: string;
+  /** Whether replicated streams use write caching unless their metadata says otherwise. */
+  readonly cachesWrites: boolean;
   readonly maxPayload: number;
   /** The default byte limit for the response to a direct get. */
   readonly maxPending: number;
@@ -85,6 +87,7 @@ export interface StreamSettings {
 /** The settings of a server with the default configuration. */
 export const defaultStreamSettings: StreamSettings = {
   domain: "",
+  cachesWrites: false,
   maxPayload: 1024 * 1024,
   maxPending: 64 * 1024 * 1024,
   maxBufferedMessages: 1_000_000,

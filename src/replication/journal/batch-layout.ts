@@ -27,6 +27,8 @@ import { blockContentBytes, sectorContentBytes } from "../../storage/wal/wal-for
 
 export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 
+const summaryFlag = { isComplete: 1, isCaching: 2 } as const;
+
 const contentAt = 5;
 const checksumBytes = 8;
 const recordOverhead: number = contentAt + checksumBytes;
@@ -392,18 +394,29 @@ function writeSummary(writer: VarintWriter, summary: GroupSummary): void {
   writer.text(state.vote);
   writer.number(state.lostTerm);
   writeSnapshotPoint(writer, snapshotPoint);
-  writer.byte(summary.isComplete ? 1 : 0);
+  writer.byte(
+    (summary.isComplete ? summaryFlag.isComplete : 0) |
+      (state.isCaching === true ? summaryFlag.isCaching : 0),
+  );
   writer.number(summary.lastIndex);
   writer.number(summary.lastTerm);
 }
 
 function readSummary(reader: VarintReader): GroupSummary {
+  const [group, member] = [reader.text(), reader.text() as MemberId];
+  const state = {
+    term: reader.number(),
+    vote: reader.text() as MemberId,
+    lostTerm: reader.number(),
+  };
+  const snapshotPoint = readSnapshotPoint(reader);
+  const flags = reader.byte();
   return {
-    group: reader.text(),
-    member: reader.text() as MemberId,
-    state: { term: reader.number(), vote: reader.text() as MemberId, lostTerm: reader.number() },
-    snapshotPoint: readSnapshotPoint(reader),
-    isComplete: reader.byte() === 1,
+    group,
+    member,
+    state: (flags & summaryFlag.isCaching) === 0 ? state : { ...state, isCaching: true },
+    snapshotPoint,
+    isComplete: (flags & summaryFlag.isComplete) !== 0,
     lastIndex: reader.number(),
     lastTerm: reader.number(),
   };

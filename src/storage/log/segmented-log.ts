@@ -119,6 +119,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   isHeld = false;
   /** Like `isHeld`, while the owner stores something that must be durable before the pending changes. */
   isBlocked = false;
+  /** Like `isHeld`, while the Raft log has not synced the pending changes. */
+  isSuspended = false;
   /** Set if the owner keeps the oldest messages elsewhere. The owner then decides when segments are dropped. */
   remote: RemoteHead | null = null;
   segmentLimits: SegmentLimits;
@@ -513,9 +515,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
     const maySync =
       !this.#sync.isRunning || isShared || (mayOverlap && isLong && !this.prefersRedo);
-    return (
-      !this.isHeld && !this.isBlocked && this.#releasing === null && (this.#isRelaxed || maySync)
-    );
+    const isStopped = this.isHeld || this.isBlocked || this.isSuspended;
+    return !isStopped && this.#releasing === null && (this.#isRelaxed || maySync);
   }
 
   get isErasing(): boolean {

@@ -1,10 +1,11 @@
 // Names the stories of the whole-server seeds, and decides which one a seed plays in a mixed run.
 
 import { RestartOracle } from "../api/restart-oracle.ts";
+import { CacheLossRun } from "./cache-loss-run.ts";
 import { PlannedRun } from "./planned-run.ts";
 import { ClusterRun, type Story } from "./stream-cluster-run.ts";
 
-export type AnyStory = Story | "restarts" | "planned";
+export type AnyStory = Story | "restarts" | "planned" | "cache-loss";
 
 export interface StoryRun {
   readonly history: readonly string[];
@@ -38,6 +39,9 @@ const cycle: readonly AnyStory[] = [
   "restarts",
   "leafnodes",
   "planned",
+  "caching",
+  "caching-orders",
+  "cache-loss",
 ];
 
 export function storyOf(seed: number): AnyStory {
@@ -45,6 +49,9 @@ export function storyOf(seed: number): AnyStory {
 }
 
 export function runOf(seed: number, story: AnyStory = storyOf(seed)): StoryRun {
+  if (story === "cache-loss") {
+    return new CacheLossRun(seed);
+  }
   if (story === "planned") {
     return new PlannedRun(seed);
   }

@@ -32,6 +32,8 @@ export interface Plot {
   readonly layout: "one" | "three" | "four" | "gateways" | "leafnodes";
   /** With three servers: some stream has only one replica, at least for a while. */
   readonly hasUnreplicated?: boolean;
+  /** Streams use write caching, and each fault waits until the cluster has recovered from the previous one. */
+  readonly cachesWrites?: boolean;
 }
 
 const either = [LogWorkload, LogWorkload, QueueWorkload];
@@ -45,6 +47,8 @@ export type Story =
   | "queues"
   | "buckets"
   | "busy"
+  | "caching"
+  | "caching-orders"
   | "churn"
   | "stalls"
   | "balancing"
@@ -93,6 +97,29 @@ export const plots: Readonly<Record<Story, Plot>> = {
     faults: ["crash", "blackout", "partition", "stepdown"],
     faultCount: 2,
     layout: "three",
+  },
+  caching: {
+    workloads: [LogWorkload, QueueWorkload, BucketWorkload],
+    faults: [
+      ...stalls,
+      "crash",
+      "leaderCrash",
+      "leaderCrash",
+      "rollingRestart",
+      "isolatedRestart",
+      "stepdown",
+      "fullDisk",
+    ],
+    faultCount: 3,
+    layout: "three",
+    cachesWrites: true,
+  },
+  "caching-orders": {
+    workloads: either,
+    faults: ["scale", "scale", "move", "evacuate"],
+    faultCount: 2,
+    layout: "four",
+    cachesWrites: true,
   },
   churn: {
     workloads: [ChurnWorkload],
@@ -170,7 +197,10 @@ export class ClusterRun {
     const { layout, workloads } = this.#plot;
     // Three replicas must be durable whatever the sync interval is. The other stories have unreplicated streams.
     const isRelaxed = layout === "three" && !plot.hasUnreplicated && seed % 3 === 0;
-    const jetStream = isRelaxed ? { syncIntervalMillis: relaxedSyncMillis } : {};
+    const jetStream = {
+      ...(isRelaxed && { syncIntervalMillis: relaxedSyncMillis }),
+      ...(plot.cachesWrites && { cachesWrites: true }),
+    };
     if (layout === "gateways" || layout === "leafnodes") {
       this.#cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, layout);
       this.#cluster.delay(crossingMillis);
@@ -257,6 +287,9 @@ export class ClusterRun {
       await this.#cluster.pause(millis);
       await this.#faults[random.pick(faults)]();
       await this.#cluster.pause(random.below(isSmall ? 1500 : 6000));
+      if (this.#plot.cachesWrites) {
+        await this.#faults.untilHealthy();
+      }
     }
     this.#load.end();
     if (isSmall) {

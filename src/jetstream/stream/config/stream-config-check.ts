@@ -8,6 +8,7 @@ import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
+import { cachingRefusal } from "./caching-config.ts";
 import { readModeRefusal } from "./read-config.ts";
 import { originRefusal } from "./source-config-check.ts";
 import {
@@ -56,6 +57,7 @@ const checks: readonly StreamCheck[] = [
   placementRefusal,
   readModeRefusal,
   tierRefusal,
+  cachingRefusal,
 ];
 
 /** Returns the configuration to store, with defaults filled in. */

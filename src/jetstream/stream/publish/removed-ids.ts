@@ -60,6 +60,8 @@ export class RemovedIds {
   #savedBelow = 0;
   #saving: { below: number } = { below: 0 };
   #snapshotBytes = 0;
+  #isSuspended = false;
+  #isSettleDue = false;
   #timer: Disposable | null = null;
   /** The ids of all lower sequences are in a checkpoint. */
   #checkpointedBelow = 0;
@@ -225,6 +227,16 @@ export class RemovedIds {
     this.#release(journal);
   }
 
+  /** See `MessageStore.suspendWrites`. The stored id of a lost message would make its retry a duplicate. */
+  suspendWrites(): void {
+    this.#isSuspended = true;
+  }
+
+  resumeWrites(): void {
+    this.#isSuspended = false;
+    this.#isSettleDue ? this.#settle() : this.#write();
+  }
+
   async close(): Promise<void> {
     this.#settle();
     this.#timer?.[Symbol.dispose]();
@@ -233,6 +245,9 @@ export class RemovedIds {
   }
 
   #write(): void {
+    if (this.#isSuspended) {
+      return;
+    }
     if (this.#isBehind) {
       const ids = this.#idsToKeep(this.#journaledBelow, Number.POSITIVE_INFINITY, minKeptIds);
       this.#isBehind = false;
@@ -273,6 +288,10 @@ export class RemovedIds {
   }
 
   #settle(): void {
+    this.#isSettleDue = this.#isSuspended;
+    if (this.#isSuspended) {
+      return;
+    }
     this.#write();
     const all = Number.POSITIVE_INFINITY;
     if (this.#isStale || this.#isOversized) {

@@ -184,6 +184,11 @@ export const pointers: readonly Pointer[] = [
     "when extension_hint says not to extend",
   ],
   [
+    "jetstream: write_caching",
+    "simulation/streams/write-caching",
+    "the server default applies to streams that make no choice",
+  ],
+  [
     "jetstream: balance_leaders",
     "simulation/streams/balance",
     "balancing can be switched off, and on again by a reload",

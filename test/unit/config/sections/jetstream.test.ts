@@ -37,7 +37,7 @@ describe("the jetstream block", () => {
     const text = `jetstream {
       strict: false, store_dir: "/tmp/x", max_mem: 1GB, max_file: "10G", domain: hub, key: k, prev_key: p
       cipher: AES, unique_tag: " AZ: ", max_buffered_size: 5M, max_buffered_msgs: 7, request_queue_limit: 8
-      info_queue_limit: 9, max_concurrent_io: 10, scrub_rate: 2MB, balance_leaders: false, extension_hint: no_extend
+      info_queue_limit: 9, max_concurrent_io: 10, scrub_rate: 2MB, balance_leaders: false, write_caching: true, extension_hint: no_extend
       limits {
         max_ack_pending: 1, max_ha_assets: 2, max_request_batch: 3, default_max_consumers: 11, duplicate_window: "1m"
         batch { max_inflight_per_stream: 4, max_inflight_total: 5, max_msgs: 6, timeout: 7s }
@@ -58,6 +58,7 @@ describe("the jetstream block", () => {
       cipher: "aes",
       uniqueTag: "az:",
       balancesLeaders: false,
+      cachesWrites: true,
       maxBufferedBytes: 5_000_000,
       maxBufferedMessages: 7,
       requestQueueLimit: 8,

@@ -1,0 +1,42 @@
+// Reads and validates the stream metadata that lets replicas acknowledge a message before they have synced it.
+
+import type { ApiError } from "../../api-error.ts";
+import { readModeOf } from "./read-config.ts";
+import { invalid } from "./stream-check.ts";
+import type { StreamConfig } from "./stream-config.ts";
+import { tierConfigOf } from "./tier-config.ts";
+
+export const cachingKey = "midge.write_caching";
+
+export function requestsCaching({ metadata }: StreamConfig): boolean {
+  return metadata?.[cachingKey] === "true";
+}
+
+/** The server's default does not apply to its own streams, whose names begin with `$`. */
+export function usesCaching(config: StreamConfig, isDefault: boolean): boolean {
+  const isChosen =
+    config.metadata?.[cachingKey] === undefined
+      ? isDefault && !config.name.startsWith("$")
+      : requestsCaching(config);
+  return isChosen && conflictOf(config) === null;
+}
+
+export function cachingRefusal(config: StreamConfig): ApiError | null {
+  const value = config.metadata?.[cachingKey] ?? "false";
+  if (value !== "true") {
+    return value === "false" ? null : invalid(`metadata ${cachingKey} must be "true" or "false"`);
+  }
+  const conflict = conflictOf(config);
+  return conflict === null ? null : invalid(`write caching cannot be combined with ${conflict}`);
+}
+
+/** These features promise an origin, a bucket or a reader that a committed entry is permanent. */
+function conflictOf(config: StreamConfig): string | null {
+  if (config.mirror !== null || config.sources.length > 0) {
+    return "a mirror or sources";
+  }
+  if (tierConfigOf(config) !== null) {
+    return "tiered storage";
+  }
+  return readModeOf(config) === "linearizable" ? "linearizable reads" : null;
+}

@@ -1,0 +1,195 @@
+// One simulated run in which any number of servers lose power while a stream with write caching is busy and the disks are slow. The
+// stream must resume with identical replicas, and may lack only recent messages that a warning has announced.
+
+import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
+import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
+import { untilHealthy } from "./server-health.ts";
+import { createStream } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+import { idOf, sequenceOf, success } from "./workload.ts";
+
+const rounds = 2;
+const keys = 5;
+/** No simulated disk takes this long for the writes in its queue. */
+const maxLostMillis = 2500;
+const limits = [
+  {},
+  { max_msgs_per_subject: 1 },
+  { max_msgs: 10 },
+  { retention: "workqueue" },
+] as const;
+
+interface Acknowledged {
+  readonly id: string;
+  readonly sequence: number;
+  readonly millis: number;
+}
+
+export class CacheLossRun {
+  readonly history: string[] = [];
+  lostMessages = 0;
+  readonly #cluster: StreamCluster;
+  readonly #servers: readonly number[];
+  readonly #limit: (typeof limits)[number];
+  /** The subject of every message that was sent, by its id. */
+  readonly #sent: Map<string, string> = new Map();
+  readonly #consumed: Set<string> = new Set();
+  #acknowledged: Acknowledged[] = [];
+  #isBusy = false;
+
+  constructor(seed: number) {
+    this.#servers = seed % 5 === 0 ? [0, 1, 2, 3, 4] : [0, 1, 2];
+    this.#cluster = new StreamCluster(seed, this.#servers);
+    this.#limit = this.#cluster.simulation.random.pick(limits);
+    this.history.push(`cache-loss, seed ${seed}: ${JSON.stringify(this.#limit)}`);
+  }
+
+  run(): Promise<void> {
+    const cluster = this.#cluster;
+    return cluster.play(async () => {
+      await createStream(cluster, "S", {
+        ...this.#limit,
+        subjects: ["s.*"],
+        num_replicas: this.#servers.length,
+        duplicate_window: 3_600_000_000_000,
+        metadata: { "midge.write_caching": "true" },
+      });
+      const config = { durable_name: "D", ack_policy: "explicit" };
+      await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.D", { stream_name: "S", config }, success);
+      await untilHealthy(cluster);
+      for (let round = 0; round < rounds; round++) {
+        await this.#round();
+      }
+    });
+  }
+
+  async #round(): Promise<void> {
+    const cluster = this.#cluster;
+    const { random, time } = cluster.simulation;
+    const seen = this.#servers.map((at) => cluster.complaintsOf(at).length);
+    for (const at of this.#servers) {
+      cluster.machine(at).disk.extraSyncMillis = random.pick([0, 30, 100, 300]);
+    }
+    this.#isBusy = true;
+    const padding = "x".repeat(random.pick([0, 0, 0, 30_000]));
+    const clients = Promise.all([this.#publish(0, padding), this.#publish(1, ""), this.#consume()]);
+    await cluster.pause(200 + random.below(2500));
+    const failed = this.#servers.filter(() => !random.isOne(4));
+    const survivor = this.#servers.find((at) => !failed.includes(at));
+    if (survivor !== undefined && random.isOne(2)) {
+      this.history.push(`isolate ${survivor}`);
+      cluster.cutOff(survivor);
+      await cluster.pause(random.below(400));
+    }
+    const failedMillis = time.monotonicMillis();
+    this.history.push(`${Math.round(failedMillis)} fail ${failed.join(" ")}`);
+    this.#isBusy = false;
+    for (const at of failed) {
+      // A killed process leaves all of the stream's writes, but not the journal's queue.
+      random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
+      seen[at] = 0;
+    }
+    await clients;
+    for (const at of this.#servers) {
+      cluster.machine(at).disk.extraSyncMillis = 0;
+    }
+    for (const at of failed) {
+      cluster.start(at);
+      await cluster.pause(random.below(1000));
+    }
+    cluster.simulation.network.healAll();
+    await untilHealthy(cluster);
+    await untilReplicasAgree(cluster, "S");
+    const log = this.#servers.flatMap((at) => cluster.complaintsOf(at).slice(seen[at])).join("\n");
+    this.#checkLoss(
+      log,
+      failed.length * 2 > this.#servers.length ? failedMillis - maxLostMillis : Infinity,
+    );
+    await this.#checkContents();
+  }
+
+  #checkLoss(log: string, lossFromMillis: number): void {
+    const problem = /.*(halted|comparison|ends before|other entries).*/.exec(log);
+    if (problem !== null) {
+      throw new Error(problem[0]);
+    }
+    const announced = Number(/messages after sequence (\d+)/.exec(log)?.[1] ?? Infinity);
+    this.#acknowledged = this.#acknowledged.filter(({ id, sequence, millis }) => {
+      const isKept = this.#sequenceOf(id) === sequence;
+      if (!isKept && (sequence <= announced || millis < lossFromMillis)) {
+        throw new Error(
+          `${id}, acknowledged as ${sequence} at ${millis}, is lost; announced: ${announced}`,
+        );
+      }
+      this.lostMessages += isKept ? 0 : 1;
+      return isKept;
+    });
+  }
+
+  /** The known ids must be those of the sequences from 1 on, and the messages those that the limit leaves of them. */
+  async #checkContents(): Promise<void> {
+    const messages = await untilReplicasAgree(this.#cluster, "S");
+    const [stream] = localReplicas(this.#cluster, "S").values();
+    const ids = [...this.#sent.keys()].filter((id) => this.#sequenceOf(id) > 0);
+    ids.sort((one, other) => this.#sequenceOf(one) - this.#sequenceOf(other));
+    if (ids.length !== stream?.store.state.lastSequence) {
+      throw new Error(
+        `${ids.length} ids are known for ${stream?.store.state.lastSequence} sequences`,
+      );
+    }
+    const found = messages.map(({ body }) => idOf(body));
+    const newest = new Map(ids.map((id) => [this.#sent.get(id), id]));
+    const limit = this.#limit;
+    const wanted = ids
+      .slice("max_msgs" in limit ? -limit.max_msgs : 0)
+      .filter((id) => !("max_msgs_per_subject" in limit) || newest.get(this.#sent.get(id)) === id)
+      .filter((id) => !("retention" in limit && this.#consumed.has(id)) || found.includes(id));
+    if (found.join() !== wanted.join()) {
+      throw new Error(`the stream has ${found.join()} instead of ${wanted.join()}`);
+    }
+  }
+
+  #sequenceOf(id: string): number {
+    const all = [...localReplicas(this.#cluster, "S").values()].map(({ view }) =>
+      sequenceOfId(view, id),
+    );
+    if (new Set(all).size > 1) {
+      throw new Error(`the replicas know ${id} as ${all.join(", ")}`);
+    }
+    return all[0] ?? 0;
+  }
+
+  async #publish(at: number, padding: string): Promise<void> {
+    const { random, time } = this.#cluster.simulation;
+    while (this.#isBusy) {
+      const [id, subject] = [`m${this.#sent.size}`, `s.${random.below(keys)}`];
+      this.#sent.set(id, subject);
+      const sequence = sequenceOf(
+        await this.#cluster
+          .client(at)
+          .request(subject, `${id}|${padding}`, `Nats-Msg-Id: ${id}\r\n`, 700),
+      );
+      if (sequence > 0) {
+        this.#acknowledged.push({ id, sequence, millis: time.monotonicMillis() });
+      }
+      await this.#cluster.pause(1 + random.below(40));
+    }
+  }
+
+  async #consume(): Promise<void> {
+    const client = this.#cluster.client(2);
+    while (this.#isBusy) {
+      const message = await client.request(
+        "$JS.API.CONSUMER.MSG.NEXT.S.D",
+        '{"no_wait":true}',
+        "",
+        700,
+      );
+      if (message?.reply) {
+        this.#consumed.add(idOf(message.body));
+        client.publish(message.reply, "");
+      }
+      await this.#cluster.pause(5);
+    }
+  }
+}
