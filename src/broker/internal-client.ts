@@ -10,7 +10,7 @@ import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
-import { standbyGroup } from "../subjects/reserved.ts";
+import { serviceReplyPrefix, standbyGroup } from "../subjects/reserved.ts";
 import {
   type AccountIndex,
   type Fabric,
@@ -157,6 +157,19 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     const { fabric } = this.#delivery;
     return (
       fabric.hasInterest(this.account, subject) || fabric.awaitsResponse(this.account, subject)
+    );
+  }
+
+  /** Whether a service import of this server has created this reply subject. */
+  isImportedReply(reply: string): boolean {
+    return (
+      reply.startsWith(serviceReplyPrefix) &&
+      this.fabric
+        .match(this.account, reply)
+        .some(
+          ({ slot, subject, queue }) =>
+            slot === noSlot && queue === "" && subject.startsWith(serviceReplyPrefix),
+        )
     );
   }
 

@@ -14,6 +14,7 @@ import {
   resumptionOf,
 } from "../consumer/receive/resumed-pull.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
+import type { OpenPull } from "../stream/receiver-state.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { maxNoWaitMillis } from "./refusals.ts";
 
@@ -71,6 +72,18 @@ export class ForwardedPulls implements Disposable {
     ) {
       return;
     }
+    this.#remember(reply, subject, parsed.value);
+  }
+
+  addOpen(pull: OpenPull, subject: string): void {
+    const leftMillis = Math.max(1, pull.expiresAt - this.#deps.clock.monotonicMillis());
+    this.#remember(pull.reply, subject, {
+      ...pull,
+      expiresMillis: Number.isFinite(leftMillis) ? leftMillis : 0,
+    });
+  }
+
+  #remember(reply: string, subject: string, wanted: PullSpec): void {
     const known = this.#inboxes.get(reply);
     const tally = known?.tally ?? this.#client.openTally(reply);
     if (tally === null) {
@@ -79,7 +92,7 @@ export class ForwardedPulls implements Disposable {
     const inbox = known ?? { tally, pulls: [], requested: 0 };
     append(inbox, {
       subject,
-      wanted: parsed.value,
+      wanted,
       sinceMillis: this.#deps.clock.monotonicMillis(),
     });
     this.#inboxes.delete(reply);
@@ -146,6 +159,20 @@ export class ForwardedPulls implements Disposable {
         });
       }
     });
+  }
+
+  /** Ends the requests whose reply subject will disappear with this server. Returns whether there were any. */
+  endImported(): boolean {
+    const now = this.#deps.clock.monotonicMillis();
+    const open = [...this.#inboxes].flatMap(([reply, inbox]) =>
+      this.#client.isImportedReply(reply) ? openPullsOf(reply, inbox, now) : [],
+    );
+    for (const [, { reply, batch, maxBytes, expiresAt }] of open) {
+      const line = Number.isFinite(expiresAt) ? "408 Request Timeout" : "409 Server Shutdown";
+      this.#client.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
+      this.#forget(reply);
+    }
+    return open.length > 0;
   }
 
   /** Visits the entries that exist now and are not removed meanwhile. */

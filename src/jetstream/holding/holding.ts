@@ -46,7 +46,11 @@ export class Holding implements NoticeListener, Disposable {
     this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
     this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
     this.#lostGets = this.#resources.use(new LostGets(deps));
-    this.orphanedPulls = this.#resources.use(new OrphanedPulls(deps, this.#holds));
+    this.orphanedPulls = this.#resources.use(
+      new OrphanedPulls(deps, this.#holds, (stream, pulls) =>
+        this.#known.handedOver(stream, pulls),
+      ),
+    );
   }
 
   /** For a server with routes or gateways. */
@@ -119,6 +123,11 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   // --- events of the server
+
+  /** For a stopping server whose clients have left. Returns whether it has sent a status. */
+  endImportedPulls(): boolean {
+    return this.#known.endImportedPulls();
+  }
 
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {

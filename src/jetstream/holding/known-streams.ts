@@ -7,7 +7,8 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
-import { holdKeyOf, idOf } from "../stream/stream-name.ts";
+import type { OpenPull } from "../stream/receiver-state.ts";
+import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import { Failovers } from "./failovers.ts";
 import { ForwardedPulls } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
@@ -218,6 +219,21 @@ export class KnownStreams implements Disposable {
     if (known?.hold?.isReopening) {
       isServed ? known.hold.forward() : this.#forget(known);
     }
+  }
+
+  handedOver(stream: StreamName, pulls: readonly OpenPull[]): void {
+    const known = this.#known.get(idOf(stream));
+    const client = this.#deps.clientOf(stream.account);
+    for (const pull of pulls) {
+      if (known !== undefined && client?.isImportedReply(pull.reply)) {
+        known.pulls ??= new ForwardedPulls(client, this.#deps);
+        known.pulls.addOpen(pull, `${pullPrefix}${stream.name}.${pull.consumer}`);
+      }
+    }
+  }
+
+  endImportedPulls(): boolean {
+    return [...this.#known.values()].filter(({ pulls }) => pulls?.endImported()).length > 0;
   }
 
   /** Call before the account is closed. */

@@ -31,13 +31,15 @@ interface Orphans {
 
 export class OrphanedPulls implements PullCluster, Disposable {
   serverLostAt: number = Number.NEGATIVE_INFINITY;
+  readonly onHandedOver: PullCluster["onHandedOver"];
   readonly #deps: HoldingDeps;
   readonly #holds: Holds;
   readonly #orphans: Set<Orphans> = new Set();
   #timer: Disposable | null = null;
   #isDisposed = false;
 
-  constructor(deps: HoldingDeps, holds: Holds) {
+  constructor(deps: HoldingDeps, holds: Holds, onHandedOver: PullCluster["onHandedOver"]) {
+    this.onHandedOver = onHandedOver;
     this.#holds = holds;
     this.#deps = deps;
   }

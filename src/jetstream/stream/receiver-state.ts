@@ -104,6 +104,8 @@ export interface PullCluster {
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
+  /** Reports requests that the next leader continues. This server may be their entry server from now on. */
+  readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
   /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
   passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean): void;
 }

@@ -1,6 +1,7 @@
 // Checks that a consumer's pin, flow control, heartbeats and sequences continue at the next leader.
 
 import { expect, spyOn, test } from "bun:test";
+import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
 import { handoverLevel } from "../../../src/replication/frame.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
@@ -321,3 +322,56 @@ test("a no_wait request that has waited long for a leader gets a status and no m
     await cluster.pause(3000);
     expect(textsOf(received)).toEqual([expect.stringContaining("408 Request Timeout")]);
   }));
+
+test.each(["leader", "follower"])(
+  "a request through an imported API gets one status after its client has left a stopping %s",
+  async (role) => {
+    const cluster = new StreamCluster(71, []);
+    const api = {
+      kind: "service",
+      subject: "$JS.API.CONSUMER.MSG.NEXT.S.w",
+      allowTrace: false,
+    } as const;
+    const offer = {
+      ...api,
+      accounts: [],
+      accountTokenPosition: 0,
+      responseType: "stream",
+      thresholdMillis: null,
+      latency: null,
+    } as const;
+    const account = (name: string) => ({
+      ...emptyAccount(name),
+      users: [{ name, password: name, nkey: null, permissions: null, allowedConnectionTypes: [] }],
+    });
+    const accounts = [
+      { ...account("A"), jetStream: unlimitedJetStream, exports: [offer] },
+      {
+        ...account("B"),
+        imports: [{ ...api, to: null, prefix: null, share: false, account: "A" }],
+      },
+    ];
+    await cluster.play(async () => {
+      for (const at of [0, 1, 2]) {
+        cluster.start(at, { accounts: [...cluster.options(at).accounts, ...accounts] });
+      }
+      await prepare(cluster, {}, patient, cluster.user(0, "A"));
+      const leader = await leaderOf(cluster, cluster.user(0, "A"));
+      const at = role === "leader" ? leader : (leader + 2) % 3;
+      const [client, worker] = [cluster.user((leader + 1) % 3, "A"), cluster.user(at, "B")];
+      await cluster.pause(200);
+      Object.assign(worker, { server: client.server, reconnectMillis: 500 });
+      const received = [
+        pull(worker, "_INBOX.done", { batch: 1 }),
+        pull(worker, "_INBOX.open", { batch: 3, expires: 60e9 }),
+      ];
+      await publish({ cluster, leader, client }, "a", "b");
+      await cluster.stop(at);
+      await cluster.pause(2000);
+      expect(received.map(textsOf)).toEqual([
+        ["a"],
+        ["b", expect.stringContaining("408 Request Timeout\r\nNats-Pending-Messages: 2")],
+      ]);
+    });
+  },
+);

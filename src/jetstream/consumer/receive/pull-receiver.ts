@@ -452,6 +452,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   endAll(reason: StopReason | "deleted", unserved: readonly PullRequest[] = []): void {
     const { deps, sender } = this.#core;
     const passed: OpenPull[] = [];
+    const handedOver: OpenPull[] = [];
     for (const request of new Set([...this.#open, ...unserved])) {
       const { state, to, reportId } = request;
       request.unsent = 0;
@@ -461,13 +462,15 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         sender.sendStatus(to, endOfRequest("409 Server Shutdown", state.batch, state.maxBytes));
       } else if (reason === "deleted") {
         sender.sendStatus(to, block("409 Consumer Deleted"));
-      } else if (reason === "leadership" && !(deps.reporter?.hasHandedOver && reportId !== 0)) {
-        passed.push(state);
+      } else if (reason === "leadership") {
+        (deps.reporter?.hasHandedOver && reportId !== 0 ? handedOver : passed).push(state);
       }
     }
     const { account, name, pullCluster } = deps.stream;
     const isLate = deps.reporter?.hasHandedOver === true;
-    pullCluster?.passOn({ domain: deps.settings.domain, account, name }, passed, isLate);
+    const stream = { domain: deps.settings.domain, account, name };
+    pullCluster?.passOn(stream, passed, isLate);
+    pullCluster?.onHandedOver(stream, handedOver);
   }
 
   stop(): void {
