@@ -19,6 +19,8 @@ import {
 import { noMessage } from "../raft/spare-messages.ts";
 
 const frameVersion = 1;
+/** Further numbers in a heartbeat's fitness report are ignored. */
+const maxFitnessNumbers = 32;
 /** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
 const minBorrowedBytes = 32 * 1024;
 
@@ -77,6 +79,8 @@ export interface Heartbeat {
   readonly level: number;
   /** The sender's wall clock, or 0 from an earlier release. Like the level, it is encoded as a group without a name. */
   readonly wallMillis: number;
+  /** The sender's fitness (fitness.ts). It takes the place of the member in the level's entry, which earlier releases leave empty and ignore. */
+  readonly fitness: readonly number[];
   /** Groups that the sender used to lead and whose current leader it does not know. */
   readonly notLeading: readonly NotLeading[];
 }
@@ -290,10 +294,13 @@ export class FrameWriter {
     }
   }
 
-  #heartbeat({ incarnation, level, wallMillis, notLeading }: Heartbeat): void {
+  #heartbeat({ incarnation, level, wallMillis, fitness, notLeading }: Heartbeat): void {
     const writer = this.#writer;
     writer.number(incarnation);
-    const own = [level, wallMillis].map((term) => ({ group: "", from: "", term }));
+    const own = [
+      { group: "", from: fitness.join(), term: level },
+      { group: "", from: "", term: wallMillis },
+    ];
     writer.number(own.length + notLeading.length);
     for (const { group, from, term } of [...own, ...notLeading]) {
       writer.text(group);
@@ -421,6 +428,16 @@ function readHeartbeat(reader: VarintReader): Heartbeat {
     const group = reader.text();
     notLeading.push({ group, from: reader.text() as MemberId, term: reader.number() });
   }
+  const report = notLeading[0]?.group === "" ? notLeading[0].from : "";
+  const fitness =
+    report === "" ? [] : report.split(",", maxFitnessNumbers).map((text) => Number(text) >>> 0);
   const takeOwn = (): number => (notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0);
-  return { kind: "heartbeat", incarnation, level: takeOwn(), wallMillis: takeOwn(), notLeading };
+  return {
+    kind: "heartbeat",
+    incarnation,
+    level: takeOwn(),
+    wallMillis: takeOwn(),
+    fitness,
+    notLeading,
+  };
 }

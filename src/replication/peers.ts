@@ -2,6 +2,7 @@
 
 import type { MemoryBudget } from "../base/memory-budget.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
+import type { ServerFitness } from "./fitness.ts";
 import { type Heartbeat, type NotLeading, pacingLevel, protocolLevel } from "./frame.ts";
 import { PeerChannel } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
@@ -38,6 +39,7 @@ export interface Silence {
 export interface PeersOwner {
   readonly monotonicMillis: number;
   readonly wallNanos: bigint;
+  readonly fitness: ServerFitness;
   /** The group may post more data to a peer. */
   onDrained(group: string): void;
   /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
@@ -123,6 +125,10 @@ export class Peers {
     return peer !== undefined && peer.incarnation !== 0 && !peer.isSilent;
   }
 
+  get active(): readonly PeerId[] {
+    return [...this.#peers.keys()].filter((id) => this.isActive(id));
+  }
+
   /** Returns the time since the last frame from the peer. */
   silenceOf(id: PeerId): Silence {
     const { lastSeenMillis, isSilent } = this.#peers.get(id) ?? {
@@ -153,6 +159,7 @@ export class Peers {
     const hasSlept = nowMillis - this.#tickMillis > sleptMillis;
     this.#tickMillis = nowMillis;
     this.#ticks++;
+    const isDue = this.#owner.fitness.review(nowMillis) || this.#ticks % heartbeatTicks === 0;
     for (const [id, peer] of this.#peers) {
       if (hasSlept) {
         peer.lastSeenMillis = nowMillis;
@@ -165,7 +172,7 @@ export class Peers {
       ) {
         this.lose(id);
       }
-      if (this.#ticks % heartbeatTicks === 0) {
+      if (isDue) {
         this.postHeartbeat(id);
       }
     }
@@ -182,6 +189,7 @@ export class Peers {
       incarnation: this.#incarnation,
       level: protocolLevel,
       wallMillis: this.#wallMillis,
+      fitness: this.#owner.fitness.encodeFor(id),
       notLeading,
     });
   }
@@ -209,7 +217,8 @@ export class Peers {
   }
 
   /** A new incarnation means that the peer has restarted, possibly with another version. */
-  takeHeartbeat(id: PeerId, { incarnation, level, wallMillis }: Heartbeat): void {
+  takeHeartbeat(id: PeerId, { incarnation, level, wallMillis, fitness }: Heartbeat): void {
+    this.#owner.fitness.receive(id, fitness);
     const peer = this.#peers.get(id);
     peer?.channel.compareClocks(wallMillis === 0 ? 0 : this.#wallMillis - wallMillis);
     if (peer === undefined || (peer.incarnation === incarnation && peer.isLevelCurrent)) {
@@ -232,6 +241,7 @@ export class Peers {
       peer.isSilent = true;
       peer.isLevelCurrent = false;
       peer.channel.restart(false);
+      this.#owner.fitness.receive(id, []);
       this.#owner.silent(id);
     }
   }

@@ -6,7 +6,6 @@ import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
 import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
 import { failureOf } from "../base/server-error.ts";
-import { entryKind } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
@@ -15,6 +14,7 @@ import { recycleMessage } from "../raft/spare-messages.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type Beginning, bootstrapState } from "./bootstrap-state.ts";
+import { ServerFitness } from "./fitness.ts";
 import {
   type FrameItem,
   type GroupItem,
@@ -33,6 +33,7 @@ import { LogMemory } from "./log-memory.ts";
 import type { PeerPath } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
+import { dataEntriesOf, endsBeforeState } from "./recovered-log.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
@@ -60,6 +61,8 @@ export interface ReplicatorOptions {
   readonly sealer: Sealer | null;
   readonly transport: PeerTransport;
   readonly segmentBytes?: number;
+  /** Whether a server is in this server's cluster. By default, all are. */
+  readonly isNeighbour?: (peer: PeerId) => boolean;
   /** Requests calls to `endTurn` and `writeJournal` at the end of this turn. If omitted, the replicator schedules them itself. */
   readonly wantTurnEnd?: () => void;
 }
@@ -67,6 +70,7 @@ export interface ReplicatorOptions {
 export class Replicator {
   /** The ID by which peers know this server. It changes if the journal is lost. */
   readonly peer: PeerId;
+  readonly fitness: ServerFitness;
   readonly #options: ReplicatorOptions;
   readonly #peers: Peers;
   readonly #snapshots: SnapshotTransfers;
@@ -105,11 +109,17 @@ export class Replicator {
     this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
     this.#peers = new Peers(transport, this, incarnation, storage.budget);
+    this.fitness = new ServerFitness({
+      self: this.peer,
+      storage,
+      neighbours: () => this.#peers.active.filter((peer) => options.isNeighbour?.(peer) ?? true),
+      journal: () => this.#journal,
+    });
     this.#ticker = new Ticker({
       timers: storage.timers,
       tickMillis: raftTickMillis,
       restTicks: heartbeatTicks,
-      isAtRest: () => this.isAtRest,
+      isAtRest: () => this.isAtRest && !this.fitness.isAlert,
       onTick: () => this.#tick(),
     });
     this.#snapshots = new SnapshotTransfers(this, storage.timers);
@@ -229,32 +239,14 @@ export class Replicator {
     if (found === undefined) {
       return "unknown";
     }
-    const saved = this.#isBehind(name, found.saved, state)
-      ? this.#journal.markTruncated(name, found.saved)
-      : found.saved;
-    return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
-  }
-
-  /** Detects a log that was once longer although the journal shows no loss, as when the journal and its watermark were both rolled back. */
-  #isBehind(
-    name: string,
-    { log, state: { lostTerm } }: SavedMember,
-    state: ReplicatedState,
-  ): boolean {
-    if (
-      this.#receiving.has(name) ||
-      log.damaged > 0 ||
-      (lostTerm > 0 && log.lastTerm <= lostTerm)
-    ) {
-      return false;
-    }
-    const isBehind = state.isAheadOf?.(log.lastIndex, dataEntriesOf(log)) === true;
+    const isBehind = !this.#receiving.has(name) && endsBeforeState(found.saved, state);
     if (isBehind) {
       this.#options.storage.log.error(
         `Replication: the log of group ${name} ends before its stored state; this replica does not vote until it has caught up with its peers`,
       );
     }
-    return isBehind;
+    const saved = isBehind ? this.#journal.markTruncated(name, found.saved) : found.saved;
+    return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
   }
 
   /** The data entries of a group's log, whether committed or not. */
@@ -523,6 +515,9 @@ export class Replicator {
 
   #takeHeartbeat(from: PeerId, heartbeat: Heartbeat): void {
     this.#peers.takeHeartbeat(from, heartbeat);
+    if (this.#journal.hasWork) {
+      this.#flushLater();
+    }
     for (const { group, from: id, term } of heartbeat.notLeading) {
       this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
     }
@@ -784,9 +779,4 @@ export class Replicator {
     this.#kept(group, this.#journal.begin(group.name, group.id, saved));
     return saved;
   }
-}
-
-function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
-  const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
-  return entries.filter(({ kind }) => kind === entryKind.data);
 }

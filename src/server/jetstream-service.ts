@@ -35,6 +35,7 @@ import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { Directories } from "../storage/file/directories.ts";
+import { DiskProgress } from "../storage/file/disk-progress.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
 import { RecordChecksum } from "../storage/log/record-checksum.ts";
 import { isSubset } from "../subjects/overlap.ts";
@@ -115,6 +116,7 @@ export interface JetStreamServiceDeps
 }
 
 export class JetStreamService implements Service {
+  readonly #progress: DiskProgress;
   readonly #deps: JetStreamServiceDeps;
   /** Resolves the promise returned by the last `start`. */
   #endStart: () => void = () => undefined;
@@ -133,6 +135,7 @@ export class JetStreamService implements Service {
 
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
+    this.#progress = new DiskProgress(deps.host);
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
     deps.broker.rates.isStreamSubject = (destination) => this.acknowledges(destination);
   }
@@ -436,7 +439,7 @@ export class JetStreamService implements Service {
     if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
-    const storage = openClusterStorage(host, this.#deps.broker.memory);
+    const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress);
     const directory = `${this.#storeDirectory}${clusterEnding}`;
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
@@ -542,6 +545,7 @@ export class JetStreamService implements Service {
       host,
       options: jetStream,
       wake,
+      progress: this.#progress,
       tieredStorage,
       budget: this.#deps.broker.memory,
     };

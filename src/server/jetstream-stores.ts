@@ -14,6 +14,7 @@ import { keyName, readKeyFile, writeKeyCopy } from "../storage/crypto/key-file.t
 import { KeyedSealers, type KeyedSealersOptions } from "../storage/crypto/keyed-sealers.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import { replaceFileNow } from "../storage/file/atomic-file.ts";
+import type { DiskProgress } from "../storage/file/disk-progress.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { makeStorage, type StorageOptions } from "../storage/make-storage.ts";
 import { HighwayHash } from "../wasm/highway-hash.ts";
@@ -39,12 +40,23 @@ export interface StoresDeps {
   readonly wake: () => void;
   /** If omitted, memory is unlimited. */
   readonly budget?: MemoryBudget;
+  readonly progress?: DiskProgress | undefined;
   readonly tieredStorage?: TieredStorage | null;
 }
 
 /** Opens the storage for Raft state, which is always synced regardless of sync_interval. */
-export function openClusterStorage(host: Host, budget: MemoryBudget = new MemoryBudget()): LogDeps {
-  return makeStorage({ ...portsOf(host), budget, syncIntervalMillis: 0, wake: () => undefined });
+export function openClusterStorage(
+  host: Host,
+  budget: MemoryBudget = new MemoryBudget(),
+  progress?: DiskProgress,
+): LogDeps {
+  return makeStorage({
+    ...portsOf(host),
+    budget,
+    progress,
+    syncIntervalMillis: 0,
+    wake: () => undefined,
+  });
 }
 
 function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
@@ -123,6 +135,7 @@ export function openStores(deps: StoresDeps): Stores {
   return openFileStores({
     ...portsOf(host),
     pages: host.memory,
+    progress: deps.progress,
     budget,
     directory,
     syncIntervalMillis,

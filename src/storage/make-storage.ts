@@ -9,6 +9,7 @@ import { BlockCache } from "./block/block-cache.ts";
 import { BlockMemory } from "./block/block-memory.ts";
 import { OpenAssets } from "./file/clean-end.ts";
 import { Directories } from "./file/directories.ts";
+import { DiskProgress } from "./file/disk-progress.ts";
 import { GroupCommit } from "./file/group-commit.ts";
 import { OpenFiles } from "./file/open-files.ts";
 import { SyncGate } from "./file/sync-gate.ts";
@@ -57,6 +58,8 @@ export interface StorageOptions
   readonly copyBytes?: CopyBytes;
   /** If omitted, memory is unlimited. */
   readonly budget?: MemoryBudget;
+  /** Given if other storage on the same disk shares the measurement. */
+  readonly progress?: DiskProgress | undefined;
   readonly xxh64?: Host["xxh64"];
   /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */
   readonly syncIntervalMillis: number;
@@ -105,6 +108,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     group: new GroupCommit(timers, interval, wake, options.minSharers ?? minSharers),
     assets: new OpenAssets(),
     gate,
+    progress: options.progress ?? new DiskProgress(options),
     rewriting: new Rewriting(disk, files, gate),
     checkpointBytes: options.checkpointBytes ?? checkpointBytes,
     smallFilesBytes: options.smallFilesBytes ?? smallFilesBytes,

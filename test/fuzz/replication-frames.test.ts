@@ -31,6 +31,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       incarnation: random.below(3),
       level: random.below(7),
       wallMillis: term * 1e12,
+      fitness: Array.from({ length: random.below(12) }, (_, at) => random.below(5 ** (at + 1))),
       notLeading: [{ group: "one", from: other, term }],
     },
     { kind: "message", ...address, message: { kind: "installSnapshot", term, snapshotPoint } },

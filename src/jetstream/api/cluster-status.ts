@@ -1,6 +1,7 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
 import type { Gradual } from "../../base/gradual.ts";
+import type { Fitness } from "../../replication/fitness.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
@@ -20,6 +21,8 @@ export interface ClusterMember {
   readonly cluster: string;
   /** The time since the last contact if the server has stopped responding; otherwise null. */
   readonly silentMillis: number | null;
+  /** Null if the server is down or runs an earlier release. */
+  readonly fitness: Fitness | null;
 }
 
 /** A stream in the meta group's state, wherever its replicas are. */

@@ -365,7 +365,12 @@ export class ClusterView implements ClusterStatus {
     const { meta, replicator } = this.#deps;
     return Array.from(meta.state?.servers.values() ?? [], ({ peer, name, cluster }) => {
       const { millis, isSilent } = replicator.silenceOf(peer);
-      return { name, cluster, silentMillis: isSilent ? millis : null };
+      return {
+        name,
+        cluster,
+        silentMillis: isSilent ? millis : null,
+        fitness: replicator.fitness.of(peer),
+      };
     });
   }
 

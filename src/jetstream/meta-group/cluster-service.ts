@@ -49,6 +49,11 @@ export class ClusterService {
       ...deps,
       directory: `${directory}/journal`,
       transport: frames,
+      isNeighbour: (peer) => {
+        const servers = this.meta.state?.servers;
+        const cluster = servers?.get(peer)?.cluster;
+        return cluster !== undefined && cluster === servers?.get(this.replicator.peer)?.cluster;
+      },
     });
     const { replicator } = this;
     const listener = {

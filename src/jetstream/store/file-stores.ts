@@ -139,6 +139,7 @@ class FileStores implements Stores {
       syncs: group.syncs,
       waits: gate.waits,
       syncTimes: group.syncTimes,
+      disk: this.#deps.progress,
       scrub: this.#scrubber?.status ?? null,
       deletions: this.archiveDeletions.status,
     };
@@ -313,6 +314,7 @@ class FileStores implements Stores {
     await this.#redo.close();
     this.#deps.group.close();
     this.#deps.files.closeAll();
+    this.#deps.progress.rest();
     this.#deps.cache.buffers.settle();
     markCleanShutdown(this.#deps.assets, this.#options.disk, this.#options.directory);
     this.#lock[Symbol.dispose]();

@@ -4,6 +4,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { HistogramView } from "../../base/histogram.ts";
+import type { DiskStatus } from "../../storage/file/disk-progress.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
 import type { CostKind } from "./message-cost.ts";
 import type { MessageStore } from "./message-store.ts";
@@ -150,6 +151,8 @@ export interface StoresStatus {
   readonly waits: SyncWaits;
   /** The durations of syncs, in milliseconds. */
   readonly syncTimes: HistogramView;
+  /** Absent if nothing is stored in files. It includes the syncs of the Raft journal. */
+  readonly disk?: DiskStatus;
   /** Null or absent if there is no scrubber. */
   readonly scrub?: Readonly<ScrubStatus> | null;
   /** Absent if nothing is stored in files. */

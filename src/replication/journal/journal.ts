@@ -287,6 +287,14 @@ export class Journal {
     }
   }
 
+  /** Makes the next `flush` write a batch even if nothing has changed, in order to measure the disk. */
+  probe(): void {
+    const group = this.#groups.values().find(({ member }) => member !== noMember);
+    if (group !== undefined && this.#failure === null) {
+      this.#touch(group);
+    }
+  }
+
   /** Writes the pending changes, unless the journal is busy. */
   flush(): void {
     if (!this.isBusy && this.#touched.length > 0) {

@@ -7,6 +7,7 @@ import type { Log } from "../../ports/log.ts";
 import type { BlockCache } from "../block/block-cache.ts";
 import type { OpenAssets } from "../file/clean-end.ts";
 import type { Directories } from "../file/directories.ts";
+import type { DiskProgress } from "../file/disk-progress.ts";
 import type { GroupCommit } from "../file/group-commit.ts";
 import type { OpenFiles } from "../file/open-files.ts";
 import type { SyncGate } from "../file/sync-gate.ts";
@@ -29,6 +30,7 @@ export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "rando
   readonly group: GroupCommit;
   readonly assets: OpenAssets;
   readonly gate: SyncGate;
+  readonly progress: DiskProgress;
   readonly rewriting: Rewriting;
   readonly segmentLimits: SegmentLimits;
   readonly checkpointBytes: number;

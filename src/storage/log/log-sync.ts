@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
 import { Spares } from "../../base/spares.ts";
+import type { WatchedSync } from "../file/disk-progress.ts";
 import { FileSync } from "../file/file-sync.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { RedoBatch, SharedFile } from "../redo/redo.ts";
@@ -21,7 +22,7 @@ export interface LogSyncOwner {
 }
 
 /** A sync in progress, with the ticket and log position that will be durable when it completes. */
-interface RunningSync {
+interface RunningSync extends WatchedSync {
   ticket: number;
   segment: number;
   offset: number;
@@ -39,6 +40,8 @@ const spareSyncs: Spares<RunningSync> = new Spares(() => ({
   offset: 0,
   mark: 0,
   sinceMillis: 0,
+  dueMillis: 0,
+  syncBytes: 0,
   left: 0,
   path: null,
 }));
@@ -80,6 +83,7 @@ export class LogSync {
   /** The ticket of the last sync that took effect: marked <= #writtenMark <= #synced <= the tickets in `#running`. */
   #synced = 0;
   /** The value that `marked` takes once the data written so far is durable. */
+  #unsyncedBytes = 0;
   #writtenMark = 0;
   /** The end of the last write. */
   #writtenSegment = 0;
@@ -173,6 +177,10 @@ export class LogSync {
     if (this.#unsynced.at(-1) !== path) {
       this.#unsynced.push(path);
     }
+    this.#unsyncedBytes += Math.max(
+      0,
+      offset - (segment === this.#writtenSegment ? this.#writtenPosition : 0),
+    );
     this.#writtenSegment = segment;
     this.#writtenPosition = offset;
     if (isMarked) {
@@ -284,6 +292,9 @@ export class LogSync {
     sync.path = paths.at(-1) ?? "";
     this.#sharedPath = null;
     this.#deps.group.onSyncStarted();
+    sync.syncBytes = this.#unsyncedBytes;
+    this.#unsyncedBytes = 0;
+    this.#deps.progress.begin(sync);
     this.#fileSync ??= this.#newFileSync();
     for (const path of paths) {
       this.#fileSync.start(path, sync);
@@ -348,6 +359,7 @@ export class LogSync {
     sync.left--;
     if (sync.left === 0 && sync.path !== null) {
       this.#deps.group.onSyncEnded();
+      this.#deps.progress.end(sync);
     }
     if (failure !== null && !this.#hasFailed) {
       // Earlier writes may be lost too, even if their own syncs report success.

@@ -6,6 +6,7 @@ import { lengthOfAll } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile, OnSynced } from "../../ports/disk.ts";
 import { failureReasonOf } from "../contained-bug.ts";
+import type { WatchedSync } from "../file/disk-progress.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { BatchPace, zeroParts } from "../log/write-ahead.ts";
 import { DevicePace, minOverlapMillis } from "./device-pace.ts";
@@ -37,7 +38,7 @@ interface WriteBuffer {
   readonly view: DataView;
 }
 
-interface Write {
+interface Write extends WatchedSync {
   /** A part is a piece of a batch other than its last. A probe is an empty batch that measures the device's latency. */
   readonly kind: "batch" | "part" | "probe";
   readonly file: WalFile;
@@ -154,6 +155,8 @@ export class WalWriter {
       length,
       state: "waiting",
       sinceMillis: 0,
+      dueMillis: 0,
+      syncBytes: 0,
     });
     file.end += length;
     this.#meanBytes += (length - this.#meanBytes) / 8;
@@ -223,6 +226,13 @@ export class WalWriter {
     write.state = state;
     write.sinceMillis = this.#deps.clock.monotonicMillis();
     this.#running++;
+    if (write.kind !== "part") {
+      write.syncBytes =
+        write.position +
+        write.length -
+        (state === "direct" ? write.position : write.file.durableEnd);
+      this.#deps.progress.begin(write);
+    }
     if (write.kind === "batch") {
       this.#pace.note(write.sinceMillis);
       this.#deps.group.onSyncStarted();
@@ -310,6 +320,9 @@ export class WalWriter {
     const { clock, group } = this.#deps;
     const nowMillis = clock.monotonicMillis();
     this.#running--;
+    if (write.kind !== "part") {
+      this.#deps.progress.end(write);
+    }
     this.#failure ??= failure;
     if (write.state === "direct") {
       this.#device.note(nowMillis - write.sinceMillis, nowMillis, this.#running === 0);

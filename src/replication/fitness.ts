@@ -1,0 +1,273 @@
+// Measures how fit this server is to lead, from its disk's progress and the servers that it reaches, and keeps what the other servers
+// report in their heartbeats. A server is unfit only in comparison with the others of its cluster (decision 0083).
+
+import type { Clock } from "../ports/clock.ts";
+import type { Log } from "../ports/log.ts";
+import type { DiskProgress, DiskStatus } from "../storage/file/disk-progress.ts";
+import type { PeerId } from "./replica-id.ts";
+
+/** A disk is stalled after this long without progress, and slow if its syncs take this long. */
+const stalledMillis = 1000;
+const slowMillis = 100;
+/** Another disk is better only if it is this many times faster. */
+const betterRatio = 4;
+/** Slow syncs and missing peers must last this long. Servers notice a crash or a restart of another at different times. */
+const confirmMillis = 3000;
+/** A disk that has recovered counts as slow for this long. The time doubles with each relapse within `relapseMillis`. */
+const minProbationMillis = 5000;
+const maxProbationMillis = 320_000;
+const relapseMillis = 600_000;
+/** An idle disk is probed this often while it is compared with a suspect one, and this often while it is unfit itself. */
+const compareProbeMillis = 250;
+const recoveryProbeMillis = 1000;
+
+/** "failed" means that the journal cannot be written. Heartbeats carry the position in this list. */
+const diskStates = ["ok", "slow", "stalled", "failed"] as const;
+type DiskState = (typeof diskStates)[number];
+
+/** A leader with a slow disk serves all clients, one that misses servers serves some, and one without a disk serves none. */
+const diskHandicaps: Readonly<Record<DiskState, number>> = {
+  ok: 0,
+  slow: 1,
+  stalled: 2 ** 20,
+  failed: 2 ** 20,
+};
+const unreachedHandicap = 2;
+
+export interface Fitness extends DiskStatus {
+  readonly disk: DiskState;
+  /** How many more servers of the cluster another server reaches. */
+  readonly unreached: number;
+}
+
+/** The numbers in a heartbeat. While no server is suspect, only the first is sent. New ones go at the end. */
+const reportFields = [
+  "reached",
+  "state",
+  "unreached",
+  "waitMillis",
+  "syncMillis",
+  "delayMillis",
+  "peakMillis",
+  "sinceSyncMillis",
+] as const;
+const maxReportedNumber = 2 ** 30;
+
+type Numbers = Readonly<Record<(typeof reportFields)[number], number>>;
+
+/** Stands for the numbers that a heartbeat omits. Its disk is neither suspect nor better than another. */
+const omitted: Numbers = {
+  reached: 0,
+  state: 0,
+  unreached: 0,
+  waitMillis: 0,
+  syncMillis: 0,
+  delayMillis: maxReportedNumber,
+  peakMillis: maxReportedNumber,
+  sinceSyncMillis: maxReportedNumber,
+};
+
+interface Report extends Fitness, Numbers {
+  readonly receivedMillis: number;
+}
+
+export interface FitnessDeps {
+  readonly self: PeerId;
+  readonly storage: { readonly clock: Clock; readonly log: Log; readonly progress: DiskProgress };
+  /** The other servers of this cluster whose heartbeats arrive. */
+  readonly neighbours: () => readonly PeerId[];
+  readonly journal: () => { readonly failure: string | null; probe(): void };
+}
+
+export class ServerFitness {
+  /** Called when this server's handicap has changed. */
+  onChanged: () => void = () => undefined;
+  readonly #deps: FitnessDeps;
+  readonly #reports: Map<PeerId, Report> = new Map();
+  #disk: DiskState = "ok";
+  #reached = 0;
+  #unreached = 0;
+  /** Since when the condition has held at every review, or infinity. */
+  #slowSince = Number.POSITIVE_INFINITY;
+  #unreachedSince = Number.POSITIVE_INFINITY;
+  /** When the disk was last found stalled or slow. */
+  #unfitMillis = Number.NEGATIVE_INFINITY;
+  #probationMillis = minProbationMillis;
+
+  constructor(deps: FitnessDeps) {
+    this.#deps = deps;
+  }
+
+  get own(): Fitness {
+    const { waitMillis, syncMillis } = this.#deps.storage.progress;
+    return { disk: this.#disk, unreached: this.#unreached, waitMillis, syncMillis };
+  }
+
+  /** Null for a server that is down or runs an earlier release. Another server's times may be 0 while they are short. */
+  of(peer: PeerId): Fitness | null {
+    return peer === this.#deps.self ? this.own : (this.#reports.get(peer) ?? null);
+  }
+
+  /** 0 for a server that is not known to be unfit. The lower the number, the better the server is as a leader. */
+  handicapOf(peer: PeerId): number {
+    const report = this.#reports.get(peer);
+    return peer === this.#deps.self
+      ? handicapFor(this.#disk, this.#unreached)
+      : handicapFor(report?.disk ?? "ok", report?.unreached ?? 0);
+  }
+
+  /** True while the disk may be about to count as stalled, so that reviews should be frequent. */
+  get isAlert(): boolean {
+    return this.#disk !== "stalled" && this.#deps.storage.progress.waitMillis >= slowMillis;
+  }
+
+  encodeFor(peer: PeerId): readonly number[] {
+    if (!(isSuspect(this.own) || isSuspect(this.of(peer)))) {
+      return [this.#reached];
+    }
+    const { delayMillis, peakMillis, sinceSyncMillis } = this.#deps.storage.progress;
+    const state = diskStates.indexOf(this.#disk);
+    const all = {
+      ...this.own,
+      state,
+      reached: this.#reached,
+      delayMillis,
+      peakMillis,
+      sinceSyncMillis,
+    };
+    return reportFields.map((name) => Math.min(Math.round(all[name]), maxReportedNumber));
+  }
+
+  /** Takes the numbers of a heartbeat. Without any, the peer's fitness is unknown. */
+  receive(peer: PeerId, numbers: readonly number[]): void {
+    const disk = diskStates[numbers[reportFields.indexOf("state")] ?? 0];
+    if (disk === undefined || numbers.length === 0) {
+      this.#reports.delete(peer);
+      return;
+    }
+    const named = Object.fromEntries(
+      reportFields.map((name, at) => [name, numbers[at + 1] ?? omitted[name]]),
+    );
+    const receivedMillis = this.#deps.storage.clock.monotonicMillis();
+    const report = { ...(named as Numbers), disk, receivedMillis };
+    this.#reports.set(peer, report);
+    // An idle disk proves nothing, so this server measures its own for the sender to compare with.
+    const suspectMillis = Math.max(report.waitMillis, disk === "ok" ? report.syncMillis : 0);
+    const { syncMillis } = this.#deps.storage.progress;
+    if (disk !== "stalled" && suspectMillis >= Math.max(slowMillis, betterRatio * syncMillis)) {
+      this.#probe(compareProbeMillis);
+    }
+  }
+
+  /** Called on every tick. Returns whether this server's handicap has changed. */
+  review(now: number): boolean {
+    const neighbours = this.#deps.neighbours();
+    const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
+    this.#reached = neighbours.length;
+    const disk = this.#deps.journal().failure === null ? this.#reviewDisk(reports, now) : "failed";
+    const missing = reports.reduce((max, { reached }) => Math.max(max, reached - this.#reached), 0);
+    this.#unreachedSince = since(missing > 0, this.#unreachedSince, now);
+    const unreached = now - this.#unreachedSince >= confirmMillis ? missing : 0;
+    if (disk === this.#disk && unreached === this.#unreached) {
+      return false;
+    }
+    this.#logChange(disk, unreached);
+    this.#disk = disk;
+    this.#unreached = unreached;
+    this.onChanged();
+    return true;
+  }
+
+  /** Compares what is certainly this disk's fault with all that the others have observed, so any doubt leaves this server fit. */
+  #reviewDisk(reports: readonly Report[], now: number): DiskState {
+    const { waitMillis, syncMillis, delayMillis } = this.#deps.storage.progress;
+    const isSlow =
+      syncMillis >= slowMillis &&
+      this.#isOutdone(reports, (other) => betterRatio * other.delayMillis <= syncMillis);
+    const isStalled =
+      this.#disk === "stalled"
+        ? delayMillis >= stalledMillis &&
+          this.#isOutdone(reports, (other) => other.delayMillis < stalledMillis, 1)
+        : this.#hasStalled(reports, waitMillis, now);
+    this.#slowSince = since(isSlow, this.#slowSince, now);
+    if (isSlow || isStalled) {
+      this.#probe(this.#disk === "ok" ? compareProbeMillis : recoveryProbeMillis);
+    }
+    if (isStalled || (isSlow && (this.#disk !== "ok" || now - this.#slowSince >= confirmMillis))) {
+      this.#noteUnfit(now);
+    }
+    const rest = now - this.#unfitMillis < this.#probationMillis ? "slow" : "ok";
+    return isStalled ? "stalled" : rest;
+  }
+
+  /** The other disks must have completed a sync during the wait. If all of them have had such waits lately, the load is the cause. */
+  #hasStalled(reports: readonly Report[], waitMillis: number, now: number): boolean {
+    const hasAdvanced = ({ delayMillis, receivedMillis, sinceSyncMillis }: Report): boolean =>
+      betterRatio * delayMillis <= waitMillis &&
+      now - receivedMillis + sinceSyncMillis < waitMillis - compareProbeMillis;
+    return (
+      waitMillis >= stalledMillis &&
+      this.#isOutdone(reports, hasAdvanced) &&
+      reports.some(({ peakMillis }) => betterRatio * peakMillis <= waitMillis)
+    );
+  }
+
+  /** By default, at least two and half of the servers must be better. With fewer, the quorums would be no faster without this one. */
+  #isOutdone(
+    reports: readonly Report[],
+    isBetter: (other: Report) => boolean,
+    needed: number = Math.max(2, (this.#reached + 1) / 2),
+  ): boolean {
+    return reports.filter((other) => other.disk !== "failed" && isBetter(other)).length >= needed;
+  }
+
+  #noteUnfit(now: number): void {
+    if (this.#disk === "ok") {
+      this.#probationMillis =
+        now - this.#unfitMillis < relapseMillis
+          ? Math.min(2 * this.#probationMillis, maxProbationMillis)
+          : minProbationMillis;
+    }
+    this.#unfitMillis = now;
+  }
+
+  #probe(idleMillis: number): void {
+    const { isSyncing, sinceSyncMillis } = this.#deps.storage.progress;
+    if (!isSyncing && sinceSyncMillis >= idleMillis) {
+      this.#deps.journal().probe();
+    }
+  }
+
+  /** The journal logs its own failure. */
+  #logChange(disk: DiskState, unreached: number): void {
+    const { log, progress } = this.#deps.storage;
+    const warn = (cause: string): void =>
+      log.warn(`JetStream cluster: ${cause}; this server transfers its leaderships where possible`);
+    if (disk === "stalled" && this.#disk !== "stalled") {
+      warn(`the disk has completed no sync for ${progress.waitMillis} ms`);
+    } else if (disk === "slow" && this.#disk === "ok") {
+      warn(`disk syncs take ${progress.syncMillis} ms, much longer than on the other servers`);
+    } else if (disk === "ok" && unreached === 0) {
+      log.notice("JetStream cluster: this server accepts leaderships again");
+    }
+    if (unreached > this.#unreached) {
+      warn(`partial network partition, no contact with ${unreached} of the running servers`);
+    }
+  }
+}
+
+function isSuspect(fitness: Fitness | null): boolean {
+  return (
+    fitness !== null &&
+    (handicapFor(fitness.disk, fitness.unreached) > 0 ||
+      Math.max(fitness.waitMillis, fitness.syncMillis) >= slowMillis)
+  );
+}
+
+function handicapFor(disk: DiskState, unreached: number): number {
+  return diskHandicaps[disk] + unreached * unreachedHandicap;
+}
+
+function since(holds: boolean, sinceMillis: number, now: number): number {
+  return holds ? Math.min(sinceMillis, now) : Number.POSITIVE_INFINITY;
+}
