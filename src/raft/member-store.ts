@@ -44,6 +44,8 @@ export interface Changes {
   /** The end of the log after these changes. */
   readonly lastIndex: number;
   readonly lastTerm: number;
+  /** True if no message waits for these changes, because the member caches its writes. */
+  readonly isCached?: boolean;
 }
 
 interface EntriesWrite {
@@ -59,6 +61,7 @@ class SpareChanges implements Changes {
   readonly writes: Write[] = [];
   lastIndex = 0;
   lastTerm = 0;
+  isCached = false;
   readonly #run: EntriesWrite = { kind: "entries", entries: [], previousTerm: 0 };
 
   /** Adds a write, and returns the list for its entries. */
@@ -282,6 +285,7 @@ export class MemberStore {
     taken.state = this.#isStateNew ? this.#state : null;
     taken.lastIndex = lastIndex;
     taken.lastTerm = lastTerm;
+    taken.isCached = this.isCaching;
     this.#isStateNew = false;
     this.#pending = null;
     this.#run = null;

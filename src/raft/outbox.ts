@@ -33,7 +33,7 @@ export type Action =
   | Send
   /** The node is no longer the leader. Its uncommitted proposals of this term may or may not be committed later. */
   | { readonly kind: "stopLeading"; readonly term: number }
-  /** Apply all of these entries in order. They are committed and, except on a leader with write caching, locally durable. */
+  /** Apply all of these entries in order. They are committed and, except with write caching, locally durable. */
   | { readonly kind: "apply"; readonly entries: readonly Entry[] }
   /** The node is the leader and has applied all entries of earlier terms, so it can serve reads and accept proposals. */
   | { readonly kind: "lead"; readonly term: number }

@@ -405,7 +405,7 @@ export class RaftNode {
   /** The stored state must never be ahead of the stored log. A state that allows applying ahead ensures that by itself. */
   get #applicableIndex(): number {
     const { committed, storedIndex, isCaching, cache } = this.#store;
-    const isAhead = isCaching && this.#leadership !== null && cache.policy?.mayApplyAhead === true;
+    const isAhead = isCaching && cache.policy?.mayApplyAhead === true;
     return isAhead ? committed : Math.min(committed, storedIndex);
   }
 

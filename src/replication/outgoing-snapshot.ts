@@ -71,16 +71,12 @@ export class OutgoingSnapshot {
     return before === 0 ? 0 : 1 - (remaining[0] ?? 0) / before;
   }
 
-  get isWaiting(): boolean {
-    return this.#source.isWaiting?.() === true;
-  }
-
   hasNext(path: PeerPath): boolean {
     const maxInFlight = this.isPipelined
       ? minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis)
       : 1;
     return (
-      !(this.isOver || this.#last?.isLast || this.isWaiting) &&
+      !(this.isOver || this.#last?.isLast) &&
       this.#sent - this.#confirmed < maxInFlight &&
       path.freeBytes(this.request.group) > 0
     );

@@ -17,8 +17,6 @@ export interface CommittedEntry {
 export interface SnapshotSource {
   /** Replaces the current position in the log, for a source that continues an earlier snapshot. */
   readonly snapshotPoint?: SnapshotPoint;
-  /** While this returns true, `next` must not be called. */
-  isWaiting?(): boolean;
   /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
   /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */
@@ -47,6 +45,8 @@ export interface StateCaching extends CachePolicy {
   applyingAhead(entries: readonly CommittedEntry[], index: number): void;
   /** Reports that the log is synced up to `index`. */
   stored(index: number): void;
+  /** Calls back, in order, once the entries that were applied so far are synced, unless the state is closed first. */
+  whenStored(onStored: () => void): void;
   /** Called before `lead` if committed entries may be missing from every log. */
   reportPossibleLoss(): void;
 }

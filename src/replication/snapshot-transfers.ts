@@ -42,8 +42,6 @@ export class SnapshotTransfers {
   /** In the order of their next turns. */
   readonly #outgoing: Map<OutgoingSnapshot, ReplicaGroup> = new Map();
   readonly #send = (): void => this.#sendChunks();
-  /** The source of an outgoing snapshot was not ready, and is tried again on the next tick. */
-  #isAnyWaiting = false;
 
   constructor(owner: SnapshotOwner, timers: Timers) {
     this.#owner = owner;
@@ -118,10 +116,6 @@ export class SnapshotTransfers {
     for (const snapshot of [...this.#incoming.values(), ...this.#outgoing.keys()]) {
       snapshot.tick();
     }
-    if (this.#isAnyWaiting) {
-      this.#isAnyWaiting = false;
-      this.wake();
-    }
     this.#sweep();
   }
 
@@ -171,7 +165,7 @@ export class SnapshotTransfers {
     }
     const response = snapshot?.requested(chunk, group.paths.to(from));
     if (response) {
-      this.#owner.post(from, response);
+      this.#post(group, response);
     }
     if (snapshot !== undefined) {
       const share = snapshot.takeConfirmedShare();
@@ -200,6 +194,12 @@ export class SnapshotTransfers {
     return snapshot;
   }
 
+  /** The receiver writes a chunk to its files, so the entries that the chunk reflects must be synced here first. */
+  #post({ state: { caching } }: ReplicaGroup, item: SnapshotChunk | SnapshotStatus): void {
+    const post = (): void => this.#owner.post(item.to, item);
+    caching === undefined ? post() : caching.whenStored(post);
+  }
+
   #sendChunks(): void {
     let left = maxChunksPerTurn;
     // A transfer that has sent a chunk moves to the end of the map, where this loop reaches it again.
@@ -208,7 +208,6 @@ export class SnapshotTransfers {
       if (group.error !== null) {
         snapshot.close();
       }
-      this.#isAnyWaiting ||= snapshot.isWaiting;
       if (!snapshot.hasNext(group.paths.to(to))) {
         continue;
       }
@@ -219,7 +218,7 @@ export class SnapshotTransfers {
       group.guard(() => {
         const chunk = snapshot.next();
         if (chunk !== null) {
-          this.#owner.post(to, chunk);
+          this.#post(group, chunk);
           group.followers?.snapshotAdvanced(to, snapshot.snapshotPoint.index);
         }
       });

@@ -379,10 +379,6 @@ export class ReplicatedStream implements ReplicatedState {
       return;
     }
     this.#isSaving = true;
-    this.caching.whenWritable(() => this.#saveNow(onDone));
-  }
-
-  #saveNow(onDone: (isDurable: boolean) => void): void {
     const index = this.#applied;
     const { state, integrity } = this.stream.store;
     const { lastSequence } = state;
@@ -419,13 +415,14 @@ export class ReplicatedStream implements ReplicatedState {
 
   #sync(index: number, onSynced: (idsIndex: number) => void): void {
     const { store, ids } = this.stream;
-    if (ids.gone === null) {
-      store.whenSynced(() => onSynced(0));
-    } else {
-      ids.gone.checkpoint(index, store.state.lastSequence, (idsIndex) =>
-        this.caching.whenWritable(() => store.whenSynced(() => onSynced(idsIndex))),
-      );
-    }
+    const { lastSequence } = store.state;
+    const syncStore = (idsIndex: number): void => {
+      store.whenSynced(() => onSynced(idsIndex));
+      this.caching.writeWhenStored();
+    };
+    this.caching.whenStored(() =>
+      ids.gone === null ? syncStore(0) : ids.gone.checkpoint(index, lastSequence, syncStore),
+    );
   }
 
   #takeEncoded(): Uint8Array {
@@ -507,7 +504,7 @@ export class ReplicatedStream implements ReplicatedState {
     if (isAhead) {
       snapshot.setConsumersIndex(recovered);
     }
-    return this.caching.restrict(this.#erased.prependTo(snapshot));
+    return this.#erased.prependTo(snapshot);
   }
 
   /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */

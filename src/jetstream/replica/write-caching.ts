@@ -1,22 +1,15 @@
-// Keeps a stream's files from getting ahead of its synced Raft log. With write caching, a leader applies entries that its journal has
-// not synced yet. A power failure can take those from every log, so their effects stay in memory until the journal has caught up.
+// Keeps a stream's files from getting ahead of its synced Raft log. With write caching, a replica applies entries that its journal has
+// not synced yet. A power failure can take those from every log, so their effects stay in memory until the journal has synced them.
 
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import type {
-  CommittedEntry,
-  SnapshotSource,
-  StateCaching,
-} from "../../replication/replicated-state.ts";
+import type { CommittedEntry, StateCaching } from "../../replication/replicated-state.ts";
 import { usesCaching } from "../stream/config/caching-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import { entryKind, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
 
-/** A leader that has been ahead of its journal for this many bytes or seconds waits for it once, so that it can write its files. */
-const maxAheadBytes = 4 * 1024 * 1024;
-const maxAheadSeconds = 5;
-/** When the journal catches up by itself, fewer bytes than this are left for the store's next periodic write. */
+/** Fewer bytes than this are left for a periodic write. */
 const minWriteBytes = 256 * 1024;
 
 interface CachingReplica {
@@ -33,8 +26,6 @@ export class WriteCaching implements StateCaching {
   /** Counted since this class last had the files written. */
   #aheadBytes = 0;
   #aheadSeconds = 0;
-  #isWriteAwaited = false;
-  #openSnapshots = 0;
   /** Callbacks by the log index that must be synced first. */
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
@@ -54,17 +45,7 @@ export class WriteCaching implements StateCaching {
   /** An erasure, which purges the log, needs several writes in a row. */
   get mayApplyAhead(): boolean {
     const { stream, group } = this.#replica;
-    return (
-      stream.isAlive && !this.#isWriteDue && this.#openSnapshots === 0 && !group?.purge.isPending
-    );
-  }
-
-  get #isWriteDue(): boolean {
-    return (
-      this.#isWriteAwaited ||
-      this.#aheadBytes >= maxAheadBytes ||
-      this.#aheadSeconds >= maxAheadSeconds
-    );
+    return stream.isAlive && !group?.purge.isPending;
   }
 
   covers(entry: Uint8Array): boolean {
@@ -92,20 +73,31 @@ export class WriteCaching implements StateCaching {
     if (this.aheadIndex === 0) {
       return;
     }
-    if (index >= this.aheadIndex) {
-      this.#resumeWrites();
+    // A callback may add another one that is due at once.
+    for (let due = this.#waiting.takeFirst(index); due; due = this.#waiting.takeFirst(index)) {
+      due();
     }
-    for (const onStored of this.#waiting.takeUpTo(index)) {
-      onStored();
+    const isWriteDue = this.#aheadBytes >= minWriteBytes || this.#aheadSeconds > 0;
+    if (index >= this.aheadIndex) {
+      this.#resumeWrites(isWriteDue);
+    } else if (isWriteDue) {
+      this.writeWhenStored();
     }
   }
 
-  #resumeWrites(): void {
+  /** Has the store's changes so far written as soon as the journal allows. Under load, the journal never catches up completely. */
+  writeWhenStored(): void {
+    const write = this.aheadIndex === 0 ? undefined : this.#replica.stream.store.closeBatch?.();
+    this.#aheadBytes = 0;
+    this.#aheadSeconds = 0;
+    if (write !== undefined) {
+      this.#waiting.add(this.aheadIndex, write);
+    }
+  }
+
+  #resumeWrites(writesNow: boolean): void {
     const { store, ids } = this.#replica.stream;
-    const writesNow =
-      this.#isWriteDue || this.#aheadBytes >= minWriteBytes || this.#aheadSeconds > 0;
     this.aheadIndex = 0;
-    this.#isWriteAwaited = false;
     this.#aheadSeconds = 0;
     this.#aheadBytes = writesNow ? 0 : this.#aheadBytes;
     if (store.failure === null) {
@@ -128,44 +120,12 @@ export class WriteCaching implements StateCaching {
     this.#replica.group?.cache.age();
   }
 
-  /** Calls back once the entries that were applied so far are synced, unless the stream is closed first. More may be applied meanwhile. */
   whenStored(onStored: () => void): void {
     if (this.aheadIndex === 0) {
       onStored();
     } else {
       this.#waiting.add(this.aheadIndex, () => this.#replica.stream.isAlive && onStored());
     }
-  }
-
-  /** Like `whenStored`, but nothing more is applied ahead, so the callback may write the stream's files. */
-  whenWritable(onWritable: () => void): void {
-    this.#isWriteAwaited = this.aheadIndex > 0;
-    this.whenStored(onWritable);
-  }
-
-  /** The receiver writes a snapshot to its files, so the snapshot must reflect only synced entries. */
-  restrict(snapshot: SnapshotSource): SnapshotSource {
-    let isOpen = true;
-    const end = (): null => {
-      this.#openSnapshots -= isOpen ? 1 : 0;
-      isOpen = false;
-      return null;
-    };
-    this.#openSnapshots++;
-    return {
-      isWaiting: () => isOpen && this.aheadIndex > 0,
-      next: () => snapshot.next() ?? end(),
-      get isBroken() {
-        return snapshot.isBroken === true;
-      },
-      get remaining() {
-        return snapshot.remaining ?? 0;
-      },
-      close: () => {
-        end();
-        snapshot.close();
-      },
-    };
   }
 
   reportPossibleLoss(): void {

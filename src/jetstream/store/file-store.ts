@@ -6,8 +6,9 @@ import { atOnce } from "../../base/gradual.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
+import type { LogOwner } from "../../storage/log/log-owner.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
-import { type LogOwner, SegmentedLog } from "../../storage/log/segmented-log.ts";
+import { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { coldRead, type Load } from "../../storage/segment/cold-reads.ts";
 import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
@@ -288,6 +289,14 @@ export class FileStore implements MessageStore {
 
   suspendWrites(): void {
     this.#log.isSuspended = true;
+  }
+
+  closeBatch(): () => void {
+    const ticket = this.#log.closeBatch();
+    return () => {
+      this.#log.writeClosed(ticket);
+      this.#syncs.advance();
+    };
   }
 
   resumeWrites(writesNow: boolean): void {

@@ -234,6 +234,8 @@ export interface MessageStore {
   whenSynced(onDone: () => void): void;
   /** Keeps all unwritten changes in memory until `resumeWrites`. If the store is closed first, they are dropped as in a crash. */
   suspendWrites?(): void;
+  /** While writes are suspended: returns a function that writes the changes so far, and no later ones. It must be called before `resumeWrites`. */
+  closeBatch?(): () => void;
   /** Writes the changes before it returns if `writesNow` is set, and otherwise soon. */
   resumeWrites?(writesNow: boolean): void;
   /** Called when `durable` has advanced, but never from within a call to this store. There is one listener, which is set once. */

@@ -16,6 +16,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { newSalt } from "../../storage/log/record-checksum.ts";
 import { type Spare, WalFile } from "../../storage/wal/wal-file.ts";
 import { WalWriter } from "../../storage/wal/wal-writer.ts";
+import { BatchDelay } from "./batch-delay.ts";
 import { BatchWriter, entryBytesOf } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
 import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
@@ -85,6 +86,7 @@ export class Journal {
   readonly #owner: JournalOwner;
   readonly #wal: WalWriter;
   readonly #writer: BatchWriter;
+  readonly #delay: BatchDelay;
   readonly #watermark: WatermarkFile;
   readonly #groups: Map<string, JournalGroup> = new Map();
   readonly #touched: JournalGroup[] = [];
@@ -134,6 +136,7 @@ export class Journal {
     const { deps, directory, sealer } = options;
     this.#options = options;
     this.#owner = owner;
+    this.#delay = new BatchDelay(deps.timers, () => this.flush());
     this.#writer = new BatchWriter(
       deps.checksum,
       sealer,
@@ -190,7 +193,7 @@ export class Journal {
 
   /** True if changes wait for `flush`, or logs for `complete`. */
   get hasWork(): boolean {
-    return this.#touched.length > 0 || this.stragglers().length > 0;
+    return this.#delay.isDue || this.stragglers().length > 0;
   }
 
   /** True if batches were lost, so that a group missing from `found` may nevertheless have voted here. */
@@ -250,7 +253,7 @@ export class Journal {
     const group = this.#groups.get(name);
     assert(group !== undefined, "cannot change a group that is not in the journal");
     group.change(changes);
-    return this.#touch(group);
+    return this.#touch(group, changes);
   }
 
   /** Removes a replica, including its vote. This must only be done on an explicit request. */
@@ -297,7 +300,7 @@ export class Journal {
 
   /** Writes the pending changes, unless the journal is busy. */
   flush(): void {
-    if (!this.isBusy && this.#touched.length > 0) {
+    if (!this.isBusy && this.#delay.isDue) {
       this.#attempt(this.#writeBatch);
     }
   }
@@ -326,6 +329,7 @@ export class Journal {
   async close(): Promise<void> {
     await Promise.resolve();
     while (this.#failure === null && !this.#isAllDurable) {
+      this.#delay.isDue = this.#touched.length > 0;
       this.flush();
       this.#step();
       await this.#wal.idle();
@@ -427,7 +431,8 @@ export class Journal {
     return this.#failure === null;
   }
 
-  #touch(group: JournalGroup): number {
+  #touch(group: JournalGroup, changes: Changes | null = null): number {
+    this.#delay.add(changes);
     this.#groups.set(group.name, group);
     if (!group.isTouched) {
       group.isTouched = true;
@@ -477,6 +482,7 @@ export class Journal {
       group.encoded(file.generation);
     }
     clearList(groups);
+    this.#delay.written();
     this.#batchesSinceRest++;
     if (isNew || this.#firstSegment < this.#watermark.value.rewriteBelow) {
       this.#drop();

@@ -16,7 +16,6 @@ interface CheckedLog {
   readonly list: SegmentList;
   readonly active: Segment;
   readonly liveBytes: number;
-  hasFile(segment: Segment): boolean;
 }
 
 export function assertTickets(
@@ -29,16 +28,22 @@ export function assertTickets(
   assert(isRelaxed || durable <= synced, "a change is durable before it was synced");
 }
 
-/** The offset of the next batch must agree with the one that `sync` has tracked on its own. */
-export function assertAppendable(log: CheckedLog, sync: Pick<LogSync, "endsAt">): void {
-  const { active, list } = log;
+/** The offset of the next batch must be the end of the last closed batch, or else the one that `sync` has tracked on its own. */
+export function assertAppendable(
+  { active, list }: CheckedLog,
+  isNew: boolean,
+  sync: Pick<LogSync, "endsAt">,
+  closedEnd: number | undefined,
+): void {
   assert(active === list.last, "the active segment is not the last one");
-  if (log.hasFile(active)) {
-    assert(sync.endsAt(active.number, active.end), "a batch does not follow the previous one");
-  } else {
+  if (isNew) {
     const previous = list.segments.at(-2)?.lastNumber ?? -1;
     assert(active.number > previous, "a new segment would replace an existing one");
     assert(active.end === headerBytes, "a new segment already has records");
+  } else {
+    const { number, end } = active;
+    const follows = closedEnd === undefined ? sync.endsAt(number, end) : closedEnd === end;
+    assert(follows, "a batch does not follow the previous one");
   }
 }
 

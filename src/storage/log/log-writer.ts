@@ -35,6 +35,17 @@ interface PendingBlock {
   readonly entry: number;
 }
 
+/** Records that have their place in a segment's file. Their blocks stay in memory until `onPartsWritten`. */
+export interface EncodedRecords {
+  readonly segment: Segment;
+  readonly parts: readonly Uint8Array[];
+  readonly start: number;
+  readonly end: number;
+  readonly blocks: readonly PendingBlock[];
+  readonly messageBytes: number;
+  readonly budgetedBytes: number;
+}
+
 /** The position up to which the log was durable before a batch. */
 export interface DurablePosition {
   readonly segment: number;
@@ -71,8 +82,9 @@ export class LogWriter {
   #markOffset = 0;
   /** The size of the unwritten message records. */
   #pendingBytes = 0;
-  /** The size of the blocks that were begun since the last write, which count towards the memory budget. */
+  /** The size of the blocks that were begun and not written, which count towards the memory budget, and the part of it that is pending. */
   #budgetedBytes = 0;
+  #pendingBudgetedBytes = 0;
   /** The lowest sequence that the next message can have. It never decreases. */
   nextSequence: number;
   /** The time of the last message. */
@@ -105,10 +117,15 @@ export class LogWriter {
   /** Switches to another segment. There must be no pending records. */
   moveTo(segment: Segment): void {
     assert(this.#pending.length === 0, "a segment is finished with unwritten records");
-    this.releaseTail();
-    this.#tail = null;
+    this.endBlock();
     this.#wasPreviousRead = this.#segment.wasRead;
     this.#segment = segment;
+  }
+
+  /** Makes the next record start a new block. */
+  endBlock(): void {
+    this.releaseTail();
+    this.#tail = null;
   }
 
   /** Reserves space for the sync marker at the start of a batch. */
@@ -187,7 +204,7 @@ export class LogWriter {
   }
 
   /** Seals the pending records and returns the buffers to write at offset `start`. `durable` is stored in the sync marker. */
-  takeParts(start: number, durable: DurablePosition): Uint8Array[] {
+  takeParts(start: number, durable: DurablePosition): EncodedRecords {
     if (this.#markBlock !== null) {
       const { bytes, view } = this.#markBlock;
       const { segment, offset: durableEnd } = durable;
@@ -220,35 +237,46 @@ export class LogWriter {
       offset += part.length;
       parts.push(part);
     }
-    return parts;
-  }
-
-  /** Called after the parts have been written. Their blocks can now be evicted from the cache. */
-  onPartsWritten(end: number): void {
-    const segment = this.#segment;
-    const isUnread = !(this.#cachesBursts || segment.wasRead || this.#wasPreviousRead);
-    const isUncached = isUnread && this.#pendingBytes >= minUncachedBytes;
-    for (const { block, entry } of this.#pending) {
-      block.written = block.used;
-      if (isUncached && block !== this.#tail && !block.isCached) {
-        segment.blocks.delete(entry);
-        block.leave();
-      } else if (block !== this.#tail || this.#sealer !== null) {
-        this.#release(block, entry);
-      }
-    }
+    const records = {
+      segment: this.#segment,
+      parts,
+      start,
+      end: offset,
+      blocks: this.#pending,
+      messageBytes: this.#pendingBytes,
+      budgetedBytes: this.#pendingBudgetedBytes,
+    };
     this.#pending = [];
     this.#pendingBytes = 0;
-    this.leaveBudget();
-    segment.end = end;
-    this.#table.end = end;
-    if (this.#sealer !== null) {
-      // A sealed frame cannot be extended, so the next record starts a new block.
-      this.#tail = null;
-    }
+    this.#pendingBudgetedBytes = 0;
+    this.#segment.end = offset;
+    table.end = offset;
+    return records;
   }
 
-  /** Called when the pending blocks have been written, or never will be. */
+  /** Lets the cache evict the blocks. No record may have been added to them since `takeParts`. */
+  onPartsWritten({ segment, blocks, messageBytes, budgetedBytes }: EncodedRecords): void {
+    const isUnread = !(this.#cachesBursts || segment.wasRead || this.#wasPreviousRead);
+    const isUncached = isUnread && messageBytes >= minUncachedBytes;
+    for (const { block, entry } of blocks) {
+      block.written = block.used;
+      if (block === this.#tail) {
+        if (this.#sealer !== null) {
+          // A sealed frame cannot be extended.
+          this.endBlock();
+        }
+      } else if (block.isGone || (isUncached && !block.isCached)) {
+        segment.blocks.delete(entry);
+        block.leave();
+      } else {
+        this.#release(segment, block, entry);
+      }
+    }
+    this.#budgetedBytes -= budgetedBytes;
+    this.#deps.budget.writeBufferBytes -= budgetedBytes;
+  }
+
+  /** Called when the unwritten blocks will never be written. */
   leaveBudget(): void {
     this.#deps.budget.writeBufferBytes -= this.#budgetedBytes;
     this.#budgetedBytes = 0;
@@ -257,7 +285,7 @@ export class LogWriter {
   /** Hands the tail block to the cache if it has no unwritten bytes. */
   releaseTail(): void {
     if (this.#tail !== null && !this.#tail.isPinned) {
-      this.#release(this.#tail, this.#tailEntry);
+      this.#release(this.#segment, this.#tail, this.#tailEntry);
     }
   }
 
@@ -265,11 +293,10 @@ export class LogWriter {
     return required(this.#segment.table, "the active segment has no block table");
   }
 
-  #release(block: Block, entry: number): void {
+  #release(segment: Segment, block: Block, entry: number): void {
     if (block.isCached) {
       return;
     }
-    const segment = this.#segment;
     this.#reader.keep(segment, entry, block);
     block.onEvict = () => {
       segment.blocks.delete(entry);
@@ -306,6 +333,7 @@ export class LogWriter {
     const segment = this.#segment;
     this.#tail = block;
     this.#budgetedBytes += block.bytes.length;
+    this.#pendingBudgetedBytes += block.bytes.length;
     this.#deps.budget.writeBufferBytes += block.bytes.length;
     this.#tailEntry = this.#table.add(this.nextSequence, -1);
     segment.blocks.set(this.#tailEntry, block);

@@ -1,8 +1,7 @@
 // Presents a series of segments as one log of messages and tombstones, with operations to append, commit and drop. The owner
 // tells the log which messages are live; the log does not interpret them.
 
-import { assert } from "../../base/assert.ts";
-import { atOnce } from "../../base/gradual.ts";
+import { assert, required } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { failureReasonOf } from "../contained-bug.ts";
@@ -10,15 +9,16 @@ import type { Sealer } from "../crypto/sealing.ts";
 import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
 import { headerOf, Segment, segmentName } from "../segment/segment.ts";
-import { encodeFooter } from "../segment/segment-footer.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { isSegmentFull, type SegmentLimits } from "../segment/segment-size.ts";
 import { SegmentTable } from "../segment/segment-table.ts";
+import { type ClosedBatch, finishSegment } from "./closed-batch.ts";
 import { type CompactedLog, LogCompaction, type RemoteHead } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.ts";
 import { assertAppendable, assertTickets, auditWrite } from "./log-invariants.ts";
+import type { LogOwner, SegmentedLogContext } from "./log-owner.ts";
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
@@ -32,44 +32,8 @@ const logBytes = 1500;
 /** After an erasure, the log stays out of the redo log for this long, so that further erasures need not wait for it. */
 const unsharedMillis = 10_000;
 
-export interface LogOwner {
-  /** Returns the first message at or after `from` that has not been removed, or Infinity if there is none. */
-  nextPresent(from: number): number;
-  /** Reports that a message that has not been removed is missing from its segment. */
-  onMissing(sequence: number): void;
-  /** Reports that a leading segment has left the log. The owner must pass it to `deleteLater`, now or later, in this order. */
-  onDropped(segment: Segment): void;
-  /** Reports that the files of dropped segments must be deleted now, because they may hold a message that is being erased. */
-  onErasing(): void;
-  /** Called before a batch is written. Throws DiskError. */
-  beforeWrite(): void;
-  /** Called when `synced` has advanced. */
-  onSynced(): void;
-  /** Called when all changes so far have been written, so that the log matches the owner's state. */
-  onWritten(): void;
-  /** Called when `durable` has advanced: those changes are synced or, in a relaxed log, written. */
-  onDurable(): void;
-  /** Reports that no further change will become durable. Called at most once. */
-  onFailed(reason: string): void;
-}
-
 /** A delayed batch of this size is written without further delay, but after the replies that its entries caused have been sent. */
 const maxDelayedBytes = 256 * 1024;
-
-export interface SegmentedLogContext extends LogEnd {
-  readonly deps: LogDeps;
-  readonly directory: string;
-  readonly sealer: Sealer | null;
-  /** In a relaxed log, a change counts as durable once it is written, and is synced later. */
-  readonly isRelaxed: boolean;
-  /** A Raft log holds the same changes, so a busy log collects those of several turns in one write. */
-  readonly isReplayable?: boolean;
-  /** The existing segments; writing continues in the last one. The list is empty for a new log. */
-  readonly list: SegmentList;
-  readonly firstSequence: number;
-  /** No new segment gets a lower number. */
-  readonly firstSegment?: number;
-}
 
 export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly directory: string;
@@ -90,12 +54,14 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly compaction: LogCompaction;
   /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
   #active: Segment;
-  /** True until the active segment's file is created. */
+  /** True until the active segment's first batch is closed. */
   #isActiveNew: boolean;
-  /** The previous active segment, until its footer is written. It is set only while the active one has no file. */
+  /** The previous active segment, while the active one is new. */
   #finished: Segment | null = null;
+  /** The batches of `closeBatch` that are not written yet, oldest first. The Raft log's limit of unsynced bytes bounds them. */
+  readonly #closed: ClosedBatch[] = [];
   #begunAtMillis: number;
-  /** True while there is something to write, and thus whenever `written` is above `#flushed`. */
+  /** True while there are changes in no written or closed batch. */
   #hasBatch = false;
   /** True if the active segment must be rewritten, so that the next batch must start a new one. */
   #mustRoll = false;
@@ -207,11 +173,16 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   isUnfinished(segment: Segment): boolean {
-    return segment === this.#active || segment === this.#finished;
+    return segment === this.#active || segment === this.#finished || this.#isInClosedBatch(segment);
   }
 
+  /** Whether the segment has a file with everything up to its `end`. */
   hasFile(segment: Segment): boolean {
-    return segment !== this.#active || !this.#isActiveNew;
+    return (segment !== this.#active || !this.#isActiveNew) && !this.#isInClosedBatch(segment);
+  }
+
+  #isInClosedBatch(segment: Segment): boolean {
+    return this.#closed.some((one) => one.records.segment === segment || one.finished === segment);
   }
 
   /** True if the log has at least one file. */
@@ -392,6 +363,29 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#failWith(this.#flushNow(batch));
   }
 
+  /** Ends the pending batch of a suspended log, so that `writeClosed` can write it without later changes. Returns its ticket. */
+  closeBatch(): number {
+    assert(this.isSuspended && this.#isRelaxed, "a batch is closed in a log that may write");
+    if (this.#hasBatch && this.failure === null && !this.#isStopped) {
+      this.#attempt(() => {
+        this.#closed.push(this.#close());
+        this.#writer.endBlock();
+        this.#owner.onWritten();
+      });
+    }
+    return this.written;
+  }
+
+  writeClosed(ticket: number): void {
+    while (this.failure === null && (this.#closed[0]?.ticket ?? Infinity) <= ticket) {
+      this.#attempt(() => {
+        // The batch's sync marker does not count, because the durable position may have advanced since.
+        this.#store(required(this.#closed.shift(), "a closed batch"), false);
+        this.#makeDurable();
+      });
+    }
+  }
+
   syncWritten(): void {
     if (this.failure === null && !this.#sync.isRunning) {
       this.#attempt(() => this.#sync.start(this.#flushed));
@@ -515,8 +509,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
     const maySync =
       !this.#sync.isRunning || isShared || (mayOverlap && isLong && !this.prefersRedo);
-    const isStopped = this.isHeld || this.isBlocked || this.isSuspended;
-    return !isStopped && this.#releasing === null && (this.#isRelaxed || maySync);
+    return !(this.#isStopped || this.isSuspended) && (this.#isRelaxed || maySync);
+  }
+
+  get #isStopped(): boolean {
+    return this.isHeld || this.isBlocked || this.#releasing !== null;
   }
 
   get isErasing(): boolean {
@@ -616,77 +613,68 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   #write(batch?: RedoBatch): void {
-    assertTickets(this, this.#flushed, this.#isRelaxed);
-    assertAppendable(this, this.#sync);
-    this.#owner.beforeWrite();
-    const active = this.#active;
-    this.#removals.write(this.#writer, active);
-    this.#hasBatch = false;
-    const { files, clock } = this.#deps;
-    const head: Uint8Array[] = [];
-    let start = active.end;
-    if (this.#isActiveNew) {
-      const log = {
-        salt: this.list.reader.salt,
-        firstSequence: this.firstSequence,
-        previousEnd: this.#finished?.end ?? 0,
-      };
-      head.push(headerOf(active, log, this.#deps.checksum));
-      start = headerBytes;
-    }
-    const { segment, offset } = this.#sync;
-    const parts = this.#writer.takeParts(start, { segment, offset, isRelaxed: this.#isRelaxed });
-    const end = parts.reduce((sum, part) => sum + part.length, start);
-    if (this.#deps.isAudited) {
-      auditWrite(this, parts, end, this.#deps.checksum);
-    }
-    if (this.#isActiveNew) {
-      this.#closeFinished();
-      this.#sync.makeDirectory();
-      files.file(active.path, "create").writeAll([...head, ...parts], 0);
-      this.#sync.madeFile();
-      this.#isActiveNew = false;
-    } else if (this.#isRelaxed || batch !== undefined) {
-      files.file(active.path).writeAll(parts, start);
-    } else {
-      this.#ahead.write(files.file(active.path), parts, start, clock.monotonicMillis());
-    }
-    this.#flushed = this.written;
-    this.#sync.wrote(active.path, active.number, end, this.#isMarked);
-    this.#preference.onWritten(active.number, start, end);
-    if (batch !== undefined) {
-      // The parts are valid only until their blocks are released.
-      const write = { path: active.path, headBytes: headerBytes, offset: start, parts };
-      this.#sync.share(this.#flushed, batch, write);
-    }
-    this.#writer.onPartsWritten(end);
+    assert(this.#closed.length === 0, "a batch would overtake a closed one");
+    this.#store(this.#close(), this.#isMarked, batch);
     this.#owner.onWritten();
     if (batch === undefined) {
       this.#makeDurable();
     }
   }
 
-  /** Writes the footer of the previous segment. It is only an optimization, so it is not synced. Throws DiskError. */
-  #closeFinished(): void {
+  #close(): ClosedBatch {
+    assertTickets(this, this.#flushed, this.#isRelaxed);
+    assertAppendable(this, this.#isActiveNew, this.#sync, this.#closed.at(-1)?.records.end);
+    this.#owner.beforeWrite();
+    const { active, firstSequence } = this;
+    const { checksum, isAudited } = this.#deps;
     const finished = this.#finished;
-    if (finished === null) {
-      return;
-    }
-    this.#cutAhead(finished);
-    const { table, removedBelow } = finished;
-    if (table !== null) {
-      const { reader } = this.list;
-      const { files, checksum } = this.#deps;
-      // Derived from the next sequence, so that it is correct even if the last messages are unreadable.
-      const lastSequence = this.#active.firstSequence - 1;
-      const removed = finished.removed ?? new SequenceSet();
-      const contents = { table, removed, removedBelow, lastSequence };
-      const footer = atOnce(encodeFooter(contents, reader.salt, checksum));
-      files.file(finished.path).write(footer, 0, footer.length, finished.end);
-      reader.keepTable(finished, table);
-    }
+    this.#removals.write(this.#writer, active);
+    const log = { salt: this.list.reader.salt, firstSequence, previousEnd: finished?.end ?? 0 };
+    const header = this.#isActiveNew ? headerOf(active, log, checksum) : null;
+    const { segment, offset } = this.#sync;
+    const durable = { segment, offset, isRelaxed: this.#isRelaxed };
+    const records = this.#writer.takeParts(active.end, durable);
+    this.#hasBatch = false;
+    this.#isActiveNew = false;
     this.#finished = null;
-    this.compaction.note(finished);
+    if (isAudited) {
+      auditWrite(this, records.parts, records.end, checksum);
+    }
+    return { records, ticket: this.written, header, finished };
+  }
+
+  #store(closed: ClosedBatch, isMarked: boolean, batch?: RedoBatch): void {
+    const { records, header, finished } = closed;
+    const { segment, parts, start, end } = records;
+    const { path, number } = segment;
+    const { files, clock } = this.#deps;
+    if (finished !== null) {
+      this.#cutAhead(finished);
+      finishSegment(this.#deps, this.list.reader, finished, segment);
+      this.compaction.note(finished);
+    }
+    if (header !== null) {
+      this.#sync.makeDirectory();
+      files.file(path, "create").writeAll([header, ...parts], 0);
+      this.#sync.madeFile();
+    } else if (this.#isRelaxed || batch !== undefined) {
+      files.file(path).writeAll(parts, start);
+    } else {
+      this.#ahead.write(files.file(path), parts, start, clock.monotonicMillis());
+    }
+    this.#flushed = closed.ticket;
+    this.#sync.wrote(path, number, end, isMarked);
+    this.#preference.onWritten(number, start, end);
+    if (batch !== undefined) {
+      // The parts are valid only until their blocks are released.
+      this.#sync.share(closed.ticket, batch, {
+        path,
+        headBytes: headerBytes,
+        offset: start,
+        parts,
+      });
+    }
+    this.#writer.onPartsWritten(records);
   }
 
   /** Throws DiskError. */

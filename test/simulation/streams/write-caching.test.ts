@@ -1,6 +1,7 @@
 // With write caching, a replicated stream acknowledges a message once a quorum has received it.
 
 import { expect, test } from "bun:test";
+import { required } from "../../../src/base/assert.ts";
 import { allSeeds, seeds } from "../../support/seeds.ts";
 import { CacheLossRun } from "./cache-loss-run.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
@@ -228,6 +229,36 @@ test.each([
     }
     expect(count).toBeWithin(2, max);
   }),
+);
+
+test.each(["none", "s2"])(
+  "no step of a job waits for a slow disk while files are written and a snapshot is sent; compression: %s",
+  (compression) =>
+    withStream({ ...choice("true"), retention: "workqueue", compression }, async (cluster) => {
+      const config = { durable_name: "D", ack_policy: "explicit" };
+      await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.D", { stream_name: "S", config }, succeeded);
+      await cluster.stop(2);
+      cluster.kill(2);
+      delaySyncs(cluster, slowMillis, [0, 1]);
+      const client = cluster.client(0);
+      const request = async (subject: string, body = "", headers = ""): Promise<void> =>
+        expect(await client.request(subject, body, headers, slowMillis / 3)).not.toBeNull();
+      const delivered: string[] = [];
+      client.subscribe("jobs", ({ reply }) => delivered.push(reply));
+      for (let job = 0; job < 200; job++) {
+        if (job === 140) {
+          cluster.start(2);
+        }
+        await request("s", "x".repeat(50_000), `Nats-Msg-Id: ${job}\r\n`);
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.D", "", "jobs");
+        await cluster.pause(50);
+        await request(required(delivered.pop(), "a delivery"));
+      }
+      const replicas = localReplicas(cluster, "S");
+      const { durable, written } = required(replicas.get(0), "the leader").store;
+      expect(durable).toBeWithin(0.8 * written, written);
+      expect(replicas.get(2)?.store.state.lastSequence).toBeGreaterThan(190);
+    }),
 );
 
 test("a message reaches the files of no stream before a journal has synced it, not even through a snapshot", () =>

@@ -173,7 +173,7 @@ export class RemovedIds {
 
   /**
    * Makes the ids of all sequences up to `lastSequence` durable. `onDone` is called at once if there is nothing new. It is also
-   * called if the journal fails: the missing checkpoint then shows at the next start.
+   * called if the journal fails: the missing checkpoint then shows at the next start. These ids are written even while writes are suspended.
    */
   checkpoint(index: number, lastSequence: number, onDone: (checkpointIndex: number) => void): void {
     const ids = this.#idsToKeep(this.#checkpointedBelow, lastSequence + 1, minKeptIds);
@@ -181,7 +181,7 @@ export class RemovedIds {
     if (ids.length > 1 || this.#isStale) {
       this.checkpointIndex = index;
       this.#append(this.#marked(ids));
-      this.#settle();
+      this.#isSuspended ? this.#settleBelow(lastSequence + 1) : this.#settle();
     }
     const { checkpointIndex } = this;
     this.#whenDurable(() => onDone(checkpointIndex));
@@ -289,14 +289,16 @@ export class RemovedIds {
 
   #settle(): void {
     this.#isSettleDue = this.#isSuspended;
-    if (this.#isSuspended) {
-      return;
+    if (!this.#isSuspended) {
+      this.#write();
+      this.#settleBelow(Number.POSITIVE_INFINITY);
     }
-    this.#write();
-    const all = Number.POSITIVE_INFINITY;
+  }
+
+  #settleBelow(below: number): void {
     if (this.#isStale || this.#isOversized) {
       const uploaded = this.#idsToKeep(0, this.#uploadedBelow, minUploadedIds);
-      const local = this.#idsToKeep(this.#uploadedBelow, all, minKeptIds);
+      const local = this.#idsToKeep(this.#uploadedBelow, below, minKeptIds);
       const snapshot = this.#marked(concatBytes([uploaded, local.subarray(1)]));
       this.#isStale = false;
       this.#snapshotBytes = snapshot.length;
