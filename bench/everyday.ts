@@ -34,7 +34,7 @@ const figureTitles = {
 type Server = "Midge" | "nats-server" | "synced" | "unsynced" | "C floor" | "Bun floor";
 const settingsOf: Partial<Record<Server, string>> = {
   synced: "sync_interval: always",
-  unsynced: "sync_interval: 2m",
+  unsynced: "sync_interval: 2m, write_caching: true",
 };
 
 const { midge, reference, runs, isQuick, isSelected } = readComparisonArguments(["go", "cc"]);
@@ -97,7 +97,9 @@ function runClient(
 }
 
 function measureFloor(): void {
-  const { stdout } = Bun.spawnSync([floor, tmpdir()], { stderr: "inherit" });
+  const volumes = process.env["VOLUMES"];
+  const directory = volumes === undefined ? tmpdir() : join(volumes, "n0");
+  const { stdout } = Bun.spawnSync([floor, directory], { stderr: "inherit" });
   const [, p50, p99] = /overwrite, fdatasync: p50 (\d+) us, p99 (\d+)/.exec(`${stdout}`) ?? [];
   record("C floor", "R1 publish-1", "p50", Number(p50));
   record("C floor", "R1 publish-1", "p99", Number(p99));
@@ -128,8 +130,7 @@ for (let run = 1; run <= runs; run++) {
     measure("nats-server", replicas, comparable);
     measure("Bun floor", replicas, publishRows);
     measure("synced", replicas, waitingRows);
-    // Midge always syncs a replicated stream.
-    measure("unsynced", replicas, replicas === 1 ? waitingRows : []);
+    measure("unsynced", replicas, waitingRows);
   }
 }
 
@@ -144,7 +145,7 @@ const lines: string[][] = [1, 3].flatMap((replicas) =>
         ? line(`${row}, against Midge R1`, row, "Midge", { otherRow: "R1 object-8MiB" })
         : line(row, row, "nats-server"),
       ...(isAmong(waitingRows, row) ? [line(`${row}, both synced`, row, "synced")] : []),
-      ...(isAmong(waitingRows, row) && replicas === 1
+      ...(isAmong(waitingRows, row)
         ? [line(`${row}, neither synced`, row, "nats-server", { own: "unsynced" })]
         : []),
       ...(row === "R1 publish-1" ? [line(`${row}, against the C floor`, row, "C floor")] : []),

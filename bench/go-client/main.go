@@ -1,5 +1,6 @@
 // This program starts one or three servers and runs a workload against them with the official Go client. bench/everyday.ts builds
 // and runs it. CPU time, memory and disk space are the totals of all servers. JETSTREAM adds settings to the jetstream block.
+// Under bench/volumes/with-volumes, each server stores on its own simulated device.
 package main
 
 import (
@@ -44,6 +45,7 @@ func must[T any](v T, err error) T {
 func cleanUp() {
 	for _, s := range servers {
 		s.kill()
+		os.RemoveAll(s.store)
 	}
 	os.RemoveAll(directory)
 }
@@ -100,8 +102,13 @@ func usage() (cpu, rss float64) {
 	return
 }
 func diskMiB() string {
-	out, _ := exec.Command("du", "-sm", directory).Output()
-	return strings.Fields(string(out) + " ?")[0]
+	du := exec.Command("du", "-smc")
+	for _, s := range servers {
+		du.Args = append(du.Args, s.store)
+	}
+	out, _ := du.Output()
+	fields := strings.Fields("? total " + string(out))
+	return fields[len(fields)-2]
 }
 func boot() {
 	directory = must(os.MkdirTemp("", "midge-bench-"))
@@ -114,6 +121,9 @@ func boot() {
 	for i := range replicas {
 		s := &server{name: fmt.Sprint("n", i), port: freePort(), http: freePort()}
 		s.conf, s.store = directory+"/"+s.name+".conf", directory+"/"+s.name
+		if volumes := os.Getenv("VOLUMES"); volumes != "" {
+			s.store = must(os.MkdirTemp(volumes+"/"+s.name, "store"))
+		}
 		text := fmt.Sprintf("server_name: %s\nlisten: 127.0.0.1:%d\nhttp: 127.0.0.1:%d\njetstream { store_dir: %q, %s }\n", s.name, s.port, s.http, s.store, os.Getenv("JETSTREAM"))
 		if replicas > 1 {
 			text += fmt.Sprintf("cluster { name: c, listen: 127.0.0.1:%d, routes: [%s] }\n", routePorts[i], strings.Join(routes, ", "))
@@ -230,14 +240,14 @@ func bucket(thousands int) {
 
 func main() {
 	if len(os.Args) < 4 {
-		fmt.Println("usage: go run . SERVER everyday|paced|services|bucket REPLICAS [SIZE]")
+		fmt.Println("usage: go run . SERVER everyday|paced|services|bucket|disk|cold REPLICAS [SIZE]")
 		os.Exit(2)
 	}
 	binary, replicas = os.Args[1], must(strconv.Atoi(os.Args[3]))
 	workload, isKnown := map[string]struct {
 		run  func(int)
 		size int
-	}{"services": {services, 20}, "bucket": {bucket, 200}, "everyday": {everyday, 3}, "paced": {paced, 500}}[os.Args[2]]
+	}{"services": {services, 20}, "bucket": {bucket, 200}, "everyday": {everyday, 3}, "paced": {paced, 500}, "disk": {disk, 5}, "cold": {cold, 300}}[os.Args[2]]
 	if !isKnown {
 		fail("unknown workload", os.Args[2])
 	}
