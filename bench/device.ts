@@ -43,24 +43,26 @@ if (!existsSync(server) || Bun.which("go") === null || process.getuid?.() !== 0)
 const client: string = buildGoClient();
 const withVolumes: string = join(import.meta.dir, "volumes", "with-volumes");
 
-const lines: string[][] = measurements.flatMap(({ title, volume, workload, figure, unit, rows }) => {
-  const outputs = ["1", "3"].map((replicas) => {
-    const { stdout, success } = Bun.spawnSync(
-      [withVolumes, volume, replicas, client, server, workload, replicas],
-      { env: { ...process.env, ROWS: rows.join(",") }, stderr: "inherit" },
-    );
-    if (!success) {
-      process.stderr.write(stdout);
-      process.exitCode = 1;
-    }
-    return `${stdout}`;
-  });
-  return rows.map((row) => [
-    `${row}: ${title}`,
-    ...outputs.map((output) => {
-      const value = new RegExp(`^${row}: .*?${figure} ([\\d.]+)`, "m").exec(output)?.[1];
-      return value === undefined ? "failed" : (Number(value) / unit).toFixed(2);
-    }),
-  ]);
-});
+const lines: string[][] = measurements.flatMap(
+  ({ title, volume, workload, figure, unit, rows }) => {
+    const outputs = ["1", "3"].map((replicas) => {
+      const { stdout, success } = Bun.spawnSync(
+        [withVolumes, volume, replicas, client, server, workload, replicas],
+        { env: { ...process.env, ROWS: rows.join(",") }, stderr: "inherit" },
+      );
+      if (!success) {
+        process.stderr.write(stdout);
+        process.exitCode = 1;
+      }
+      return `${stdout}`;
+    });
+    return rows.map((row) => [
+      `${row}: ${title}`,
+      ...outputs.map((output) => {
+        const value = new RegExp(`^${row}: .*?${figure} ([\\d.]+)`, "m").exec(output)?.[1];
+        return value === undefined ? "failed" : (Number(value) / unit).toFixed(2);
+      }),
+    ]);
+  },
+);
 process.stdout.write(`${table(["Measurement", "One replica", "Three replicas"], lines)}\n`);

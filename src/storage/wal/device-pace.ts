@@ -16,14 +16,21 @@ const saturatedMillis = 10_000;
 /** The cap on one write's ratio and its weight in the mean, with which a single stall does not count as saturation. */
 const cappedRatio = 6;
 const latestWeight = 1 / 32;
+/** A write of this size measures the bandwidth. The best recent result counts, because other writes share the device. */
+const bandwidthSampleBytes = 512 * 1024;
+const bandwidthDecay = 7 / 8;
+/** If a device transfers less than this within its latency, as an SD card does, padding and zeros cost more than overlap saves. */
+const minBytesPerWait = 40 * 1024;
 
 export class DevicePace {
   /** The lowest recent latency, or null before the first write. */
   baseMillis: number | null = null;
+  hasLowBandwidth = false;
   #windowMillis = Number.POSITIVE_INFINITY;
   #writes = 0;
   #depth = 1;
   #meanRatio = 1;
+  #bytesPerMilli = 0;
   #saturatedUntilMillis = Number.NEGATIVE_INFINITY;
 
   /** The number of writes that may be in flight. */
@@ -40,7 +47,19 @@ export class DevicePace {
     return nowMillis < this.#saturatedUntilMillis;
   }
 
-  /** Records a completed write. `isAlone` means that no other one is in flight. */
+  /** Records a buffered write and its sync. */
+  noteSynced(bytes: number, millis: number, nowMillis: number): void {
+    if (bytes < bandwidthSampleBytes || millis <= 0 || this.baseMillis === null) {
+      return;
+    }
+    this.#bytesPerMilli = Math.max(bytes / millis, this.#bytesPerMilli * bandwidthDecay);
+    this.hasLowBandwidth = this.#bytesPerMilli * this.baseMillis < minBytesPerWait;
+    if (this.hasLowBandwidth) {
+      this.#saturatedUntilMillis = nowMillis + saturatedMillis;
+    }
+  }
+
+  /** Records a direct write. `isAlone` means that no other one is in flight. */
   note(millis: number, nowMillis: number, isAlone: boolean): void {
     const base = Math.min(this.baseMillis ?? millis, millis);
     const ratio = base > 0 ? millis / base : 1;
@@ -53,7 +72,8 @@ export class DevicePace {
     }
     this.#writes++;
     const isWindowOver = this.#writes >= writesPerWindow;
-    const max = isWindowOver ? 1 : Math.min(maxWritesInFlight, base / millisPerWrite);
+    const max =
+      isWindowOver || this.hasLowBandwidth ? 1 : Math.min(maxWritesInFlight, base / millisPerWrite);
     this.#depth = Math.max(1, Math.min(max, this.#depth + (ratio > queuedRatio ? -0.5 : 0.5)));
     if (isWindowOver && isAlone) {
       this.baseMillis = this.#windowMillis;

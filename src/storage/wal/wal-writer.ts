@@ -20,7 +20,13 @@ const maxIdleBufferBytes = 8 * 1024 * 1024;
 /** The latency of a write up to this size hardly depends on the bandwidth. */
 const smallBytes = 32 * 1024;
 /** Zeros are written ahead of frequent batches in growing steps. The longer a device's latency, the larger the last step. */
-const zeroStep = { first: 32 * 1024, usual: 1 << 20, perMilli: 1 << 19, max: 1 << 24 } as const;
+const zeroStep = {
+  first: 32 * 1024,
+  slow: 1 << 18,
+  usual: 1 << 20,
+  perMilli: 1 << 19,
+  max: 1 << 24,
+} as const;
 /** A step of zeros must have space for this many batches. */
 const minBatchesPerStep = 4;
 
@@ -47,6 +53,8 @@ interface Write extends WatchedSync {
   readonly length: number;
   state: "waiting" | "direct" | "buffered" | "done";
   sinceMillis: number;
+  /** The number of zeros that were written after it. */
+  zeroBytes: number;
 }
 
 export class WalWriter {
@@ -155,6 +163,7 @@ export class WalWriter {
       length,
       state: "waiting",
       sinceMillis: 0,
+      zeroBytes: 0,
       dueMillis: 0,
       syncBytes: 0,
     });
@@ -254,6 +263,7 @@ export class WalWriter {
     }
     if (isGrowing) {
       this.#preallocate(opened, write);
+      write.zeroBytes = file.allocatedEnd - position - length;
     }
     this.#owner.beforeSync?.(opened, file);
     let isStarting = true;
@@ -267,14 +277,17 @@ export class WalWriter {
     isStarting = false;
   }
 
-  #preallocate(opened: DiskFile, { file, position, length }: Write): void {
+  #preallocate(opened: DiskFile, { file, position, length, sinceMillis }: Write): void {
     if (!this.#pace.isFrequent) {
       this.#zeroBytes = zeroStep.first;
       return;
     }
     const { baseMillis } = this.#device;
     const forLatency = Math.floor(baseMillis ?? 0) * zeroStep.perMilli;
-    const maxStep = Math.min(zeroStep.max, Math.max(zeroStep.usual, forLatency));
+    const isSlow = this.#device.hasLowBandwidth && this.#device.isSaturated(sinceMillis);
+    const maxStep = isSlow
+      ? zeroStep.slow
+      : Math.min(zeroStep.max, Math.max(zeroStep.usual, forLatency));
     // A bulk load has small batches between its large ones.
     const meanBytes = Math.round(this.#meanBytes / walBlockBytes) * walBlockBytes;
     const batchBytes = Math.max(meanBytes, position + length - file.durableEnd);
@@ -326,6 +339,9 @@ export class WalWriter {
     this.#failure ??= failure;
     if (write.state === "direct") {
       this.#device.note(nowMillis - write.sinceMillis, nowMillis, this.#running === 0);
+    } else if (write.kind === "batch") {
+      const bytes = write.length + write.zeroBytes;
+      this.#device.noteSynced(bytes, nowMillis - write.sinceMillis, nowMillis);
     }
     if (write.kind === "batch") {
       group.onSyncEnded();

@@ -31,3 +31,13 @@ test("lasting queues count as saturation for a while, and one stall does not", (
   });
   expect([saturated[12], saturated[29], pace.isSaturated(60_000)]).toEqual([false, true, false]);
 });
+
+test("writes do not overlap at a low bandwidth, which one slow write of a fast device does not prove", () => {
+  const pace = new DevicePace();
+  pace.note(2, 0, true);
+  const states = [100, 8, 100].map((millis, minute) => {
+    pace.noteSynced(1 << 20, millis, minute * 60_000);
+    return `${run(pace, () => 2)} ${pace.isSaturated(minute * 60_000)}`;
+  });
+  expect(states).toEqual(["1 true", "8 false", "8 false"]);
+});
