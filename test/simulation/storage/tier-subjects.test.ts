@@ -68,6 +68,8 @@ test.each([null, "key"])("a subject is stored once for many objects (key: %p)", 
   );
   const whole = stage.live.reduce((sum, { index }) => sum + index.length, 0);
   expect(stage.tier.indexBytes).toBeLessThan(whole / 4);
+  // The redo log keeps copies of recent messages for some seconds.
+  await stage.time.run(11_000);
   expect(filesWith(stage, device(7))).toEqual(key === null ? [subjectsPath] : []);
   await stage.restart(() => stage.disk.remove(`${messagesDirectory}/index`));
   expectIndexes(stage);
