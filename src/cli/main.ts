@@ -178,6 +178,7 @@ async function serve(flags: Flags): Promise<number> {
   for (const note of [...loaded.notes, jitWarning()].filter((text) => text !== null)) {
     host.log.warn(note);
   }
+  host.disk.queuesChanges = true;
   loneClient.isEnabled = loaded.options.cluster === null;
   handleSignals(process, server, host.log);
   try {

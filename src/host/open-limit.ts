@@ -81,11 +81,8 @@ export class OpenLimit {
 
   /** Returns the result of `open`. If descriptors have run out, frees one and retries for as long as that is possible. */
   within<T>(open: () => T): T {
-    const free = openPlaceholder();
-    if (free === null) {
+    if (!this.hasFree()) {
       this.#evictOne();
-    } else {
-      closeSync(free);
     }
     for (;;) {
       try {
@@ -100,14 +97,22 @@ export class OpenLimit {
     }
   }
 
+  hasFree(): boolean {
+    const free = openPlaceholder();
+    if (free !== null) {
+      closeSync(free);
+    }
+    return free !== null;
+  }
+
   #evictOne(): boolean {
-    return this.#waiters.values().some((giveUp) => giveUp()) || this.#closeKept();
+    return this.#waiters.values().some((giveUp) => giveUp()) || this.releaseKept();
   }
 
   /** Adjusts the reserve to the requested size, or to as many descriptors as the system currently grants. */
   #keep(): void {
     while (this.#kept.length > this.#wanted) {
-      this.#closeKept();
+      this.releaseKept();
     }
     while (this.#kept.length < this.#wanted) {
       const descriptor = openPlaceholder();
@@ -119,7 +124,8 @@ export class OpenLimit {
     }
   }
 
-  #closeKept(): boolean {
+  /** Frees a reserved descriptor. Returns false if there is none. */
+  releaseKept(): boolean {
     const descriptor = this.#kept.pop();
     if (descriptor !== undefined) {
       closeSync(descriptor);

@@ -56,6 +56,25 @@ export interface Disk {
   volumeOf(path: string): number;
   /** Allocates a buffer for `DiskFile.overwrite`. */
   alignedBytes(length: number): Uint8Array;
+  /** Returns a view of this disk for one store, with a `queue` if the system supports that. */
+  withQueue?(): Disk;
+  readonly queue?: DiskQueue;
+}
+
+/**
+ * Holds the changes that a stalled disk does not take, so that their calls return. Reads see them, and syncs follow them, but they are
+ * lost if the process ends. If one of them fails, so do all later reads, changes and syncs.
+ */
+export interface DiskQueue {
+  /** True while changes are queued. The queue is bounded, so callers should hold back further data. */
+  readonly isStalled: boolean;
+  readonly failure: DiskError | null;
+  /** Calls back when the operating system has the changes that are queued now. */
+  whenWritten(onDone: OnSynced): void;
+  /** Until this is called, changes block. */
+  start(): void;
+  /** Waits for the queued changes. Later ones block. */
+  close(): void;
 }
 
 export interface FileLock extends Disposable {

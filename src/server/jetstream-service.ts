@@ -31,6 +31,7 @@ import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import { TieredStorage } from "../jetstream/store/tier/tiered-storage.ts";
+import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
@@ -128,6 +129,8 @@ export class JetStreamService implements Service {
   #stopping: Promise<void> | null = null;
   /** The open bucket of `tiered_storage`. */
   #bucket: Disposable | null = null;
+  /** The engine's view of the disk. */
+  #disk: Disk;
   #storeDirectory = "";
   /** A private store directory, created when another server holds the default one. It is removed when JetStream stops. */
   #ownDirectory: string | null = null;
@@ -136,6 +139,7 @@ export class JetStreamService implements Service {
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
     this.#progress = new DiskProgress(deps.host);
+    this.#disk = deps.host.disk;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
     deps.broker.rates.isStreamSubject = (destination) => this.acknowledges(destination);
   }
@@ -170,7 +174,8 @@ export class JetStreamService implements Service {
     if (!this.#deps.options().jetStream.isEnabled) {
       return null;
     }
-    const { clock, log } = this.#deps.host;
+    const { clock, log, disk } = this.#deps.host;
+    this.#disk = disk.withQueue?.() ?? disk;
     const began = clock.monotonicMillis();
     this.#startNanos = clock.wallNanos();
     log.notice("Starting JetStream");
@@ -180,6 +185,7 @@ export class JetStreamService implements Service {
     const engine = this.#makeEngine();
     const onReady = (): void => {
       isReady = true;
+      this.#disk.queue?.start();
       const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
       log.notice(`Took ${took} to start JetStream`);
       resolve();
@@ -279,6 +285,7 @@ export class JetStreamService implements Service {
     } catch (failure) {
       log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);
     }
+    this.#disk.queue?.close();
     this.#bucket?.[Symbol.dispose]();
     this.#bucket = null;
     this.#engine = null;
@@ -439,7 +446,7 @@ export class JetStreamService implements Service {
     if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
-    const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress);
+    const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress, this.#disk);
     const directory = `${this.#storeDirectory}${clusterEnding}`;
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
@@ -543,6 +550,7 @@ export class JetStreamService implements Service {
     const { jetStream } = options();
     const deps = {
       host,
+      disk: this.#disk,
       options: jetStream,
       wake,
       progress: this.#progress,

@@ -9,6 +9,7 @@ import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { TieredStorage } from "../jetstream/store/tier/tiered-storage.ts";
+import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../storage/crypto/key-file.ts";
 import { KeyedSealers, type KeyedSealersOptions } from "../storage/crypto/keyed-sealers.ts";
@@ -35,6 +36,8 @@ export type StorageHost = Pick<
 
 export interface StoresDeps {
   readonly host: StorageHost;
+  /** Replaces the host's disk. */
+  readonly disk?: Disk;
   readonly options: JetStreamOptions;
   readonly directory: string;
   readonly wake: () => void;
@@ -49,11 +52,13 @@ export function openClusterStorage(
   host: Host,
   budget: MemoryBudget = new MemoryBudget(),
   progress?: DiskProgress,
+  disk: Disk = host.disk,
 ): LogDeps {
   return makeStorage({
     ...portsOf(host),
     budget,
     progress,
+    disk,
     syncIntervalMillis: 0,
     wake: () => undefined,
   });
@@ -134,6 +139,7 @@ export function openStores(deps: StoresDeps): Stores {
   const { syncIntervalMillis, maxConcurrentIo, scrubRate } = options;
   return openFileStores({
     ...portsOf(host),
+    disk: deps.disk ?? host.disk,
     pages: host.memory,
     progress: deps.progress,
     budget,

@@ -10,7 +10,7 @@ import { BlockMemory } from "./block/block-memory.ts";
 import { OpenAssets } from "./file/clean-end.ts";
 import { Directories } from "./file/directories.ts";
 import { DiskProgress } from "./file/disk-progress.ts";
-import { GroupCommit } from "./file/group-commit.ts";
+import { type AwaitedQueue, GroupCommit } from "./file/group-commit.ts";
 import { OpenFiles } from "./file/open-files.ts";
 import { SyncGate } from "./file/sync-gate.ts";
 import type { LogDeps } from "./log/log-deps.ts";
@@ -91,6 +91,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
   const gate = new SyncGate(clock, syncs);
   const maxFiles = shareOf(maxOpenFiles, shareOfFiles, maxCachedFiles);
   const files = new OpenFiles(disk, maxFiles, syncs + extraDescriptors);
+  const progress = options.progress ?? new DiskProgress(options);
   return {
     disk,
     clock,
@@ -105,10 +106,16 @@ export function makeStorage(options: StorageOptions): LogDeps {
     coldReads: new ColdReads(files, timers),
     cache: new BlockCache(cacheBytes, BlockMemory.shared(checksum)),
     budget,
-    group: new GroupCommit(timers, interval, wake, options.minSharers ?? minSharers),
+    group: new GroupCommit(
+      timers,
+      interval,
+      wake,
+      options.minSharers ?? minSharers,
+      disk.queue && watched(disk.queue, progress, clock),
+    ),
     assets: new OpenAssets(),
     gate,
-    progress: options.progress ?? new DiskProgress(options),
+    progress,
     rewriting: new Rewriting(disk, files, gate),
     checkpointBytes: options.checkpointBytes ?? checkpointBytes,
     smallFilesBytes: options.smallFilesBytes ?? smallFilesBytes,
@@ -117,6 +124,23 @@ export function makeStorage(options: StorageOptions): LogDeps {
     partSyncBytes,
     secondSyncBytes: options.secondSyncBytes ?? secondSyncBytes,
     segmentLimits: options.segmentLimits ?? segmentLimits,
+  };
+}
+
+/** No sync may start while the group commit waits for a stalled disk, so that wait counts as one. */
+function watched(queue: AwaitedQueue, progress: DiskProgress, clock: Host["clock"]): AwaitedQueue {
+  return {
+    get isStalled(): boolean {
+      return queue.isStalled;
+    },
+    whenWritten(onDone): void {
+      const wait = { sinceMillis: clock.monotonicMillis(), syncBytes: 0, dueMillis: 0 };
+      progress.begin(wait);
+      queue.whenWritten((failure) => {
+        progress.end(wait);
+        onDone(failure);
+      });
+    },
   };
 }
 

@@ -3,6 +3,7 @@
 
 import {
   closeSync,
+  constants,
   fdatasync,
   fdatasyncSync,
   fstatSync,
@@ -19,15 +20,22 @@ import type { DiskError } from "../../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import type { OpenLimit } from "../open-limit.ts";
+import type { ChangeQueue } from "./change-queue.ts";
 import { bypassesCache, directFlags, overwritesInPlace } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { type DirectWrite, type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
 import { pageCache } from "./page-cache.ts";
 
-const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
+export const openFlags: Readonly<Record<FileAccess, number>> = {
+  read: constants.O_RDONLY,
+  update: constants.O_RDWR,
+  create: constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC,
+};
+/** O_NOATIME. Recording the time of a read changes the file system's journal, which blocks on a stalled disk. */
+export const noAccessTime: number = process.platform === "linux" ? 0o1000000 : 0;
 /** Message data is readable only by the file's owner. */
-const fileMode = 0o600;
+export const fileMode = 0o600;
 /**
  * A sync of more bytes uses the thread pool. The kernel's queue runs on the event loop's CPU, and writing many pages takes more
  * CPU time than the hand-off to another one.
@@ -45,11 +53,16 @@ interface Syncer {
 }
 
 export class BunDiskFile implements DiskFile {
-  readonly path: string;
+  path: string;
+  /** If set, it makes the calls that submit a direct write or close the file. */
+  queue: ChangeQueue | null = null;
+  /** See `ChangeQueue.mayWriteHere`. */
+  tick = 0;
+  isJournaled: boolean | null = null;
   readonly #limit: OpenLimit;
   readonly #kernel: KernelSyncs;
   readonly #lone: LoneClient;
-  readonly #descriptor: number;
+  readonly descriptor: number;
   /** False once the system has refused a read that does not wait. */
   #canReadCached = true;
   /**
@@ -58,15 +71,16 @@ export class BunDiskFile implements DiskFile {
   readonly #idle: Syncer[];
   readonly #waiting: OnSynced[] = [];
   /** The bytes written since the last sync began. */
-  #unsyncedBytes = 0;
+  unsyncedBytes = 0;
   /** The descriptor for direct writes. It is undefined until the first use, and null if it could not be opened. */
   #direct: number | null | undefined;
   #canOverwrite = false;
   #open = true;
 
+  /** `access` may be an open descriptor instead. */
   constructor(
     path: string,
-    access: FileAccess,
+    access: FileAccess | number,
     limit: OpenLimit,
     kernel: KernelSyncs = kernelSyncs,
     lone: LoneClient = loneClient,
@@ -75,12 +89,15 @@ export class BunDiskFile implements DiskFile {
     this.#lone = lone;
     this.path = path;
     this.#limit = limit;
-    this.#descriptor = attempt("open", path, () => openSync(path, flags[access], fileMode));
-    this.#idle = [this.#syncerOf(this.#descriptor)];
+    this.descriptor =
+      typeof access === "number"
+        ? access
+        : attempt("open", path, () => openWithoutAccessTime(path, openFlags[access]));
+    this.#idle = [this.#syncerOf(this.descriptor)];
   }
 
   size(): number {
-    return attempt("stat", this.path, () => fstatSync(this.#descriptor).size);
+    return attempt("stat", this.path, () => fstatSync(this.descriptor).size);
   }
 
   read(into: Uint8Array, start: number, length: number, position: number): number {
@@ -88,7 +105,7 @@ export class BunDiskFile implements DiskFile {
     try {
       while (count < length) {
         const got = readSync(
-          this.#descriptor,
+          this.descriptor,
           into,
           start + count,
           length - count,
@@ -107,7 +124,7 @@ export class BunDiskFile implements DiskFile {
 
   readCached(into: Uint8Array, start: number, length: number, position: number): number {
     const cache = this.#canReadCached ? pageCache() : null;
-    const count = cache?.read(this.#descriptor, into, start, length, position) ?? -1;
+    const count = cache?.read(this.descriptor, into, start, length, position) ?? -1;
     this.#canReadCached = count >= 0;
     return count >= 0 ? count : this.read(into, start, length, position);
   }
@@ -117,22 +134,16 @@ export class BunDiskFile implements DiskFile {
     if (cache === null) {
       setImmediate(exitingOnError, onDone);
     } else {
-      cache.load(this.#descriptor, position, length, aheadBytes, onDone);
+      cache.load(this.descriptor, position, length, aheadBytes, onDone);
     }
   }
 
   write(bytes: Uint8Array, start: number, length: number, position: number): void {
-    this.#unsyncedBytes += length;
+    this.unsyncedBytes += length;
     let count = 0;
     try {
       while (count < length) {
-        count += writeSync(
-          this.#descriptor,
-          bytes,
-          start + count,
-          length - count,
-          position + count,
-        );
+        count += writeSync(this.descriptor, bytes, start + count, length - count, position + count);
       }
     } catch (cause) {
       throw failureOf("write", this.path, cause);
@@ -142,18 +153,18 @@ export class BunDiskFile implements DiskFile {
   writeAll(parts: readonly Uint8Array[], position: number): void {
     let count: number;
     try {
-      count = parts.length === 0 ? 0 : writevSync(this.#descriptor, parts, position);
+      count = parts.length === 0 ? 0 : writevSync(this.descriptor, parts, position);
     } catch (cause) {
       throw failureOf("write", this.path, cause);
     }
-    this.#unsyncedBytes += count;
+    this.unsyncedBytes += count;
     if (count < lengthOfAll(parts)) {
       this.#writeRest(parts, position, count);
     }
   }
 
   truncate(length: number): void {
-    attempt("truncate", this.path, () => ftruncateSync(this.#descriptor, length));
+    attempt("truncate", this.path, () => ftruncateSync(this.descriptor, length));
   }
 
   sync(onDone: OnSynced): void {
@@ -164,9 +175,9 @@ export class BunDiskFile implements DiskFile {
     }
     syncer.onDone = onDone;
     syncer.sinceMillis = performance.now();
-    const mayBlock = this.#lone.onSyncStarted(syncer.sinceMillis);
-    const isSmall = this.#unsyncedBytes <= maxKernelSyncBytes;
-    this.#unsyncedBytes = 0;
+    const mayBlock = this.#mayBlock(syncer.sinceMillis);
+    const isSmall = this.unsyncedBytes <= maxKernelSyncBytes;
+    this.unsyncedBytes = 0;
     if (isSmall && mayBlock) {
       // The rest of the turn's work comes first, which includes writing to the sockets.
       queueMicrotask(syncer.block);
@@ -176,7 +187,7 @@ export class BunDiskFile implements DiskFile {
   }
 
   syncNow(): void {
-    attempt("sync", this.path, () => fdatasyncSync(this.#descriptor));
+    attempt("sync", this.path, () => fdatasyncSync(this.descriptor));
   }
 
   canOverwrite(): boolean {
@@ -209,10 +220,15 @@ export class BunDiskFile implements DiskFile {
       end(errno === 0 ? null : diskFailure("write", this.path, errnoName(errno)));
     // Submitting blocks while the device's queue is full, which is likely during a stall.
     const maySubmit = !this.#lone.isDiskStalled(sinceMillis);
-    if (this.#lone.onSyncStarted(sinceMillis) && length <= maxKernelSyncBytes) {
+    const isSmall = length <= maxKernelSyncBytes;
+    const usePool = (): void => write(descriptor, bytes, 0, length, position, onWritten);
+    const { queue } = this;
+    if (this.#mayBlock(sinceMillis) && isSmall) {
       queueMicrotask(() => onWritten(...writeBlocking(descriptor, request)));
+    } else if (queue !== null && !(maySubmit && isSmall && queue.mayWriteHere(this))) {
+      this.#kernel.startThrough(queue, descriptor, request, onResult, usePool);
     } else if (!(maySubmit && this.#kernel.start(descriptor, onResult, request))) {
-      write(descriptor, bytes, 0, length, position, onWritten);
+      usePool();
     }
   }
 
@@ -220,11 +236,25 @@ export class BunDiskFile implements DiskFile {
     if (this.#open) {
       this.#open = false;
       if (typeof this.#direct === "number") {
-        closeSync(this.#direct);
+        this.#close(this.#direct);
       }
       for (const { descriptor } of this.#idle) {
-        closeSync(descriptor);
+        this.#close(descriptor);
       }
+    }
+  }
+
+  /** Records the start of a sync. After a pause, even a lone client's does not block, because the disk may have stalled meanwhile. */
+  #mayBlock(nowMillis: number): boolean {
+    return this.#lone.onSyncStarted(nowMillis) && this.queue?.hasJustSynced !== false;
+  }
+
+  /** Closing may free blocks. Its errors are ignored by the queue, because durable data has been synced before. */
+  #close(descriptor: number): void {
+    if (this.queue?.isResponsive === false) {
+      this.queue.call(["close", descriptor], () => this.#limit.closed());
+    } else {
+      closeSync(descriptor);
       this.#limit.closed();
     }
   }
@@ -281,15 +311,15 @@ export class BunDiskFile implements DiskFile {
   }
 
   #another(): Syncer | null {
-    const descriptor = this.#reopen(flags.update);
+    const descriptor = this.#reopen(openFlags.update);
     return descriptor === null ? null : this.#syncerOf(descriptor);
   }
 
   /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
-  #reopen(access: string | number): number | null {
+  #reopen(flags: number): number | null {
     try {
-      const descriptor = openSync(this.path, access);
-      const own = fstatSync(this.#descriptor, { bigint: true });
+      const descriptor = openWithoutAccessTime(this.path, flags);
+      const own = fstatSync(this.descriptor, { bigint: true });
       const found = fstatSync(descriptor, { bigint: true });
       if (own.ino === found.ino && own.dev === found.dev) {
         return descriptor;
@@ -312,6 +342,18 @@ export class BunDiskFile implements DiskFile {
       }
       before += part.length;
     }
+  }
+}
+
+function openWithoutAccessTime(path: string, flags: number): number {
+  try {
+    return openSync(path, flags | noAccessTime, fileMode);
+  } catch (cause) {
+    // Only the file's owner may use the flag.
+    if (failureOf("open", path, cause).code !== "EPERM") {
+      throw cause;
+    }
+    return openSync(path, flags, fileMode);
   }
 }
 

@@ -35,10 +35,13 @@ import { exitingOnError } from "../fatal-errors.ts";
 import { hasReader, PipeWriter } from "../logging/pipe-writer.ts";
 import { OpenLimit } from "../open-limit.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
+import { openCallThread } from "./call-thread.ts";
+import { ChangeQueue } from "./change-queue.ts";
 import { alignedBytes } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { prefetch } from "./prefetch.ts";
+import { QueuedDisk } from "./queued-disk.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
@@ -115,6 +118,8 @@ class BunAppendFile implements AppendFile {
 }
 
 export class BunDisk implements Disk {
+  /** Set by the executable. A program that embeds the server gets no additional thread. */
+  queuesChanges = false;
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
   /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
@@ -129,6 +134,13 @@ export class BunDisk implements Disk {
 
   shareFiles(kept: number, giveUp: () => boolean): Disposable {
     return this.#limit.share(kept, giveUp);
+  }
+
+  withQueue(): Disk {
+    const runner = this.queuesChanges ? openCallThread() : null;
+    return runner === null
+      ? this
+      : new QueuedDisk(this, new ChangeQueue(runner), this.#limit, this.#removal);
   }
 
   readText(path: string): string {

@@ -29,6 +29,14 @@ export function attempt<T>(action: string, path: string, work: () => T): T {
   }
 }
 
+/** Returns the result of a system call, or throws if it is a negated errno value. */
+export function checked(action: string, path: string, result: number): number {
+  if (result < 0) {
+    throw diskFailure(action, path, errnoName(-result));
+  }
+  return result;
+}
+
 export function failureOf(action: string, path: string, cause: unknown): DiskError {
   const code = cause instanceof Error && "code" in cause ? String(cause.code) : "EIO";
   return diskFailure(action, path, code, cause);

@@ -32,7 +32,7 @@ export class FileRemoval {
 
   /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
-    this.#unlink(path, largeBytes, () => rmSync(path));
+    this.#unlink(path, "removed", () => rmSync(path));
   }
 
   /**
@@ -40,11 +40,24 @@ export class FileRemoval {
    * freed blocks may wait for the disk. Throws the system error.
    */
   rename(from: string, to: string): void {
-    this.#unlink(to, 1, () => renameSync(from, to));
+    this.#unlink(to, "replaced", () => renameSync(from, to));
   }
 
-  #unlink(path: string, minBytes: number, unlink: () => void): void {
-    const descriptor = this.#waiting.length < this.#max ? openLarge(path, minBytes) : null;
+  /** Opens a file that is about to be unlinked, if its space should be freed in the background. Pass the result to `release`. */
+  hold(path: string, fate: "removed" | "replaced"): number | null {
+    const minBytes = fate === "removed" ? largeBytes : 1;
+    return this.#waiting.length < this.#max ? openLarge(path, minBytes) : null;
+  }
+
+  release(descriptor: number | null): void {
+    if (descriptor !== null) {
+      this.#waiting.push(descriptor);
+      this.#free();
+    }
+  }
+
+  #unlink(path: string, fate: "removed" | "replaced", unlink: () => void): void {
+    const descriptor = this.hold(path, fate);
     try {
       unlink();
     } catch (failure) {
@@ -53,10 +66,7 @@ export class FileRemoval {
       }
       throw failure;
     }
-    if (descriptor !== null) {
-      this.#waiting.push(descriptor);
-      this.#free();
-    }
+    this.release(descriptor);
   }
 
   /** Closes the next descriptor in the background. Closing the last descriptor of an unlinked file frees its space. */
@@ -88,6 +98,12 @@ function openLarge(path: string, minBytes: number): number | null {
  * directory is not an error.
  */
 export async function removeInBackground(directory: string): Promise<void> {
+  await emptyInBackground(directory);
+  await rm(directory, { recursive: true, force: true });
+}
+
+/** Like `removeInBackground`, but leaves the empty directory. */
+export async function emptyInBackground(directory: string): Promise<void> {
   const entries = await readdir(directory, { recursive: true }).catch(() => []);
   for (const entry of entries) {
     // Entries are processed sequentially, because there may be very many.
@@ -98,5 +114,7 @@ export async function removeInBackground(directory: string): Promise<void> {
       await Bun.sleep(found.size / bytesAMilli);
     }
   }
-  await rm(directory, { recursive: true, force: true });
+  for (const entry of entries.filter((path) => !path.includes("/"))) {
+    await rm(join(directory, entry), { recursive: true, force: true });
+  }
 }

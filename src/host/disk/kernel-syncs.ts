@@ -7,6 +7,8 @@ import { writeSync } from "node:fs";
 import { constants } from "node:os";
 import { cFunctions } from "../c-library.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
+import type { SystemCall } from "./call-thread.ts";
+import type { ChangeQueue } from "./change-queue.ts";
 
 /** The number of syncs that the kernel runs at once. Further ones use the thread pool. */
 const maxKernelSyncs = 32;
@@ -27,6 +29,8 @@ export interface DirectWrite {
 export interface SyncQueue {
   /** Starts a sync, or else `write`, that is reported under `id`. Returns false if the kernel rejects it. */
   submit(descriptor: number, id: number, write?: DirectWrite): boolean;
+  /** Returns the call that `submit` would make. Its result is 1 on success. */
+  prepare?(descriptor: number, id: number, write: DirectWrite): SystemCall;
   /** Reports the syncs that have ended. If `shouldWait` is set, blocks until there is one. */
   collect(shouldWait: boolean, onEnded: (id: number, errno: number) => void): void;
   /** Yields a chunk after a sync has ended, and after `signal`. */
@@ -46,6 +50,8 @@ export class KernelSyncs {
   /** The callbacks of the running syncs, by id. */
   readonly #running: (OnResult | null)[] = new Array(maxKernelSyncs).fill(null);
   #count = 0;
+  /** The running writes that may not have reached the kernel yet. */
+  #unsubmitted = 0;
   /** Whether a sync has started since the timer last ran. A new reader costs a descriptor and a buffer. */
   #isInUse = false;
 
@@ -66,11 +72,47 @@ export class KernelSyncs {
     if (this.#state !== "ready" || id < 0 || this.#queue?.submit(descriptor, id, write) !== true) {
       return false;
     }
+    this.#add(id, onResult);
+    return true;
+  }
+
+  /** Like `start`, but `changes` submits the write, which may block. Calls `onRefused` if the caller must use the thread pool. */
+  startThrough(
+    changes: ChangeQueue,
+    descriptor: number,
+    write: DirectWrite,
+    onResult: OnResult,
+    onRefused: () => void,
+  ): void {
+    if (this.#state === "unopened") {
+      this.#probe();
+    }
+    const id = this.#state === "ready" ? this.#running.indexOf(null) : -1;
+    const call = id < 0 ? undefined : this.#queue?.prepare?.(descriptor, id, write);
+    if (call === undefined) {
+      onRefused();
+      return;
+    }
+    this.#unsubmitted++;
+    this.#add(id, onResult);
+    changes.call(call, (result) => {
+      this.#unsubmitted--;
+      if (result !== 1) {
+        this.#running[id] = null;
+        this.#count--;
+        onRefused();
+      }
+      if (this.isUnavailable) {
+        this.#onBroken();
+      }
+    });
+  }
+
+  #add(id: number, onResult: OnResult): void {
     this.#running[id] = onResult;
     this.#count++;
     this.#isInUse = true;
     this.#watch();
-    return true;
   }
 
   #probe(): void {
@@ -116,7 +158,7 @@ export class KernelSyncs {
     this.#state = "unavailable";
     this.#isReading = false;
     setImmediate(exitingOnError, () => {
-      while (this.#count > 0) {
+      while (this.#count > this.#unsubmitted) {
         this.#queue?.collect(true, this.#onEnded);
       }
     });
@@ -183,7 +225,9 @@ export function openSyncQueue(): SyncQueue | null {
   }
   const { syscall, eventfd } = library;
   // The kernel is given addresses, so all records are in one buffer that never moves. The closures below keep it alive.
-  const [listAt, requestAt, eventsAt] = [8, 16, 16 + request.bytes];
+  // Each id has a request, preceded by a pointer to it.
+  const slotBytes = 8 + request.bytes;
+  const eventsAt = 8 + maxKernelSyncs * slotBytes;
   const memory = new DataView(new ArrayBuffer(eventsAt + maxKernelSyncs * event.bytes));
   const base = ptr(memory.buffer);
   if (syscall(numbers.setUp, maxKernelSyncs, base, 0, 0, 0) !== 0) {
@@ -196,28 +240,37 @@ export function openSyncQueue(): SyncQueue | null {
   if (eventDescriptor < 0) {
     return null;
   }
-  memory.setBigUint64(listAt, BigInt(base + requestAt), true);
-  memory.setUint32(requestAt + request.flags, signalFlag, true);
-  memory.setUint32(requestAt + request.eventDescriptor, eventDescriptor, true);
   const setField = (at: number, value = 0): void => {
-    memory.setUint32(requestAt + at, value % 2 ** 32, true);
-    memory.setUint32(requestAt + at + 4, Math.floor(value / 2 ** 32), true);
+    memory.setUint32(at, value % 2 ** 32, true);
+    memory.setUint32(at + 4, Math.floor(value / 2 ** 32), true);
   };
   // The result that means success, by id. A short write is an error.
   const expected = new Int32Array(maxKernelSyncs);
+  const listOf = (descriptor: number, id: number, write?: DirectWrite): number => {
+    const at = 16 + id * slotBytes;
+    expected[id] = write?.length ?? 0;
+    setField(at - 8, base + at);
+    memory.setUint16(at + request.opcode, write ? writeOpcode : dataSyncOpcode, true);
+    setField(at + request.buffer, write && ptr(write.bytes));
+    setField(at + request.length, write?.length);
+    setField(at + request.position, write?.position);
+    memory.setUint32(at + request.id, id, true);
+    memory.setUint32(at + request.descriptor, descriptor, true);
+    memory.setUint32(at + request.flags, signalFlag, true);
+    memory.setUint32(at + request.eventDescriptor, eventDescriptor, true);
+    return base + at - 8;
+  };
   return {
     signals: Bun.file(eventDescriptor).stream(),
     signal: () => writeSync(eventDescriptor, new BigUint64Array([1n])),
-    submit(descriptor, id, write): boolean {
-      expected[id] = write?.length ?? 0;
-      memory.setUint16(requestAt + request.opcode, write ? writeOpcode : dataSyncOpcode, true);
-      setField(request.buffer, write && ptr(write.bytes));
-      setField(request.length, write?.length);
-      setField(request.position, write?.position);
-      memory.setUint32(requestAt + request.id, id, true);
-      memory.setUint32(requestAt + request.descriptor, descriptor, true);
-      return syscall(numbers.submit, context, 1, base + listAt, 0, 0) === 1;
-    },
+    submit: (descriptor, id, write) =>
+      syscall(numbers.submit, context, 1, listOf(descriptor, id, write), 0, 0) === 1,
+    prepare: (descriptor, id, write) => [
+      "ioSubmit",
+      Number(context),
+      1,
+      listOf(descriptor, id, write),
+    ],
     collect(shouldWait, onEnded): void {
       const minCount = shouldWait ? 1 : 0;
       const count = syscall(numbers.collect, context, minCount, maxKernelSyncs, base + eventsAt, 0);

@@ -3,6 +3,7 @@
 // sync of the redo log instead. This module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
+import type { DiskQueue } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Redo, RedoBatch } from "../redo/redo.ts";
 
@@ -22,6 +23,8 @@ export interface Committed {
   /** Starts a background sync of the data that was acknowledged without one. */
   syncWritten(): void;
 }
+
+export type AwaitedQueue = Pick<DiskQueue, "isStalled" | "whenWritten">;
 
 /** Histogram bounds for sync times, ranging from a write cache that ignores syncs to a failing disk. */
 export const syncMillisBounds: readonly number[] = [
@@ -50,9 +53,18 @@ export class GroupCommit {
   readonly #delayed: Set<Committed> = new Set();
   #delayTimer: Disposable | null = null;
   #syncs = 0;
+  readonly #queue: AwaitedQueue | undefined;
+  #awaitsDisk = false;
 
   /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. The redo log is used when `minSharers` logs and journals need a sync at the same time. */
-  constructor(timers: Timers, intervalMillis: number, wake: () => void, minSharers: number) {
+  constructor(
+    timers: Timers,
+    intervalMillis: number,
+    wake: () => void,
+    minSharers: number,
+    queue?: AwaitedQueue,
+  ) {
+    this.#queue = queue;
     this.#minSharers = minSharers;
     this.#timers = timers;
     this.#intervalMillis = intervalMillis;
@@ -94,7 +106,9 @@ export class GroupCommit {
    * arrives. After the end of a turn, the replies have been sent first.
    */
   soon(committed: Committed): void {
-    const flushed = Promise.resolve().then(() => committed.flush());
+    const flushed = Promise.resolve().then(() =>
+      this.#waitsForDisk() ? this.mark(committed) : committed.flush(),
+    );
     flushed.catch((error: unknown) => {
       // A bug must end the process, so rethrow it outside the promise.
       this.#timers.endOfTurn(() => {
@@ -140,6 +154,9 @@ export class GroupCommit {
   }
 
   commitTurn(): void {
+    if (this.#waitsForDisk()) {
+      return;
+    }
     const { redo } = this;
     if (this.#dirty.length > 0) {
       const dirty = this.#dirty;
@@ -159,6 +176,9 @@ export class GroupCommit {
 
   /** Flushes, in the middle of a turn, those with `commitsInParts`. The others wait for the end of the turn, to share a sync. */
   commitPart(): void {
+    if (this.#waitsForDisk()) {
+      return;
+    }
     const dirty = this.#dirty;
     this.#dirty = [];
     for (const committed of dirty) {
@@ -175,6 +195,19 @@ export class GroupCommit {
     this.#delayTimer = null;
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
+  }
+
+  /** While the disk is stalled, changes stay with their owners, whose limits hold back the publishers. */
+  #waitsForDisk(): boolean {
+    const isStalled = this.#queue?.isStalled === true;
+    if (isStalled && !this.#awaitsDisk) {
+      this.#awaitsDisk = true;
+      this.#queue?.whenWritten(() => {
+        this.#awaitsDisk = false;
+        this.#wake();
+      });
+    }
+    return isStalled;
   }
 
   #flushSharers(redo: Redo): void {

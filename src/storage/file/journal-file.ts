@@ -90,6 +90,7 @@ export class JournalFile implements Committed {
     deps.assets.opened();
     this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
+      onWritten: (ticket) => this.#attempt(() => this.#becomeDurable(ticket)),
       onFailed: (reason) => this.#fail(reason),
     });
     this.#attempt(() => this.#recover());
@@ -380,7 +381,9 @@ export class JournalFile implements Committed {
     }
     if (this.#options.isRelaxed) {
       this.#options.deps.group.syncLater(this);
-      this.#becomeDurable(this.#flushed);
+      if (!this.#sync.awaitsWrites(this.#flushed)) {
+        this.#becomeDurable(this.#flushed);
+      }
     } else if (batch !== undefined) {
       const parts = [this.#bytes.subarray(0, this.#kept)];
       const offset = this.#end - this.#kept;

@@ -18,6 +18,8 @@ const noPaths: readonly string[] = [];
 export interface LogSyncOwner {
   /** Reports that all changes up to `ticket` are durable. */
   onSynced(ticket: number): void;
+  /** See `awaitsWrites`. */
+  onWritten(ticket: number): void;
   onFailed(reason: string): void;
 }
 
@@ -263,6 +265,26 @@ export class LogSync {
     this.#unsynced.length = 0;
     this.#sharedPath = path;
     this.#running.push(sync);
+  }
+
+  /**
+   * For owners that acknowledge without a sync. Returns false if the operating system has all writes so far. Otherwise the disk is
+   * stalled, and `onWritten` receives the ticket when it has them.
+   */
+  awaitsWrites(ticket: number): boolean {
+    const { queue } = this.#deps.disk;
+    // An earlier call of this turn may have waited for the queue, and found an error.
+    if (queue === undefined || !(queue.isStalled || queue.failure !== null)) {
+      return false;
+    }
+    queue.whenWritten((failure) => {
+      if (failure !== null) {
+        this.#owner.onFailed(failure.message);
+      } else if (!this.#isAbandoned) {
+        this.#owner.onWritten(ticket);
+      }
+    });
+    return true;
   }
 
   /** Resolves when no sync is running. */

@@ -131,6 +131,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#writer = new LogWriter(deps, reader, sealer, this.#active, context, !this.#isReplayable);
     this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
+      onWritten: (ticket) => this.#attempt(() => this.#becomeDurable(ticket)),
       onFailed: (reason) => this.fail(reason),
     });
     this.#preference = new RedoPreference(deps, this.#sync);
@@ -689,8 +690,17 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
     this.#syncRelaxed();
     this.#writer.releaseTail();
-    this.durable = this.#flushed;
-    this.#owner.onDurable();
+    if (!this.#sync.awaitsWrites(this.#flushed)) {
+      this.durable = this.#flushed;
+      this.#owner.onDurable();
+    }
+  }
+
+  #becomeDurable(ticket: number): void {
+    if (ticket > this.durable) {
+      this.durable = ticket;
+      this.#owner.onDurable();
+    }
   }
 
   #syncRelaxed(): void {
@@ -720,10 +730,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     if (failure === null) {
       this.compaction.onSynced();
     }
-    if (ticket > this.durable) {
-      this.durable = ticket;
-      this.#owner.onDurable();
-    }
+    this.#becomeDurable(ticket);
     this.#failWith(failure);
     if (this.failure !== null) {
       return;
