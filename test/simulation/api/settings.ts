@@ -104,7 +104,8 @@ export function streamSettings(scope: Scope): readonly Setting[] {
     oneOf(
       "metadata",
       {},
-      { owner: "test" },
+      // With "true", a power failure may lose messages; write-caching.test.ts covers that.
+      { owner: "test", "midge.write_caching": "false" },
       { "midge.reads": "linearizable" },
       { "midge.direct_get.allow_stale": "true" },
     ),
