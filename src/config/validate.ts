@@ -300,6 +300,11 @@ function jetStreamError(options: Options): string | null {
   if (domain !== null && !/^[^.*>\s\0]+$/.test(domain)) {
     return "invalid domain name: may not contain ., * or >";
   }
+  const accounts = new Set([null, "$G", ...options.accounts.map(({ name }) => name)]);
+  const stray = options.jetStream.requiredGuarantees.find(({ account }) => !accounts.has(account));
+  if (stray !== undefined && options.operatorMode === null) {
+    return `required_guarantees account ${goQuote(stray.account ?? "")} not found in configured accounts`;
+  }
   if (!isEnabled || options.cluster === null) {
     return null;
   }

@@ -30,6 +30,9 @@ const unitNanos: ReadonlyMap<string, bigint> = new Map([
 /** Go's zero time, 1 January of the year 1, which stands for a time that is not set. */
 export const zeroTime = "0001-01-01T00:00:00Z";
 export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
+/** The years 0 to 9999, which RFC 3339 can express. */
+export const minTimeNanos: bigint = -62_167_219_200_000_000_000n;
+export const maxTimeNanos: bigint = 253_402_300_799_999_999_999n;
 
 /** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
@@ -41,6 +44,13 @@ export function goTime(nanos: bigint): string {
   const clock = time.map((part) => pad(part, 2)).join(":");
   const date = civilDate(Number(day));
   return `${pad(date.year, 4)}-${pad(date.month, 2)}-${pad(date.day, 2)}T${clock}${decimals(fraction, 9)}Z`;
+}
+
+/** Rewrites an RFC 3339 time as Go prints it, in its own zone. Returns null for UTC, and for a text that Go cannot print. */
+export function zonedGoTime(text: string): string | null {
+  const [local, zone] = [text.slice(0, -6), text.slice(-6)];
+  const nanos = /^[+-](?!00:00|24)\d\d:\d\d$/.test(zone) ? parseGoTime(`${local}Z`) : null;
+  return nanos === null ? null : goTime(nanos).replace("Z", zone);
 }
 
 /** "1h2m3.5s", "354µs", "0s". */

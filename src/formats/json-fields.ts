@@ -59,6 +59,16 @@ export function parseJsonObject(text: string): Result<JsonObject, string> {
     : refused(`expected an object but found ${typeNameOf(parsed.value)}`);
 }
 
+/** Like `parseJsonObject`, for JSON that is encoded again: an integer that a double would round is kept as its source text. */
+export function parseRelayedObject(text: string): Result<JsonObject, string> {
+  const parsed = parseJsonObject(text);
+  const keepExact = (_key: string, value: unknown, context?: { source: string }): unknown =>
+    typeof value === "number" && !Number.isSafeInteger(value) && context
+      ? JSON.rawJSON(context.source)
+      : value;
+  return parsed.ok && /\d{16}/.test(text) ? accepted(JSON.parse(text, keepExact)) : parsed;
+}
+
 export function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -17,7 +17,7 @@ import {
 } from "./exact-json.ts";
 import { omitEmpty, sortedMap } from "./go-json.ts";
 import { goQuote } from "./go-quote.ts";
-import { goTime, parseGoTime } from "./go-time.ts";
+import { goTime, maxTimeNanos, minTimeNanos, parseGoTime, zonedGoTime } from "./go-time.ts";
 
 /** Decodes a JSON value into one type. */
 export interface Kind<T> {
@@ -28,6 +28,8 @@ export interface Kind<T> {
   read(value: JsonValue, state: DecodeState): T;
   /** Converts a value for goJson. If this is absent, the value needs no conversion. */
   write?(value: T): unknown;
+  /** The form in which a `record` writes this source back, if `read` drops a part of it. Otherwise null. */
+  original?(source: JsonValue): bigint | string | null;
 }
 
 export interface RecordKind<T> extends Kind<T> {
@@ -181,7 +183,7 @@ export const durationNanos: Kind<bigint> = bigintKind(
   (1n << 63n) - 1n,
 );
 
-/** An RFC 3339 time, as nanoseconds since 1970; null if absent. */
+/** An RFC 3339 time, as nanoseconds since 1970; null if absent. A `record` writes it back in the zone that it was given in. */
 export const timeNanos: Kind<bigint | null> = {
   zero: null,
   typeName: "time.Time",
@@ -197,9 +199,13 @@ export const timeNanos: Kind<bigint | null> = {
       state.refuse(
         `parsing time ${quoted} as "2006-01-02T15:04:05Z07:00": cannot parse ${found} as "${wanted}"`,
       );
+      return null;
     }
-    return nanos;
+    // A zone offset can move a time out of the range in which its UTC form can be read again.
+    const bound = nanos < 0n ? minTimeNanos : maxTimeNanos;
+    return nanos < minTimeNanos || nanos > maxTimeNanos ? bound : nanos;
   },
+  original: (source) => (typeof source === "string" ? zonedGoTime(source) : null),
   write: (nanos) => (nanos === null ? null : goTime(nanos)),
 };
 
@@ -305,11 +311,23 @@ export function shape<Fields extends KindsOf>(
   return record<Shape<Fields>>(typeName, Object.fromEntries(fields));
 }
 
-const exactValues: unique symbol = Symbol("exact values");
+const originals: unique symbol = Symbol("original values");
 
-/** A decoded record keeps the original values of its clamped fields. They are copied with the record when it is spread. */
-interface WithExactValues {
-  [exactValues]?: Readonly<Record<string, bigint>>;
+/**
+ * A decoded record keeps the original form of its clamped integers and zoned times, by property. They are copied with the record
+ * when it is spread, and each applies for as long as the property has the value that was read.
+ */
+interface WithOriginals {
+  [originals]?: Readonly<
+    Record<string, { readonly read: unknown; readonly form: bigint | string }>
+  >;
+}
+
+/** Returns a copy of a record that writes its own times in UTC, for comparing instants. Nested records are not changed. */
+export function inUtc<T extends object>(value: T): T {
+  const kept = Object.entries((value as WithOriginals)[originals] ?? {});
+  const integers = kept.filter(([, { form }]) => typeof form === "bigint");
+  return { ...value, [originals]: Object.fromEntries(integers) };
 }
 
 /** Decodes and encodes an object. Field names match case-insensitively, as in Go. */
@@ -325,7 +343,7 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
         return value === null ? this.zero : refusedType(value, state, this);
       }
       const map: JsonMap = value;
-      const filled: Record<string, unknown> & WithExactValues = { ...zero };
+      const filled: Record<string, unknown> & WithOriginals = { ...zero };
       for (const [name, each] of map) {
         const found = byName.get(name.toLowerCase());
         if (found === undefined) {
@@ -335,7 +353,7 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
         } else if (each !== null) {
           const read = state.inside(found.name, false, () => found.kind.read(each, state));
           filled[found.key] = read;
-          keepExactValue(filled, found.key, each, read);
+          keepOriginal(filled, found.key, read, found.kind.original?.(each));
         }
       }
       return filled as T;
@@ -345,9 +363,10 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
       for (const { key, name, kind, omitsEmpty } of fields) {
         const each = value[key as keyof T];
         const isEmpty = each === kind.zero || (Array.isArray(each) && each.length === 0);
-        const exact = (value as WithExactValues)[exactValues]?.[key];
-        if (exact !== undefined && each === clamped(exact)) {
-          json[name] = exactInteger(exact);
+        const original = (value as WithOriginals)[originals]?.[key];
+        if (original !== undefined && each === original.read) {
+          const { form } = original;
+          json[name] = typeof form === "bigint" ? exactInteger(form) : form;
         } else {
           json[name] = omitsEmpty && isEmpty ? undefined : written(kind, each);
         }
@@ -362,9 +381,14 @@ export function integerKind(typeName: string): Kind<number> {
   return numberKind(typeName, -(1n << 63n), (1n << 63n) - 1n);
 }
 
-function keepExactValue(to: WithExactValues, key: string, source: JsonValue, read: unknown): void {
-  if (typeof source === "bigint" && typeof read === "number") {
-    to[exactValues] = { ...to[exactValues], [key]: source };
+function keepOriginal(
+  to: WithOriginals,
+  key: string,
+  read: unknown,
+  form: bigint | string | null = null,
+): void {
+  if (form !== null) {
+    to[originals] = { ...to[originals], [key]: { read, form } };
   }
 }
 
@@ -383,6 +407,7 @@ function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
       }
       return clamped(exact.read(value, state));
     },
+    original: (source) => (typeof source === "bigint" ? source : null),
   };
 }
 

@@ -1,5 +1,6 @@
 // Declares the engine's settings, with all automatic values of the configuration already resolved.
 
+import type { GuaranteeRule } from "../base/stream-guarantee.ts";
 import type { StreamSettings } from "./stream/stream-deps.ts";
 
 /** The JetStream API level of the nats-server version that this server advertises. */
@@ -26,5 +27,10 @@ export interface EngineSettings {
   /** The most consumers of a stream if neither the stream nor its account sets a limit; 0 or less means no limit. */
   readonly defaultMaxConsumers: number;
   readonly duplicateWindowNanos: bigint;
+  /** Whether info replies repeat the status of Midge's extensions in the configuration's metadata. */
+  readonly hasStatusInMetadata: boolean;
+  readonly requiredGuarantees: readonly GuaranteeRule[];
+  /** Whether unreplicated file streams sync a message before they acknowledge it. */
+  readonly syncsEveryWrite: boolean;
   readonly stream: StreamSettings;
 }

@@ -300,8 +300,9 @@ export class Engine {
     this.resources.max.memory = settings.maxMemory;
     this.resources.max.file = settings.maxStore;
     for (const account of this.#accounts.values()) {
-      for (const { stream } of account.streams()) {
-        stream?.reconfigure(settings.stream);
+      for (const local of account.streams()) {
+        local.stream?.reconfigure(settings.stream);
+        local.checkRequirements();
       }
     }
   }

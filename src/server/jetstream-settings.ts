@@ -112,6 +112,9 @@ export function engineSettingsOf(
     maxRequestBatch: limits.maxRequestBatch,
     defaultMaxConsumers: limits.defaultMaxConsumers,
     duplicateWindowNanos: BigInt(Math.round(limits.duplicateWindowMillis * nanosPerMilli)),
+    hasStatusInMetadata: jetStream.hasStatusInMetadata,
+    requiredGuarantees: jetStream.requiredGuarantees,
+    syncsEveryWrite: jetStream.syncIntervalMillis === 0,
     stream: {
       domain: jetStream.domain ?? "",
       cachesWrites: jetStream.cachesWrites,

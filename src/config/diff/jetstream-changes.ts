@@ -19,6 +19,12 @@ const sizes: readonly (readonly [SizeField, string])[] = [
   ["maxStore", "max_file_store"],
 ];
 
+const reloadable = [
+  ["balancesLeaders", "balance_leaders"],
+  ["hasStatusInMetadata", "status_in_metadata"],
+  ["requiredGuarantees", "required_guarantees"],
+] as const;
+
 export function jetStreamChanges(
   old: JetStreamOptions,
   next: JetStreamOptions,
@@ -37,9 +43,11 @@ export function jetStreamChanges(
   if (!sameValue(old.limits, next.limits)) {
     changes.push({ kind: "jetstream-limits", text: "Reloaded: JetStream limits" });
   }
-  if (old.balancesLeaders !== next.balancesLeaders && next.isEnabled) {
-    const text = `Reloaded: JetStream balance_leaders = ${next.balancesLeaders}`;
-    changes.push({ kind: "jetstream-limits", text });
+  for (const [field, name] of reloadable) {
+    if (next.isEnabled && !sameValue(old[field], next[field])) {
+      const value = typeof next[field] === "boolean" ? ` = ${next[field]}` : "";
+      changes.push({ kind: "jetstream-limits", text: `Reloaded: JetStream ${name}${value}` });
+    }
   }
   if (old.isEnabled && next.isEnabled && !sameValue(old.tieredStorage, next.tieredStorage)) {
     changes.push({ kind: "jetstream-limits", text: "Reloaded: JetStream tiered_storage" });

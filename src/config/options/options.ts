@@ -1,6 +1,7 @@
 // Defines `Options`, the typed form of a configuration, and its defaults. Field names include their units. The decoders in
 // sections/ fill it in. Null means "not set" where that differs from every value.
 
+import type { GuaranteeRule } from "../../base/stream-guarantee.ts";
 import type { LogSettings } from "../../ports/log.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
@@ -154,6 +155,9 @@ export interface JetStreamOptions {
   readonly balancesLeaders: boolean;
   /** The default of replicated streams for acknowledging a message once a quorum has received it. */
   readonly cachesWrites: boolean;
+  /** Whether info replies repeat the status of Midge's extensions in the configuration's metadata. */
+  readonly hasStatusInMetadata: boolean;
+  readonly requiredGuarantees: readonly GuaranteeRule[];
   /** Limits on the publishes that a stream has received but not yet stored. Further publishes are rejected. */
   readonly maxBufferedBytes: number;
   readonly maxBufferedMessages: number;
@@ -297,6 +301,8 @@ export interface Options {
   /** The OpenID Connect issuers whose tokens are accepted. */
   readonly oidc: readonly OidcIssuerOptions[];
   readonly noAuthUser: string | null;
+  /** An additional user of the system account, which changes nothing for other clients. Only a local cluster has one. */
+  readonly systemLogin?: { readonly user: string; readonly password: string };
   readonly systemAccount: string | null;
   readonly noSystemAccount: boolean;
   /** Advertised to clients and used by cluster-scoped mappings. It may be set without any routes. */
@@ -362,6 +368,8 @@ export const defaultJetStreamOptions: JetStreamOptions = {
   uniqueTag: "",
   balancesLeaders: true,
   cachesWrites: false,
+  hasStatusInMetadata: true,
+  requiredGuarantees: [],
   maxBufferedBytes: 0,
   maxBufferedMessages: 0,
   requestQueueLimit: 0,

@@ -30,6 +30,7 @@ import {
   stringOf,
   stringOrNull,
 } from "./expect.ts";
+import { decodeRequiredGuarantees } from "./required-guarantees.ts";
 import { decodeTieredStorage } from "./tiered-storage.ts";
 import { wrongValue } from "./wrong-value.ts";
 
@@ -86,6 +87,8 @@ const readers: BlockKeys<JetStreamOptions> = {
   tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
   unique_tag: field("uniqueTag", (node) => stringOf(node).trim().toLowerCase()),
   write_caching: field("cachesWrites", booleanOf),
+  status_in_metadata: field("hasStatusInMetadata", booleanOf),
+  required_guarantees: section("requiredGuarantees", decodeRequiredGuarantees),
   balance_leaders: field("balancesLeaders", booleanOf),
   max_outstanding_catchup: (_, node, diagnostics) => {
     sizeOf(node);

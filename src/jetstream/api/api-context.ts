@@ -41,7 +41,12 @@ export interface ApiContext {
   readonly apiLevel: number;
   readonly settings: Pick<
     EngineSettings,
-    "domain" | "defaultDomains" | "isStrict" | "requestQueueLimit" | "infoQueueLimit"
+    | "domain"
+    | "defaultDomains"
+    | "isStrict"
+    | "requestQueueLimit"
+    | "infoQueueLimit"
+    | "hasStatusInMetadata"
   >;
   readonly clock: Clock;
   readonly timers: Timers;

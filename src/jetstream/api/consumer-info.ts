@@ -13,7 +13,7 @@ import type {
   ConsumerStatus,
   PriorityGroupStatus,
 } from "../consumer/consumer-status.ts";
-import { orderStatusMetadata } from "../consumer/order/order-status.ts";
+import { orderStatusJson, orderStatusMetadata } from "../consumer/order/order-status.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
@@ -46,10 +46,14 @@ export function consumerInfoJson(
   const { config } = consumer;
   const { access } = stream;
   const replicas = replicasOf(access, config);
+  const { keyOrder, deadLetters } = status;
+  const repeated = context.settings.hasStatusInMetadata ? status : null;
   const shown = isList
     ? config.metadata
-    : withDeadLetterStatus(reportedMetadata(config.metadata, context), status.deadLetters);
-  const metadata = status.keyOrder ? { ...shown, ...orderStatusMetadata(status.keyOrder) } : shown;
+    : withDeadLetterStatus(reportedMetadata(config.metadata, context), repeated?.deadLetters);
+  const metadata = repeated?.keyOrder
+    ? { ...shown, ...orderStatusMetadata(repeated.keyOrder) }
+    : shown;
   return {
     stream_name: readableText(access.name),
     name: readableText(consumer.name),
@@ -67,6 +71,10 @@ export function consumerInfoJson(
     pause_remaining: exactNonZero(status.pauseRemainingNanos),
     ts: goTime(context.clock.wallNanos()),
     priority_groups: omitEmpty(status.priorityGroups.map(groupJson)),
+    key_order: keyOrder ? orderStatusJson(keyOrder) : undefined,
+    dead_letters: deadLetters
+      ? { waiting: deadLetters.waiting, problem: omitEmpty(deadLetters.problem) }
+      : undefined,
   };
 }
 

@@ -9,7 +9,7 @@ import {
   Fields,
   isJsonObject,
   type JsonObject,
-  parseJsonObject,
+  parseRelayedObject,
 } from "../../formats/json-fields.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -55,7 +55,7 @@ export function requestInfo(
 }
 
 export function objectIn(json: string): JsonObject | null {
-  const parsed = parseJsonObject(json);
+  const parsed = parseRelayedObject(json);
   return parsed.ok ? parsed.value : null;
 }
 

@@ -17,10 +17,10 @@ import {
   streamConfigJson,
   transformsJson,
 } from "../stream/config/stream-config-json.ts";
-import { ignoredTierReason, tierStatusPrefix } from "../stream/config/tier-config.ts";
+import { ignoredTierReason } from "../stream/config/tier-config.ts";
 import { streamIdentity } from "../stream/source/source-header.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
-import { tierStatusMetadata } from "../stream/tier/tier-status.ts";
+import { tierStatusJson, tierStatusMetadata } from "../stream/tier/tier-status.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 
@@ -50,12 +50,10 @@ export function streamInfoJson(
   const { config } = access;
   const { form } = wanted;
   const mirror = stream.mirrorStatus();
-  const tier = form === "info" ? access.tiering?.status : undefined;
-  const ignored = form === "info" ? ignoredTierReason(config) : null;
+  const tier = form === "info" ? tieredStorageJson(access) : undefined;
   const metadata = {
     ...reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context),
-    ...(tier && tierStatusMetadata(tier)),
-    ...(ignored !== null && { [`${tierStatusPrefix}ignored`]: ignored }),
+    ...(tier && context.settings.hasStatusInMetadata && tierStatusMetadata(tier)),
   };
   return {
     config: streamConfigJson(form === "list" ? config : { ...config, metadata }),
@@ -69,7 +67,15 @@ export function streamInfoJson(
     sources: omitEmpty(stream.sourceStatus().map(sourceStatusJson)),
     alternates: form === "info" ? alternatesJson(context, access, wanted.nearClusters) : undefined,
     ts: goTime(context.clock.wallNanos()),
+    tiered_storage: tier,
   };
+}
+
+function tieredStorageJson({ config, tiering }: ApiStream["access"]): object | undefined {
+  const ignored = ignoredTierReason(config) ?? undefined;
+  return tiering || ignored
+    ? { ...(tiering && tierStatusJson(tiering.status)), ignored }
+    : undefined;
 }
 
 /** The stream and its mirrors; undefined when it has none. */

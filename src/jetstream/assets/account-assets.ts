@@ -18,6 +18,7 @@ import {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
+import { unmetRequirement } from "../guarantees.ts";
 import { AccountResources, zeroLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import { disablesTier, disablingRefusal } from "../stream/config/tier-config.ts";
@@ -260,6 +261,7 @@ export class AccountAssets implements ApiAccount {
       isClustered: false,
       duplicateWindowLimitNanos: this.#deps.settings.duplicateWindowNanos,
       configOf: (stream) => this.stream(stream)?.access.config ?? null,
+      unmetRequirement: (config) => unmetRequirement(this.name, config, this.#deps.settings),
       existing: this.host.claims,
       pending: [],
     };

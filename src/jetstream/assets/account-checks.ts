@@ -4,6 +4,7 @@
 import { maxOf } from "../../base/lists.ts";
 import { type Result, refused } from "../../base/result.ts";
 import { goJson } from "../../formats/go-json.ts";
+import { inUtc } from "../../formats/json-kinds.ts";
 import { collide } from "../../subjects/overlap.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -26,6 +27,8 @@ export interface ValidationScope {
   /** `jetstream{limits{duplicate_window}}`; 0 is none. */
   readonly duplicateWindowLimitNanos: bigint;
   configOf(stream: string): StreamConfig | null;
+  /** Describes a guarantee that the server requires of this stream and that the configuration lacks, or returns null. */
+  unmetRequirement(config: StreamConfig): string | null;
   readonly existing: ConfigIndex;
   /** The configurations of new streams, and the new configurations of existing ones, that are not applied yet. */
   readonly pending: readonly StreamConfig[];
@@ -49,9 +52,14 @@ export function validateCreate(
     return checked;
   }
   if (existing !== null) {
-    return sameStreamConfig(existing, checked.value) ? checked : refused(apiErrors.streamNameExist);
+    return equivalentStreamConfig(existing, checked.value)
+      ? checked
+      : refused(apiErrors.streamNameExist);
   }
-  const error = limitError(scope, checked.value, null) ?? overlapError(scope, checked.value);
+  const error =
+    limitError(scope, checked.value, null) ??
+    overlapError(scope, checked.value) ??
+    guaranteeError(scope, checked.value);
   return error === null ? checked : refused(error);
 }
 
@@ -68,7 +76,11 @@ export function validateUpdate(
     return checked;
   }
   const config = checked.value;
-  const error = limitError(scope, config, former) ?? leaderError ?? overlapError(scope, config);
+  const error =
+    limitError(scope, config, former) ??
+    leaderError ??
+    overlapError(scope, config) ??
+    guaranteeError(scope, config);
   return error === null ? checked : refused(error);
 }
 
@@ -84,6 +96,16 @@ export function missingStreamError(
 
 export function sameStreamConfig(one: StreamConfig, other: StreamConfig): boolean {
   return one === other || goJson(streamConfigJson(one)) === goJson(streamConfigJson(other));
+}
+
+/** Ignores the zones of start times, which releases before 1.3.0 did not store. */
+export function equivalentStreamConfig(one: StreamConfig, other: StreamConfig): boolean {
+  const normalized = (config: StreamConfig): StreamConfig => ({
+    ...config,
+    mirror: config.mirror && inUtc(config.mirror),
+    sources: config.sources.map(inUtc),
+  });
+  return sameStreamConfig(normalized(one), normalized(other));
 }
 
 /** Whether an update sets a consumer limit that existing consumers have not been checked against. */
@@ -123,6 +145,11 @@ function contextOf(
       (storage === "memory" ? limits?.memoryMaxStreamBytes : limits?.storageMaxStreamBytes) ?? 0,
     configOf: (stream) => scope.configOf(stream),
   };
+}
+
+function guaranteeError(scope: ValidationScope, config: StreamConfig): ApiError | null {
+  const unmet = scope.unmetRequirement(config);
+  return unmet === null ? null : apiErrors.streamInvalidConfig(unmet);
 }
 
 function overlapError(scope: ValidationScope, config: StreamConfig): ApiError | null {

@@ -4,6 +4,7 @@
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
+import { inUtc } from "../../formats/json-kinds.ts";
 import type {
   AccountUsageLimits,
   ApiConsumer,
@@ -49,6 +50,7 @@ import {
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
 import type { CopiedPending } from "../consumer/state/removals.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
+import { removedFromConsumer } from "../guarantees.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
@@ -394,7 +396,7 @@ export class AccountConsumers implements ConsumerChanges {
     const isRedefined =
       former !== undefined &&
       action === "create" &&
-      !sameConsumerConfig(former.config, filled.value);
+      !sameConsumerConfig(inUtc(former.config), inUtc(filled.value));
     const refusal =
       checkConsumerConfig(config, stream, limits) ??
       (isRedefined ? apiErrors.consumerAlreadyExists : null) ??
@@ -604,6 +606,11 @@ export class AccountConsumers implements ConsumerChanges {
   #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {
     this.#persist(consumer, config, (error) => {
       if (error === null) {
+        const { accountDeps, location } = this.#deps;
+        const where = `'${location.account} > ${location.stream} > ${consumer.name}'`;
+        for (const text of removedFromConsumer(consumer.config, config)) {
+          accountDeps.log.warn(`JetStream consumer ${where}: ${text}`);
+        }
         consumer.update(config);
         this.#whenDurable(consumer, onDone);
       } else {

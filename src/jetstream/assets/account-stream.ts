@@ -5,6 +5,7 @@ import type { ApiConsumer, ApiStream, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
+import { removedFromStream, unmetRequirement } from "../guarantees.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import type { StreamBudget } from "../resources.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
@@ -40,6 +41,7 @@ export class AccountStream implements ApiStream {
     this.#deps = deps;
     this.#consumers = new AccountConsumers(deps);
     this.leaderConsumers = leaderConsumers;
+    this.checkRequirements();
   }
 
   /** The consumers running on this server. A follower has none. */
@@ -107,10 +109,14 @@ export class AccountStream implements ApiStream {
 
   /** Applies a validated configuration, on the stream's leader. */
   configure(config: StreamConfig): void {
+    const removed = removedFromStream(this.latestConfig, config, this.#deps.accountDeps.settings);
     const update = { config, waiting: this.#update?.waiting ?? [] };
     this.#update = update;
     const wasLinearizable = readModeOf(this.access.config) === "linearizable";
     this.stream?.update(config, () => {
+      for (const text of removed) {
+        this.#warn(text);
+      }
       if (wasLinearizable !== (readModeOf(this.access.config) === "linearizable")) {
         this.#announceReadMode();
       }
@@ -121,6 +127,21 @@ export class AccountStream implements ApiStream {
         }
       }
     });
+  }
+
+  /** Warns if the stream lacks a required guarantee, which happens if it is older than the requirement. */
+  checkRequirements(): void {
+    const { account, config } = this.access;
+    const unmet = this.stream && unmetRequirement(account, config, this.#deps.accountDeps.settings);
+    if (unmet !== null) {
+      this.#warn(unmet);
+    }
+  }
+
+  #warn(text: string): void {
+    this.#deps.accountDeps.log.warn(
+      `JetStream stream '${this.access.account} > ${this.name}': ${text}`,
+    );
   }
 
   /** Mirrors in other accounts and domains do not see this stream's configuration. */

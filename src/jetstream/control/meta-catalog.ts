@@ -498,12 +498,13 @@ function changeResultOf(result: DispatchResult): ChangeResult<string> {
   return resultOf(errorIn(objectIn(result.json)), result.json);
 }
 
-/** A list omits the metadata that an info adds about the server. */
+/** A list omits the metadata that an info adds about the server, and the status of tiered storage. */
 function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object {
   const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
   return {
     ...info,
     config: { ...config, metadata: omitEmpty(withoutReplyKeys(config.metadata ?? {})) },
+    tiered_storage: undefined,
   };
 }
 

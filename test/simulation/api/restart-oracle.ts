@@ -33,6 +33,7 @@ const transientFields = new Set([
   "lag",
   "pause_remaining",
   "midge.order.longest_blocked",
+  "longest_blocked",
 ]);
 
 export const deployments = ["standalone", "R1", "R3"] as const;

@@ -187,6 +187,11 @@ test("stream info reports the status without a download, and an update does not 
     });
     await world.api("STREAM.CREATE.S", config);
     expect(await world.api("STREAM.UPDATE.S", config)).not.toContain("midge.tier.status");
+    const { jetStream } = world.cluster.options(0);
+    world.cluster.reload(0, { jetStream: { ...jetStream, hasStatusInMetadata: false } });
+    const info = await world.api("STREAM.INFO.S");
+    expect(info).not.toContain("midge.tier.status");
+    expect(JSON.parse(info).tiered_storage).toMatchObject({ local_bytes: 0, uploaded_seq: 50 });
     expect(world.downloads).toBe(0);
   });
 });

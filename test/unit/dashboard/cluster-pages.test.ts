@@ -42,6 +42,16 @@ test("ordering keys in the details from an earlier release are shown only to vie
   });
 });
 
+test("ordering keys in key_order are hidden from other viewers", async () => {
+  const consumers = [{ key_order: { held: 1, longest_blocked: [{ key: "alice", seq: 7 }] } }];
+  const query = { account: "A", stream: "S", consumer: "", offset: 0, limit: 1 };
+  const page = await pagesOf({ b: () => ({ rank: 3, consumers }) }).stream({
+    ...query,
+    showsOrderingKeys: false,
+  });
+  expect(JSON.stringify(page)).toContain('{"held":1,"longest_blocked":[{"seq":7}]}');
+});
+
 test("ordering keys in the findings of an earlier release are removed", async () => {
   const problem =
     '1 keys are blocked: "al;ice" (sequence 7, 1s, 0 held back); 0 keys are in flight';

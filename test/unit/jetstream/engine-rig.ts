@@ -44,6 +44,9 @@ export const plainSettings: EngineSettings = {
   maxRequestBatch: 0,
   defaultMaxConsumers: 0,
   duplicateWindowNanos: 0n,
+  hasStatusInMetadata: true,
+  requiredGuarantees: [],
+  syncsEveryWrite: true,
   stream: defaultStreamSettings,
 };
 

@@ -1,6 +1,7 @@
-// Defines the status of an ordered consumer, and its form in the metadata of consumer info. Client libraries drop unknown fields
-// of a response but pass metadata on.
+// Defines the status of an ordered consumer, and its two forms in consumer info: the field `key_order`, and entries in the metadata
+// for client libraries that drop unknown fields.
 
+import { omitEmpty } from "../../../formats/go-json.ts";
 import { isJsonObject, type JsonObject, parseJson } from "../../../formats/json-fields.ts";
 
 /** The most keys that consumer info lists as longest blocked. */
@@ -63,6 +64,17 @@ export function busyKeyJson(one: BusyKey): JsonObject {
   };
 }
 
+export function orderStatusJson(status: KeyOrderStatus): JsonObject {
+  return {
+    status: "active",
+    keys_in_flight: status.keysInFlight,
+    held: status.heldBack,
+    blocked_keys: status.blockedKeys,
+    limit: omitEmpty(status.limit),
+    longest_blocked: omitEmpty(status.longestBlocked.map(busyKeyJson)),
+  };
+}
+
 /** Returns the metadata entries that report the status. */
 export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
   const keys = status.longestBlocked.map(busyKeyJson);
@@ -77,15 +89,27 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
 }
 
 /** Removes the text of the ordering keys from consumer info, for readers outside the consumer's account and the system account. */
-export function withoutOrderingKeys(info: JsonObject): JsonObject {
+export function withoutOrderingKeys(full: JsonObject): JsonObject {
+  const order = full["key_order"];
+  const info = isJsonObject(order)
+    ? {
+        ...full,
+        key_order: { ...order, longest_blocked: omitEmpty(redacted(order["longest_blocked"])) },
+      }
+    : full;
   const { config } = info;
   const metadata = isJsonObject(config) ? config["metadata"] : undefined;
   if (!isJsonObject(config) || !isJsonObject(metadata) || !(names.longestBlocked in metadata)) {
     return info;
   }
   const parsed = parseJson(String(metadata[names.longestBlocked]));
-  const keys = parsed.ok && Array.isArray(parsed.value) ? parsed.value.filter(isJsonObject) : [];
-  const redacted = JSON.stringify(keys.map((one) => ({ ...one, key: undefined })));
-  const shown = { ...metadata, [names.longestBlocked]: redacted };
+  const keys = redacted(parsed.ok ? parsed.value : null);
+  const shown = { ...metadata, [names.longestBlocked]: JSON.stringify(keys) };
   return { ...info, config: { ...config, metadata: shown } };
+}
+
+function redacted(keys: unknown): readonly JsonObject[] {
+  return Array.isArray(keys)
+    ? keys.filter(isJsonObject).map((one) => ({ ...one, key: undefined }))
+    : [];
 }

@@ -3,7 +3,7 @@
 
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
-import { sameStreamConfig } from "../../assets/account-checks.ts";
+import { equivalentStreamConfig } from "../../assets/account-checks.ts";
 import type { AssetFailure } from "../../assets/account-deps.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
@@ -135,7 +135,7 @@ export class UnassignedStreams {
     );
     const logged = this.#logged.get(id);
     const config = logged && descriptionOf(logged)?.config;
-    return config !== undefined && !sameStreamConfig(config, access.config);
+    return config !== undefined && !equivalentStreamConfig(config, access.config);
   }
 
   #report(replica: Replica, state: Standalone | Recovered): void {

@@ -6,6 +6,7 @@ import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
+import { inUtc } from "../../../formats/json-kinds.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
 import { cachingRefusal } from "./caching-config.ts";
@@ -339,7 +340,8 @@ function changeRefusal(
 }
 
 function sameOrigin(one: StreamSourceConfig, other: StreamSourceConfig | null): boolean {
-  const textOf = (origin: StreamSourceConfig): string => JSON.stringify(sourceKind.write(origin));
+  const textOf = (origin: StreamSourceConfig): string =>
+    JSON.stringify(sourceKind.write(inUtc(origin)));
   return other !== null && textOf(one) === textOf(other);
 }
 

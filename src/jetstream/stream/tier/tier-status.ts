@@ -74,10 +74,10 @@ export function tierStatusJson(status: TierStatus): Record<string, number | stri
   };
 }
 
-/** Stream info reports the status as metadata, which every client shows and which the API's schemas allow. */
-export function tierStatusMetadata(status: TierStatus): Readonly<Record<string, string>> {
+/** Converts the fields of `tiered_storage` to metadata, which also reaches clients that drop unknown fields. */
+export function tierStatusMetadata(json: object): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    Object.entries(tierStatusJson(status)).flatMap(([name, value]) =>
+    Object.entries(json).flatMap(([name, value]) =>
       value === undefined ? [] : [[tierStatusPrefix + name, String(value)]],
     ),
   );

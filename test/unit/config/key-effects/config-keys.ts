@@ -55,6 +55,8 @@ export const blocks: Readonly<Record<string, string>> = {
   jetstream: "jetstream { @ }",
   "jetstream.limits": "jetstream { limits { @ } }",
   "jetstream.limits.batch": "jetstream { limits { batch { @ } } }",
+  "jetstream.required_guarantees":
+    "jetstream { required_guarantees: [{ streams: S, guarantees: recent_reads, @ }] }",
   "jetstream.tiered_storage": 'jetstream { tiered_storage { url: "s3://b1", @ } }',
   leafnodes: "leafnodes { port: 1, @ }",
   "leafnodes.authorization": "leafnodes { port: 1, authorization { user: u, @ } }",

@@ -189,6 +189,16 @@ export const pointers: readonly Pointer[] = [
     "the server default applies to streams that make no choice",
   ],
   [
+    "jetstream: status_in_metadata",
+    "simulation/streams/declared-config",
+    "the status is reported outside the configuration",
+  ],
+  [
+    "jetstream.required_guarantees: account streams guarantees",
+    "simulation/streams/declared-config",
+    "a required guarantee",
+  ],
+  [
     "jetstream: balance_leaders",
     "simulation/streams/balance",
     "balancing can be switched off, and on again by a reload",

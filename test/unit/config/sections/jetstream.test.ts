@@ -38,6 +38,7 @@ describe("the jetstream block", () => {
       strict: false, store_dir: "/tmp/x", max_mem: 1GB, max_file: "10G", domain: hub, key: k, prev_key: p
       cipher: AES, unique_tag: " AZ: ", max_buffered_size: 5M, max_buffered_msgs: 7, request_queue_limit: 8
       info_queue_limit: 9, max_concurrent_io: 10, scrub_rate: 2MB, balance_leaders: false, write_caching: true, extension_hint: no_extend
+      status_in_metadata: false, required_guarantees: [{ streams: ["KV_*", S], guarantees: synced_writes }]
       limits {
         max_ack_pending: 1, max_ha_assets: 2, max_request_batch: 3, default_max_consumers: 11, duplicate_window: "1m"
         batch { max_inflight_per_stream: 4, max_inflight_total: 5, max_msgs: 6, timeout: 7s }
@@ -59,6 +60,10 @@ describe("the jetstream block", () => {
       uniqueTag: "az:",
       balancesLeaders: false,
       cachesWrites: true,
+      hasStatusInMetadata: false,
+      requiredGuarantees: [
+        { account: null, streams: ["KV_*", "S"], guarantees: ["synced_writes"] },
+      ],
       maxBufferedBytes: 5_000_000,
       maxBufferedMessages: 7,
       requestQueueLimit: 8,

@@ -309,7 +309,13 @@ export class Stage {
   /** The API counters of the whole server. */
   readonly counts: ApiCounts = new ApiCounts();
   readonly router: ApiRouter;
-  settings = { isStrict: true, domain: "", requestQueueLimit: 10, infoQueueLimit: 10 };
+  settings = {
+    isStrict: true,
+    domain: "",
+    hasStatusInMetadata: true,
+    requestQueueLimit: 10,
+    infoQueueLimit: 10,
+  };
   monotonicMillis = 0;
   /** The time that passes with each clock reading. 0 freezes the clock. */
   lookMillis = 0;

@@ -37,6 +37,7 @@ function refusal(
     resources: new AccountResources(server, { ...noAccountLimits, ...limits }),
     isClustered: true,
     duplicateWindowLimitNanos: 0n,
+    unmetRequirement: () => null,
     configOf: (name: string) => all.find((one) => one.name === name) ?? null,
     existing,
     pending,
