@@ -223,6 +223,9 @@ export interface ConsumerInfo {
   /** The server is still counting, and `num_pending` is an upper bound. */
   readonly counting?: boolean;
   readonly push_bound?: boolean;
+  /** Releases before 1.3.0 report these two only in the metadata. */
+  readonly key_order?: Readonly<Record<string, unknown>>;
+  readonly dead_letters?: { readonly problem?: string };
   /** One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit it. */
   readonly blocked?: { readonly keys: readonly BlockedKey[]; readonly next: number | null };
   readonly unacknowledged?: readonly {

@@ -20,10 +20,11 @@ interface ConsumerProps {
   readonly consumer: ConsumerInfo;
 }
 
-/** The server reports the status of key ordering in the metadata of consumer info. Returns "" for a missing entry. */
-function orderStatus({ config }: ConsumerInfo, name: string): string {
+/** Returns an entry of the status of key ordering as text, as the metadata has it, or "" if it is missing. */
+function orderStatus({ config, key_order: order }: ConsumerInfo, name: string): string {
   const metadata = config["metadata"] as Readonly<Record<string, string>> | undefined;
-  return metadata?.[`midge.order.${name}`] ?? "";
+  const value = order?.[name] ?? metadata?.[`midge.order.${name}`] ?? "";
+  return typeof value === "string" ? value : JSON.stringify(value);
 }
 
 export function blockedKeyCount(consumer: ConsumerInfo): number {

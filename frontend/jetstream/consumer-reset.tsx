@@ -19,7 +19,13 @@ async function sequenceOf(stream: string, form: FormData): Promise<number> {
   const last = (await api<{ state: { last_seq: number } }>(`STREAM.INFO.${stream}`)).state.last_seq;
   if (form.get("to") === "time") {
     const since = new Date(String(form.get("time"))).toISOString();
-    return (await messagesOf(stream, { since }))[0]?.seq ?? last + 1;
+    const [first] = await messagesOf(stream, { since });
+    if (first === undefined) {
+      throw new Error(
+        `No message was stored at or after this time, so the reset would skip every message that is waiting. To do that, reset to sequence ${last + 1}. To deliver later, pause the consumer instead.`,
+      );
+    }
+    return first.seq;
   }
   const sequence = Number(form.get("sequence"));
   if (sequence > last + 1) {

@@ -219,7 +219,11 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
     <>
       <Panel title={title} note={visible(account)}>
         <ErrorText
-          text={error || consumer.offline || (metadata["midge.dead_letter.problem"] ?? "")}
+          text={
+            error ||
+            consumer.offline ||
+            (consumer.dead_letters?.problem ?? metadata["midge.dead_letter.problem"] ?? "")
+          }
         />
         <Summary {...props} />
         <ConfigJson config={consumer.config} />

@@ -48,11 +48,9 @@ export function Overview({
     <>
       <div class="pair">
         <Health {...status} />
-        <div class="column">
-          {status.value === null || status.error !== "" ? null : <Servers status={status.value} />}
-          <Topology name={varz.server_name} servers={status.value?.servers ?? []} />
-        </div>
+        <Topology name={varz.server_name} servers={status.value?.servers ?? []} />
       </div>
+      {status.value === null || status.error !== "" ? null : <Servers status={status.value} />}
       <h2 class="section">This server</h2>
       <div class="metrics">
         <Metric

@@ -116,7 +116,12 @@ async function checkReset({ checks, page, connection }: Scene): Promise<void> {
     await submit(page, "Reset", fields);
     ensure((await consumer.next())?.seq === next, `the next message is not ${next}`);
   }
-  await submit(page, "Reset", { to: "time", time: "2120-01-01T00:00" });
+  const future = await openDialog(page, "Reset", { to: "time", time: "2120-01-01T00:00" });
+  await confirm(future, "Reset");
+  await future.getByText("would skip every message").waitFor();
+  ensure((await consumer.info()).num_pending > 0, "a future time skipped the messages");
+  await confirm(future, "Cancel");
+  await submit(page, "Reset", { sequence: String(largeAt + 1) });
   ensure((await consumer.info()).num_pending === 0, "messages are pending");
   await confirm(await openDialog(page, "Reset", { sequence: "9999" }), "Reset");
   await page.getByText(`The stream ends at sequence ${largeAt}.`).waitFor();
@@ -207,10 +212,18 @@ async function checkVersion({ checks, page, connection }: Scene): Promise<void> 
   await page.getByRole("link", { name: `Midge ${version}`, exact: true }).waitFor();
   await page.getByText("servers checked").waitFor();
   await checks.screenshot(page, "incident-version");
+  // A release's version includes its commit, and busy servers have long counts.
+  const clipped = await page.getByRole("region", { name: "Servers" }).evaluate((region) => {
+    for (const cell of region.querySelectorAll("td.number.optional")) {
+      cell.textContent = "1.3.0+0123abcd";
+    }
+    return region.scrollWidth - region.clientWidth;
+  });
+  ensure(clipped === 0, `${clipped} pixels of the server table are clipped`);
 }
 
 export async function checkIncident(checks: BrowserChecks): Promise<void> {
-  await using cluster = await createCluster();
+  await using cluster = await createCluster({ config: "jetstream { status_in_metadata: false }" });
   const connection = await connect({ servers: cluster.urls, reconnect: false });
   const manager = await jetstreamManager(connection, { timeout: waitMillis });
   const leader = await fill(connection, manager);
