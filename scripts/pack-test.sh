@@ -49,6 +49,10 @@ check "midge/node starts a cluster and restarts a member" node -e '
     await cluster.stop();
   })'
 
+sed -n '/^```typescript$/,/^```$/{/^```/!p;}' node_modules/midge/docs/embedding.md >cart.test.ts
+check "npm installs Vitest" npm install --prefer-offline vitest@4.1.12 vite@7.3.8 @nats-io/transport-node@3.4.0 @nats-io/kv@3.4.0
+check "the manual's Vitest example passes" npx --no -- vitest run --hookTimeout 60000 --testTimeout 60000
+
 echo 'listen: "127.0.0.1:-1"' >midge.conf
 npx --no -- midge -c midge.conf -P "$work/pid" >"$work/log" 2>&1 &
 check "npx midge starts a server" logged "Server is ready"

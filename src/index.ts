@@ -9,6 +9,7 @@ export type {
   JetStreamSettings,
   JetStreamWishes,
   LocalCluster,
+  SystemUser,
   TlsFiles,
 } from "../types/index.d.ts";
 export { ServerError } from "./base/server-error.ts";

@@ -10,6 +10,7 @@ import type {
   JetStreamWishes,
   LocalCluster,
   ServerFacts,
+  SystemUser,
   TlsFiles,
 } from "./options.cjs";
 
@@ -20,6 +21,7 @@ export type {
   JetStreamSettings,
   JetStreamWishes,
   LocalCluster,
+  SystemUser,
   TlsFiles,
 };
 

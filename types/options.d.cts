@@ -46,8 +46,16 @@ export interface LocalCluster extends AsyncDisposable {
   readonly urls: string[];
   /** The monitoring URL of the first member. */
   readonly dashboardUrl: string;
+  /** A user of the system account, with a random password. Null in operator mode and with `no_system_account`. */
+  readonly systemUser: SystemUser | null;
   /** Stops all members. */
   stop(): Promise<void>;
+}
+
+/** The properties have the names of the options of `connect` in the NATS client. */
+export interface SystemUser {
+  readonly user: string;
+  readonly pass: string;
 }
 
 /** A member keeps its addresses and its data across restarts. If a quorum is running, each method also waits for a meta leader. */
@@ -93,6 +101,10 @@ export interface ServerFacts {
   readonly port: number;
   /** The base URL of the monitoring endpoints, or null if monitoring is disabled. */
   readonly monitorUrl: string | null;
+  /** The ws:// or wss:// URL, or null if the configuration has no WebSocket listener. */
+  readonly websocketUrl: string | null;
+  /** The mqtt:// or mqtts:// URL, or null if the configuration has no MQTT listener. */
+  readonly mqttUrl: string | null;
   readonly id: string;
   readonly name: string;
 }

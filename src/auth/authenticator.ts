@@ -12,12 +12,13 @@ import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts";
 import { type ConfiguredCallout, withCalloutSubjectsDenied } from "./callout/configured-callout.ts";
-import { ConfiguredLogin } from "./configured-login.ts";
+import { ConfiguredLogin, globalIdentity } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
 import { previewJwt } from "./jwt/jwt.ts";
 import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
 import { type OidcLogin, rejection } from "./oidc/oidc-login.ts";
-import { KnownUsers, realmOf } from "./realm.ts";
+import { isSameText } from "./password.ts";
+import { defaultSystemAccount, KnownUsers, realmOf } from "./realm.ts";
 import { isMqtt, type TransportInfo } from "./transport-info.ts";
 import { proxyRequired, TrustedProxies } from "./trusted-proxies.ts";
 
@@ -80,6 +81,7 @@ export class Authenticator {
     this.#users = users;
     this.#proxies = new TrustedProxies(options.trustedProxies, crypto);
     this.#methods = [
+      options.systemLogin ? this.#systemMethod(options.systemLogin) : null,
       deps.oidc ? this.#oidcMethod(deps.oidc) : null,
       deps.jwtUsers && this.#operatorMethod(deps.jwtUsers),
     ].filter((method) => method !== null);
@@ -144,6 +146,22 @@ export class Authenticator {
   /** The time that replaces the login timeout while these credentials are checked, or null if the timeout applies. */
   maxCheckMillis(request: ConnectOptions): number | null {
     return this.#deps.oidc?.maxCheckMillis(request) ?? null;
+  }
+
+  /** Unlike a configured user, this one does not make an open server reject clients that send unknown credentials. */
+  #systemMethod({ user, password }: NonNullable<Options["systemLogin"]>): LoginMethod {
+    const identity: Identity = {
+      ...globalIdentity({ kind: "user", name: user }, "secret"),
+      account: this.#options.systemAccount ?? defaultSystemAccount,
+      isSystemLogin: true,
+    };
+    return {
+      authenticate: (request) =>
+        request.user === user && isSameText(request.password, password, this.#crypto)
+          ? accepted(identity)
+          : null,
+      renewed: ({ isSystemLogin }) => (isSystemLogin ? accepted(identity) : null),
+    };
   }
 
   #oidcMethod(oidc: OidcLogin): LoginMethod {

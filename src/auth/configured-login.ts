@@ -261,7 +261,7 @@ function identityOf(user: ConfiguredUser, kind: Claim["kind"], proof: Proof): Id
   return { ...identity, account, permissions, allowedConnectionTypes, needsProxy, limits };
 }
 
-function globalIdentity(claim: Claim, proof: Proof): Identity {
+export function globalIdentity(claim: Claim, proof: Proof): Identity {
   return {
     account: globalAccount,
     proof,

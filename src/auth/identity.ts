@@ -53,6 +53,8 @@ export interface Identity {
   readonly allowedConnectionTypes: readonly ConnectionType[];
   /** The connection must come through a trusted proxy. */
   readonly needsProxy: boolean;
+  /** The client logged in as a local cluster's system user. */
+  readonly isSystemLogin?: true;
   /** Null unless the identity comes from a NATS user JWT. */
   readonly token: JwtGrant | null;
   /** The verified OpenID Connect token that the identity comes from, if any. */

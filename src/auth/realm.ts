@@ -38,7 +38,7 @@ export interface Realm {
   readonly allowedAlgorithms: Options["allowedAlgorithms"];
 }
 
-const defaultSystemAccount = "$SYS";
+export const defaultSystemAccount = "$SYS";
 
 export function realmOf(
   options: Options,

@@ -72,13 +72,19 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     ...(configFile && { configFile }),
     ...(flags.has("verbose") && { log: "stderr" }),
   });
-  const { servers, urls, dashboardUrl } = cluster;
+  const { servers, urls, dashboardUrl, systemUser } = cluster;
+  const rows = servers.map(({ name, url, monitorUrl, websocketUrl, mqttUrl }) =>
+    [name, url, monitorUrl, websocketUrl, mqttUrl].filter((cell) => cell !== null).join("  "),
+  );
+  const system =
+    systemUser &&
+    `System:    nats server list --user ${systemUser.user} --password ${systemUser.pass}\n`;
   deps.print(`A cluster of ${plural(servers.length, "server")} is ready. Ctrl-C stops it.
 
-${servers.map(({ name, url, monitorUrl }) => `  ${name}  ${url}  ${monitorUrl}\n`).join("")}
+${rows.map((row) => `  ${row}\n`).join("")}
 Dashboard: ${dashboardUrl}
 Clients:   export NATS_URL=${urls.join(",")}
-`);
+${system ?? ""}`);
   await (flags.has("interactive")
     ? Promise.race([interrupted, control(cluster, deps)])
     : interrupted);

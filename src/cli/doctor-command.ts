@@ -1,12 +1,14 @@
 // Implements the `doctor` command, which reports problems and data loss in a store or a running server and suggests fixes.
 
+import { atOnce } from "../base/gradual.ts";
 import { plural } from "../base/plural.ts";
 import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
-import { type ConfigPorts, configure } from "../config/load.ts";
+import { type ConfigPorts, loadOptionsFromFile } from "../config/load.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
 import { examineServerAndMemory } from "../doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
+import { maxClusterSize } from "../embedded/local-cluster.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
 import { storeDirectoryOf } from "../server/jetstream-settings.ts";
@@ -99,24 +101,40 @@ function isUrl(target: string): boolean {
   return /^https?:\/\//i.test(target);
 }
 
-function examine(
+async function* examine(
   { target, config, isQuick }: DoctorArguments,
   host: Host,
   ports: ConfigPorts,
 ): AsyncIterable<Diagnostic> {
   if (isUrl(target)) {
-    return examineServerAndMemory(host.httpClient, target, host.clock.wallMillis());
+    yield* examineServerAndMemory(host.httpClient, target, host.clock.wallMillis());
+    return;
   }
   const path = host.disk.absolute(target);
-  const inner = storeDirectoryOf({ ...defaultJetStreamOptions, storeDir: path }, host).path;
-  const directory = host.disk.isDirectory(inner) ? inner : path;
-  requireOwnStore(host, directory);
-  return examineStore(host, {
-    directory,
-    options:
-      config === null ? defaultJetStreamOptions : configure({ config }, ports).options.jetStream,
-    isThorough: !isQuick,
-  });
+  const storeIn = (storeDir: string): string | null => {
+    const inner = storeDirectoryOf({ ...defaultJetStreamOptions, storeDir }, host).path;
+    return host.disk.isDirectory(inner) ? inner : null;
+  };
+  // The directory of `midge cluster` has a store_dir for each member.
+  const members = Array.from({ length: maxClusterSize }, (_, at) => `n${at + 1}`).flatMap(
+    (name) => {
+      const directory = storeIn(`${path}/${name}`);
+      return directory === null ? [] : [{ prefix: `${name}: `, directory }];
+    },
+  );
+  const own = storeIn(path);
+  const stores =
+    own === null && members.length > 0 ? members : [{ prefix: "", directory: own ?? path }];
+  const options =
+    config === null
+      ? defaultJetStreamOptions
+      : atOnce(loadOptionsFromFile(config, ports)).options.jetStream;
+  for (const { prefix, directory } of stores) {
+    requireOwnStore(host, directory);
+    for await (const found of examineStore(host, { directory, options, isThorough: !isQuick })) {
+      yield { ...found, subject: prefix + found.subject };
+    }
+  }
 }
 
 function textOf({ severity, subject, problem, advice }: Diagnostic): string {

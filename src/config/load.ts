@@ -34,6 +34,7 @@ export interface LoadedOptions {
   readonly accountsLocation: string | null;
   /** Whether the configuration sets the client listen address, rather than leaving the default. */
   readonly namesClientAddress: boolean;
+  readonly hostlessListeners: Draft["hostlessListeners"];
 }
 
 /** Throws ConfigError with one line per problem, warnings first. Included files are resolved relative to `path`. */
@@ -49,24 +50,33 @@ export function configure(flags: Flags, ports: ConfigPorts): LoadedOptions {
 
 /** The incremental version of `configure`, which lets a running server keep serving during a reload. */
 export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<LoadedOptions> {
-  const loaded =
-    flags.config === undefined || flags.config === ""
-      ? {
-          options: defaultOptions,
-          warnings: [],
-          notes: [],
-          accountsLocation: null,
-          namesClientAddress: false,
-        }
-      : yield* readFile(flags.config, ports);
+  const loaded = yield* loadOptionsFromFile(flags.config, ports);
   yield;
   const options = applyFlags(loaded.options, flags);
   validateOptions(options);
   return { ...loaded, options, notes: [...loaded.notes, ...notesOnFlags(loaded.options, flags)] };
 }
 
-function readFile(path: string, ports: ConfigPorts): Gradual<LoadedOptions> {
-  return decoded(path, parseFile(path, new ConfigSources(ports.disk, ports.environment)), ports);
+/** Without a path, returns the defaults. The caller applies its overrides and then validates the options. */
+export function* loadOptionsFromFile(
+  path: string | undefined,
+  ports: ConfigPorts,
+): Gradual<LoadedOptions> {
+  if (path === undefined || path === "") {
+    return {
+      options: defaultOptions,
+      warnings: [],
+      notes: [],
+      accountsLocation: null,
+      namesClientAddress: false,
+      hostlessListeners: new Set(),
+    };
+  }
+  return yield* decoded(
+    path,
+    parseFile(path, new ConfigSources(ports.disk, ports.environment)),
+    ports,
+  );
 }
 
 function* decoded(
@@ -87,6 +97,7 @@ function* decoded(
     notes: diagnostics.notes,
     accountsLocation: draft.accountsNode === null ? null : locationOf(draft.accountsNode),
     namesClientAddress: draft.client !== defaultOptions.client,
+    hostlessListeners: draft.hostlessListeners,
   };
 }
 

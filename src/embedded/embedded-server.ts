@@ -10,7 +10,8 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import { nearestWord } from "../base/nearest-word.ts";
 import { ServerError } from "../base/server-error.ts";
 import { applyFlags, type Flags } from "../config/flags.ts";
-import { type ConfigPorts, configureGradually, loadOptionsFromText } from "../config/load.ts";
+import { type ConfigPorts, loadOptionsFromFile, loadOptionsFromText } from "../config/load.ts";
+import type { ClientListenerOptions } from "../config/options/listen-options.ts";
 import { defaultOptions, type Options } from "../config/options/options.ts";
 import { parseDuration } from "../config/syntax/quantity.ts";
 import { validateOptions } from "../config/validate.ts";
@@ -69,6 +70,8 @@ export async function startEmbedded(
     ...address,
     url: `${server.tls.info.tlsRequired ? "tls" : "nats"}://${hostAndPort(address)}`,
     monitorUrl: monitorUrlOf(options, server.monitorPort),
+    websocketUrl: listenerUrl("ws", options.websocket, server.websocketPort),
+    mqttUrl: listenerUrl("mqtt", options.mqtt, server.mqtt.port),
     id: server.id,
     name: server.name,
     connect: () => connectInProcess(host.timers, (socket) => server.accept(socket)),
@@ -92,6 +95,16 @@ function withStore(options: Options, temporaryPath: string): Options {
 function monitorUrlOf({ http, https }: Options, port: number): string | null {
   const listen = http ?? https;
   return listen && `${https === null ? "http" : "https"}://${addressOf(listen.host, port)}`;
+}
+
+function listenerUrl(
+  scheme: string,
+  listener: ClientListenerOptions | null,
+  port: number,
+): string | null {
+  return (
+    listener && `${scheme}${listener.tls === null ? "" : "s"}://${addressOf(listener.host, port)}`
+  );
 }
 
 /** The types require these tables to list every option. */
@@ -216,13 +229,23 @@ function syncMillis(text: string): number {
 
 function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gradual<Options> {
   const { config, configFile } = wanted;
-  if (config !== undefined) {
-    const { options, namesClientAddress } = loadOptionsFromText(config, "midge.conf", ports);
-    return applyFlags({ ...options, configFile: null }, flagsOf(wanted, namesClientAddress));
-  }
-  const file = configFile === undefined ? {} : { config: configFile };
-  const fromFile = yield* configureGradually(file, ports);
-  return applyFlags(fromFile.options, flagsOf(wanted, fromFile.namesClientAddress));
+  const loaded =
+    config === undefined
+      ? yield* loadOptionsFromFile(configFile, ports)
+      : loadOptionsFromText(config, "midge.conf", ports);
+  const flags = flagsOf(wanted, loaded.namesClientAddress);
+  const options = applyFlags(loaded.options, flags);
+  // The host that the embedding API chose for clients also applies to the listeners that name none.
+  const listener = <Kind extends "websocket" | "mqtt">(kind: Kind): Options[Kind] =>
+    options[kind] !== null && flags.host && loaded.hostlessListeners.has(kind)
+      ? { ...options[kind], host: flags.host }
+      : options[kind];
+  return {
+    ...options,
+    configFile: config === undefined ? options.configFile : null,
+    websocket: listener("websocket"),
+    mqtt: listener("mqtt"),
+  };
 }
 
 /** In the embedding API port 0 selects a free port. The equivalent on the command line is -1. */

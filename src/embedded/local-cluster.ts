@@ -5,11 +5,13 @@ import type {
   CreateClusterOptions,
   CreateServerOptions,
   LocalCluster,
+  SystemUser,
 } from "../../types/index.d.ts";
 import { required } from "../base/assert.ts";
 import { atOnce } from "../base/gradual.ts";
 import { ServerError } from "../base/server-error.ts";
 import { applyFlags } from "../config/flags.ts";
+import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import type { Host } from "../ports/host.ts";
@@ -28,6 +30,9 @@ interface MemberPorts {
   readonly port: number;
   readonly httpPort: number;
   readonly routePort: number;
+  /** Free ports, for listeners whose configured port is -1. */
+  readonly websocketPort: number;
+  readonly mqttPort: number;
 }
 
 /** Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing running. */
@@ -45,6 +50,7 @@ export async function createCluster(wanted: CreateClusterOptions = {}): Promise<
       servers,
       urls: servers.map(({ url }) => url),
       dashboardUrl,
+      systemUser: members.systemUser,
       stop,
       [Symbol.asyncDispose]: stop,
     };
@@ -59,6 +65,10 @@ class Members {
   readonly #store: ReturnType<typeof temporaryStore> = temporaryStore(this.#host);
   /** The password of the routes. It keeps two clusters apart if one takes over a stopped member's port. */
   readonly #secret: string = this.#host.random.bytes(secretBytes).toHex();
+  readonly #systemLogin: SystemUser = {
+    user: "system",
+    pass: this.#host.random.bytes(secretBytes).toHex(),
+  };
   readonly #shared: CreateServerOptions;
   readonly #ports: readonly MemberPorts[];
   /** By the member's index. */
@@ -73,6 +83,12 @@ class Members {
       jetStream: shared.jetStream ?? true,
     };
     this.#ports = choosePorts(this.#host, size, shared);
+  }
+
+  get systemUser(): SystemUser | null {
+    return this.#running.get(0)?.server.options.systemLogin === undefined
+      ? null
+      : this.#systemLogin;
   }
 
   async start(): Promise<readonly ClusterMember[]> {
@@ -93,7 +109,7 @@ class Members {
 
   #memberOf(
     at: number,
-    { embedded: { name, url, host, port, monitorUrl } }: StartedServer,
+    { embedded: { name, url, host, port, monitorUrl, websocketUrl, mqttUrl } }: StartedServer,
   ): ClusterMember {
     const running = this.#running;
     return {
@@ -102,6 +118,8 @@ class Members {
       host,
       port,
       monitorUrl: required(monitorUrl, "the monitoring URL of a member"),
+      websocketUrl,
+      mqttUrl,
       get isRunning(): boolean {
         return running.has(at);
       },
@@ -123,12 +141,9 @@ class Members {
       throw new ServerError("ended", "the cluster has been stopped");
     }
     if (!this.#running.has(at)) {
-      const { routePort, ...ports } = required(this.#ports[at], "the ports of a member");
-      const wanted = { ...this.#shared, ...ports, name: `n${at + 1}` };
-      this.#running.set(
-        at,
-        await startEmbedded(wanted, (options) => this.#clustered(options, routePort)),
-      );
+      const { port, httpPort } = required(this.#ports[at], "the ports of a member");
+      const wanted = { ...this.#shared, port, httpPort, name: `n${at + 1}` };
+      this.#running.set(at, await startEmbedded(wanted, (options) => this.#clustered(options, at)));
     }
   }
 
@@ -137,12 +152,24 @@ class Members {
     this.#running.delete(at);
   }
 
-  #clustered(options: Options, routePort: number): Options {
+  #clustered(options: Options, at: number): Options {
+    const { routePort, websocketPort, mqttPort } = required(
+      this.#ports[at],
+      "the ports of a member",
+    );
     const urlOf = (port: number): string => `nats://route:${this.#secret}@${loopback}:${port}`;
     const others = this.#ports.map((ports) => ports.routePort).filter((port) => port !== routePort);
     const directory = options.jetStream.storeDir ?? this.#store.path;
     this.#checkStoredSize(directory);
-    return applyFlags(options, {
+    const { user, pass: password } = this.#systemLogin;
+    const own: Options = {
+      ...options,
+      websocket: ownListener(options.websocket, at, websocketPort),
+      mqtt: ownListener(options.mqtt, at, mqttPort),
+      ...(options.operatorMode === null &&
+        !options.noSystemAccount && { systemLogin: { user, password } }),
+    };
+    return applyFlags(own, {
       clusterName: this.#shared.name ?? options.clusterName ?? "local",
       clusterListen: urlOf(routePort),
       routes: others.map(urlOf).join(","),
@@ -207,6 +234,23 @@ class Members {
   }
 }
 
+/** A configured port is the first of consecutive ones. */
+function ownListener<Listener extends ListenOptions>(
+  listener: Listener | null,
+  at: number,
+  freePort: number,
+): Listener | null {
+  return listener && { ...listener, port: consecutivePort(listener.port, at) || freePort };
+}
+
+/** 0 means any free port. */
+function consecutivePort(first: number, at: number): number {
+  if (!Number.isInteger(first) || first + at > maxPort) {
+    throw new ServerError("config", `invalid port ${first + at}`);
+  }
+  return first > 0 ? first + at : 0;
+}
+
 /** All ports are bound at once, so that they differ, and so that a port in use is reported before any server starts. */
 function choosePorts(
   { network }: Host,
@@ -216,10 +260,7 @@ function choosePorts(
   using listeners = new DisposableStack();
   const ignore = (): void => undefined;
   const bind = (address: string, at: number, first = 0): number => {
-    if (!Number.isInteger(first) || first + at > maxPort) {
-      throw new ServerError("config", `invalid port ${first + at}`);
-    }
-    const wanted = { host: address, port: first > 0 ? first + at : 0 };
+    const wanted = { host: address, port: consecutivePort(first, at) };
     return listeners.use(
       network.listen(wanted, () => ({ data: ignore, drain: ignore, close: ignore })),
     ).port;
@@ -228,5 +269,7 @@ function choosePorts(
     port: bind(host, at, port),
     httpPort: bind(host, at, httpPort),
     routePort: bind(loopback, at),
+    websocketPort: bind(host, at),
+    mqttPort: bind(host, at),
   }));
 }

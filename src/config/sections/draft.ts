@@ -14,6 +14,8 @@ export type Draft = Writable<Options> & {
   /** As written in the file: 0 means no listener, and -1 any free port. */
   httpPort: number;
   httpsPort: number;
+  /** The listeners whose blocks name no host. */
+  readonly hostlessListeners: Set<"websocket" | "mqtt">;
   /** The location for errors about the accounts block as a whole. */
   accountsNode: ConfigNode | null;
   /** The location for errors about the operators. */
@@ -28,6 +30,7 @@ export function newDraft(): Draft {
     httpHost: "",
     httpPort: 0,
     httpsPort: 0,
+    hostlessListeners: new Set(),
     accountsNode: null,
     operatorsNode: null,
   };
@@ -39,6 +42,7 @@ export function finished(draft: Draft): Options {
     httpHost,
     httpPort,
     httpsPort,
+    hostlessListeners: _listeners,
     accountsNode: _accounts,
     operatorsNode: _operators,
     userNames: _names,

@@ -56,5 +56,8 @@ export function readMqtt(draft: Draft, node: ConfigNode, diagnostics: Diagnostic
   if (!isOff(node)) {
     readBlock(node, readers, options, diagnostics);
   }
+  if (options.host === "") {
+    draft.hostlessListeners.add("mqtt");
+  }
   draft.mqtt = listening(options);
 }

@@ -29,7 +29,9 @@ const readers: BlockKeys<WebsocketOptions> = {
 
 /** As in nats-server, there is no listener without a port, regardless of the other keys. */
 export function readWebsocket(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
-  draft.websocket = listening(
-    readBlock(node, readers, { ...defaultWebsocketOptions }, diagnostics),
-  );
+  const options = readBlock(node, readers, { ...defaultWebsocketOptions }, diagnostics);
+  if (options.host === "") {
+    draft.hostlessListeners.add("websocket");
+  }
+  draft.websocket = listening(options);
 }

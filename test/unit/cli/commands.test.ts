@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { parseArguments } from "../../../src/cli/arguments.ts";
 import { commands } from "../../../src/cli/commands.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
@@ -151,11 +151,32 @@ test.each([
   expect(await run(`config check ${fileName}`, { ports })).toMatch(expected);
 });
 
-test("the cluster command prints the dashboard's address, and stops and starts a server", async () => {
+test.each([
+  ["streams: S", "needs streams and guarantees"],
+  ['streams: "A*B", guarantees: recent_reads', "a stream name, or a prefix"],
+  ["streams: S, guarantees: linearizable", "linearizable_reads"],
+  ["account: NONE, streams: S, guarantees: recent_reads", '"NONE" not found'],
+])("config check rejects the required guarantee %s", async (rule, expected) => {
+  const ports = memoryPorts({ [fileName]: `jetstream { required_guarantees: [{ ${rule} }] }` });
+  const text = await run(`config check ${fileName}`, { ports });
+  expect(text).toContain(expected);
+  expect(text).toEndWith("exit 1");
+});
+
+test("the cluster command prints its addresses, restarts a server, and leaves stores that doctor finds", async () => {
   const inputLines = async function* (): AsyncIterable<string> {
     yield* ["stop n2", "start n2"];
   };
-  const text = await run("cluster -p -1 -m -1 -i", { inputLines });
+  using store = temporaryDirectory();
+  const file = `${store.path}/local.conf`;
+  writeFileSync(file, "mqtt { port: -1 }");
+  const text = await run(`cluster -p -1 -m -1 -i -c ${file} -sd ${store.path}`, { inputLines });
+  expect(text).toMatch(/n3 .* mqtt:\/\/127\.0\.0\.1:\d+\n/);
+  expect(text).toMatch(/nats server list --user system --password \w{32}\n/);
+  rmSync(`${store.path}/n3/jetstream/.clean`);
+  expect(await run(`doctor ${store.path} -c ${file}`)).toMatch(
+    /n3: store: the last shutdown.*exit 0$/s,
+  );
   expect(text).toMatch(/^A cluster of 3 servers.*\nDashboard: http:\/\/127\.0\.0\.1:\d+\n/s);
   expect(text).toEndWith("n2 is stopped\nn2 is running\nexit 0");
 });

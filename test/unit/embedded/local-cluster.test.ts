@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { existsSync, mkdirSync } from "node:fs";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { connect } from "@nats-io/transport-node";
+import { connect, wsconnect } from "@nats-io/transport-node";
+import { connectAsync } from "mqtt";
 import { createServer } from "../../../src/embedded/embedded-server.ts";
 import { createCluster } from "../../../src/embedded/local-cluster.ts";
 import { temporaryDirectory } from "../../support/nats-stores/kept-stores.ts";
@@ -90,4 +91,37 @@ test("servers with their own cluster blocks replicate without a store directory"
   expect(info.cluster?.replicas).toHaveLength(1);
   await first.stop();
   expect(existsSync(varz.jetstream.config.store_dir)).toBeFalse();
+});
+
+const listeners = "websocket { port: -1, no_tls: true }\nmqtt { port: -1 }";
+
+test("a member keeps its WebSocket and MQTT ports, and the system user locks no client out", async () => {
+  await using cluster = await createCluster({ config: listeners });
+  const [, , member] = cluster.servers;
+  await member?.restart();
+  await using browser = await wsconnect({ servers: member?.websocketUrl ?? "" });
+  expect(browser.info?.server_name).toBe("n3");
+  const device = await connectAsync(member?.mqttUrl ?? "", { username: "any", password: "any" });
+  await device.endAsync();
+
+  await using system = await connect({ servers: cluster.urls, ...cluster.systemUser });
+  const reloaded = await system.request(`$SYS.REQ.SERVER.${system.info?.server_id}.RELOAD`);
+  expect(reloaded.json()).toHaveProperty("server");
+  const replies = await system.requestMany("$SYS.REQ.SERVER.PING", "", {
+    strategy: "count",
+    maxMessages: 3,
+    maxWait: 10_000,
+  });
+  expect(await Array.fromAsync(replies)).toHaveLength(3);
+  await using other = await connect({ servers: cluster.urls, user: "system", pass: "wrong" });
+  await expect(other.request("$SYS.REQ.SERVER.PING")).rejects.toThrow("no responders");
+});
+
+test("a listener binds the clients' host unless its block names one", async () => {
+  const config = 'websocket { port: -1, no_tls: true }\nmqtt { listen: "localhost:-1" }';
+  await using server = await createServer({ config, jetStream: true });
+  expect(server.websocketUrl).toMatch(/^ws:\/\/127\.0\.0\.1:[1-9]/);
+  expect(server.mqttUrl).toMatch(/^mqtt:\/\/localhost:[1-9]/);
+  await using plain = await createServer();
+  expect([plain.websocketUrl, plain.mqttUrl]).toEqual([null, null]);
 });
