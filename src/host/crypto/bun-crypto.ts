@@ -25,9 +25,7 @@ function privateKey(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key, format: "der", type: "pkcs8" });
 }
 
-/**
- * bcrypt checks run on the thread pool that also does disk I/O, which has one thread per core. Leave one thread free if possible.
- */
+/** This leaves a CPU for the event loop. In an embedded server, whose pool may have one thread per CPU, it leaves one for disk I/O. */
 const maxConcurrentChecks: number = Math.max(1, availableParallelism() - 1);
 
 type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;

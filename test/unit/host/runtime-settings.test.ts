@@ -17,6 +17,19 @@ test("the commands that run the server from source set the same values", () => {
   }
 });
 
+test("a sync completes while other jobs of the thread pool hang", () => {
+  const cwd = mkdtempSync(join(tmpdir(), "midge-pool-"));
+  // Opening a FIFO without a writer blocks a thread, as a lookup does without a name server.
+  Bun.spawnSync(["mkfifo", "fifo"], { cwd });
+  const program = `const fs = require("node:fs");
+    for (let job = 0; job < 100; job++) fs.open("fifo", "r", () => {});
+    setImmediate(() => fs.fsync(fs.openSync("file", "w"), () => process.kill(process.pid, "SIGKILL")));`;
+  const env = { ...settings, GOMAXPROCS: "2" };
+  const done = Bun.spawnSync([process.execPath, "-e", program], { cwd, env, timeout: 20_000 });
+  rmSync(cwd, { recursive: true });
+  expect(done.signalCode).toBe("SIGKILL");
+});
+
 describe.skipIf(process.platform !== "linux")("the executable", () => {
   let directory = "";
 
