@@ -50,7 +50,7 @@ export class PeerLiveness {
       this.#setSilent(false);
     }
     if (this.#isSilent) {
-      return nowMillis + heartbeatMillis;
+      return this.#keepTrying(nowMillis);
     }
     const dueMillis =
       Math.max(askedMillis, heardMillis + heartbeatMillis, sentMillis + heartbeatMillis) +
@@ -65,6 +65,14 @@ export class PeerLiveness {
       return this.#overdueMillis + confirmMillis;
     }
     this.#setSilent(true);
+    return this.#keepTrying(nowMillis);
+  }
+
+  /** Any link may have begun to retransmit since the last check. Returns when to check again. */
+  #keepTrying(nowMillis: number): number {
+    for (const { socket } of this.#openLinks) {
+      socket.hastenRetransmissions?.();
+    }
     return nowMillis + heartbeatMillis;
   }
 

@@ -37,6 +37,8 @@ export interface Socket {
   end(reason?: string): void;
   /** Resets the connection. */
   terminate(): void;
+  /** The peer has stopped answering. If packets are being lost, they are retransmitted without back-off until one gets through. */
+  hastenRetransmissions?(): void;
   /** Sends all future events to these handlers, replacing those that were, or are about to be, returned for this socket. */
   redirect(handlers: SocketHandlers): void;
 }

@@ -36,7 +36,10 @@ export type UpgradeResponse =
 
 /** One open websocket. */
 export interface Wire
-  extends Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort"> {
+  extends Pick<
+    Socket,
+    "remoteAddress" | "remotePort" | "localAddress" | "localPort" | "hastenRetransmissions"
+  > {
   /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number;
   /** Sends one binary message, compressed if that was negotiated. The caller may reuse the bytes afterwards. */

@@ -116,6 +116,10 @@ export class WebsocketSocket implements Socket, WireHandlers {
     }
   }
 
+  hastenRetransmissions(): void {
+    this.#wire.hastenRetransmissions?.();
+  }
+
   terminate(): void {
     if (!this.#isClosed) {
       this.#wire.terminate();

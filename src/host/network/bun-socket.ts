@@ -7,6 +7,7 @@ import { loneClient } from "../disk/lone-client.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
 import { plainAddress } from "./network-failure.ts";
+import { Retransmissions, tcpOptionsOf } from "./retransmissions.ts";
 
 /** After this many small chunks, a socket counts as "steady" (usually low-volume). See fair-reading.ts. */
 const steadyChunks = 8;
@@ -23,6 +24,9 @@ const released: Pick<BunSocket, "read" | "drain" | "close" | "peerEnded"> = {
   close() {},
   peerEnded() {},
 };
+
+/** Only links that have had an outage are listed, so client sockets need no field for it. */
+const retransmissions: WeakMap<BunSocket, Retransmissions> = new WeakMap();
 
 export class BunSocket implements Socket {
   readonly kind = "tcp";
@@ -107,6 +111,14 @@ export class BunSocket implements Socket {
     if (!this.#closed) {
       this.#socket.terminate();
     }
+  }
+
+  hastenRetransmissions(): void {
+    const socket = this.#socket;
+    const descriptor = (): number => (!this.#closed && "fd" in socket ? Number(socket.fd) : -1);
+    const own = retransmissions.get(this) ?? new Retransmissions(tcpOptionsOf(descriptor));
+    retransmissions.set(this, own);
+    own.hasten();
   }
 
   redirect(handlers: SocketHandlers): void {

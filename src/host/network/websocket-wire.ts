@@ -129,6 +129,10 @@ export class WebsocketWire implements Wire, FrameHandlers {
     this.#dropUnread();
   }
 
+  hastenRetransmissions(): void {
+    this.#socket.hastenRetransmissions?.();
+  }
+
   terminate(): void {
     this.#dropUnread();
     this.#socket.terminate();

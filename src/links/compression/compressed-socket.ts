@@ -224,6 +224,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#endWaiting();
   }
 
+  hastenRetransmissions(): void {
+    this.#socket.hastenRetransmissions?.();
+  }
+
   terminate(): void {
     this.#socket.terminate();
     this.#endWaiting();

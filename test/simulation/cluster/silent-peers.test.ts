@@ -57,6 +57,10 @@ test.each([
   expect((await publish())[0]).toBeLessThan(40);
   await servers.run(2400);
   expect(await publish()).toEqual([40, 0]);
+  const hastened = [...servers.simulation.network.station(ip(0)).sockets].filter(
+    (one) => one.isHastened,
+  );
+  expect(new Set(hastened.map(({ remoteAddress }) => remoteAddress))).toEqual(new Set([ip(2)]));
   servers.simulation.network.healAll();
   await servers.run(100);
   expect((await publish())[1]).toBeGreaterThan(0);

@@ -35,6 +35,8 @@ export class SimulatedSocket implements Socket {
   readonly remotePort: number;
   readonly localAddress: string;
   readonly localPort: number;
+  /** Only recorded, because simulated retransmissions never back off. */
+  isHastened = false;
   readonly #owner: SocketOwner;
   readonly #flow: SimulatedFlow;
   #peer: SimulatedSocket | null = null;
@@ -144,6 +146,10 @@ export class SimulatedSocket implements Socket {
       this.#send((peer) => peer.#reset());
       this.#close(undefined);
     }
+  }
+
+  hastenRetransmissions(): void {
+    this.isHastened = true;
   }
 
   redirect(handlers: SocketHandlers): void {
