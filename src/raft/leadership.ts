@@ -226,7 +226,10 @@ export class Leadership {
     const isNear = (id: MemberId): boolean =>
       !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - maxLag);
     const counted = countedMembers({ ...noMembers, voters }, log.deadMembers);
-    if (!added.every((id) => isNear(id) && this.#lacksLittle(id)) || !isQuorum(counted, isNear)) {
+    if (
+      !added.every((id) => isNear(id) && this.#lacksLittle(id)) ||
+      !isQuorum(counted, isNear, log.loweredQuorum)
+    ) {
       return "notCaughtUp";
     }
     const isSame = added.length === 0 && voters.length === old.length;
