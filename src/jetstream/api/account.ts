@@ -1,5 +1,6 @@
 // Handles requests about a whole account: reporting its usage and, for the system account, purging all of its streams.
 
+import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { standaloneTier, zeroLimits } from "../resources.ts";
@@ -54,6 +55,11 @@ export function purgeAccount(call: ApiCall): void {
   for (const stream of streams) {
     catalog.delete(name, stream.name, (result) => {
       const error = result.kind === "refused" ? result.error : apiErrors.clusterNotAvail;
+      if (result.kind === "done") {
+        call.logRemoval(
+          `stream '${name} > ${readableText(stream.name)}' was deleted with its account's streams`,
+        );
+      }
       onDone(result.kind === "done" || error === apiErrors.streamNotFound ? null : error);
     });
   }

@@ -33,7 +33,7 @@ export interface ReplyForm {
   readonly type: string;
   /** Fields that error replies carry too, because they are never omitted. */
   readonly always?: Readonly<Record<string, unknown>>;
-  /** True if executing the request publishes advisories that name the client, so the client's details must be collected. */
+  /** True if executing the request publishes advisories or log lines that name the client, so the client's details must be collected. */
   readonly isAnnounced?: boolean;
 }
 
@@ -168,6 +168,18 @@ export class ApiCall {
   get client(): ClientInfo | null {
     const { client } = this.#operation;
     return client && { ...client, alts: undefined };
+  }
+
+  /** Logs that this request has destroyed data, and which client sent it. The server's own housekeeping is logged for debugging. */
+  logRemoval(what: string, isRoutine = false): void {
+    const { user, acc, host, id, name, server, kind } = this.#operation.client ?? {};
+    const known = Object.entries({ user, account: acc, host, cid: id, name, server })
+      .filter(([, value]) => value !== undefined)
+      .map(([label, value]) => `${label} ${loggable(JSON.stringify(value))}`);
+    const level = isRoutine || kind === "JetStream" ? "debug" : "notice";
+    this.context.log[level](
+      `JetStream ${loggable(what)} by ${known.join(", ") || "an unknown client"}`,
+    );
   }
 
   /** The client's own cluster, then the others, the nearest first. A leaf node's clients belong to the cluster of its hub. */

@@ -125,8 +125,12 @@ export const routes: readonly Route[] = [
   route("STREAM.DELETE.*", "stream_delete", deleteStream, {
     checks: [served, hasNoBody],
     scope: "meta",
+    isAnnounced: true,
   }),
-  route("STREAM.PURGE.*", "stream_purge", purgeStream, { always: { purged: 0 } }),
+  route("STREAM.PURGE.*", "stream_purge", purgeStream, {
+    always: { purged: 0 },
+    isAnnounced: true,
+  }),
   route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, {
     ...withBody,
     isIdempotent: () => true,
@@ -176,7 +180,7 @@ export const routes: readonly Route[] = [
   route("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDownConsumer, unchecked),
   route("CONSUMER.PEER.REMOVE.*.*", "consumer_remove_peer", removeConsumerPeer, admin),
   route("CONSUMER.PEER.EVACUATE.*.*", "consumer_evacuate_peer", removeConsumerPeer, admin),
-  route("ACCOUNT.PURGE.*", "account_purge", purgeAccount, systemAdmin),
+  route("ACCOUNT.PURGE.*", "account_purge", purgeAccount, { ...systemAdmin, isAnnounced: true }),
   route("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownMeta, systemAdmin),
   route("SERVER.REMOVE", "meta_server_remove", removeServer, systemAdmin),
   route("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer, systemAdmin),

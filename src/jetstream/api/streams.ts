@@ -2,6 +2,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { plural } from "../../base/plural.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import {
   flag,
@@ -124,7 +125,10 @@ function* answerLongInfo(call: ApiCall, fields: Readonly<Record<string, unknown>
 
 /** `STREAM.DELETE.<stream>` */
 export function deleteStream(call: ApiCall): void {
-  const onDone = call.afterChange<null>(() => call.conclude(null));
+  const onDone = call.afterChange<null>(() => {
+    call.logRemoval(`${streamLabel(call)} was deleted`);
+    call.conclude(null);
+  });
   call.context.catalog.delete(call.account.name, call.token(2), onDone);
 }
 
@@ -147,14 +151,31 @@ export function purgeStream(call: ApiCall): void {
     const { seq, keep, filter } = wanted;
     stream.access.purge(
       { filter, sequence: seq, keep, shouldYield: call.shouldYield },
-      (error, purged, restBelow = 0) =>
+      (error, purged, restBelow = 0) => {
+        const part = filter === "" ? "" : ` on ${JSON.stringify(readableText(filter))}`;
+        if (error === null || purged > 0) {
+          call.logRemoval(
+            `${streamLabel(call)} was purged of ${plural(purged, "message")}${part}`,
+            isOneKey(filter),
+          );
+        }
         call.concludePurge(
           error,
           purged,
           restBelow === 0 ? null : { filter: readableText(filter), seq: restBelow },
-        ),
+        );
+      },
     );
   }
+}
+
+function streamLabel(call: ApiCall): string {
+  return `stream '${call.account.name} > ${readableText(call.token(2))}'`;
+}
+
+/** Clients purge one subject whenever they replace an object or compact a key. */
+function isOneKey(filter: string): boolean {
+  return /^\$(?:KV|O)\./.test(filter) && !/[*>]/.test(filter);
 }
 
 /** Decodes a create or update request. If it is invalid, replies with an error and returns null. */
