@@ -29,6 +29,7 @@ import { LinkCompression } from "./compression/link-compression.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
 import { MissingLinkLog } from "./missing-links.ts";
+import type { PeerIdentities } from "./peer-identities.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 import { isLoopback } from "./route/gossip.ts";
 import { RouteDials } from "./route/route-dials.ts";
@@ -57,6 +58,7 @@ export interface ClusterDeps {
   readonly wantAccount: (name: string) => void;
   /** Called when a server has joined or left the cluster. */
   readonly onServersChanged: () => void;
+  readonly identities: PeerIdentities;
   readonly gateways: GatewayGossip;
   readonly stores: () => JetStreamInfo;
 }
@@ -120,6 +122,7 @@ export class Cluster {
       random: host.random,
       name,
       dials: this.#dials,
+      identities: deps.identities,
       silentPeers: broker.silentPeers,
       onNameChanged: deps.onChanged,
       interest: new UndecidedInterest({
@@ -158,6 +161,11 @@ export class Cluster {
   /** The route listener's port; 0 if there is none. */
   get port(): number {
     return this.#listener.port;
+  }
+
+  /** The host names in `routes` whose latest lookup failed. */
+  get unresolved(): readonly string[] {
+    return this.#dials.unresolved;
   }
 
   /** Throws NetworkError if the address cannot be bound. */

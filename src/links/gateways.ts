@@ -29,6 +29,7 @@ import type { RemoteCluster } from "./gateway/remote-cluster.ts";
 import { SystemGateway } from "./gateway/system-gateway.ts";
 import { LinkListener } from "./link-listener.ts";
 import { authenticateServer, type MeshLoginRules, reauthenticateServer } from "./mesh-login.ts";
+import type { PeerIdentities } from "./peer-identities.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";
 
 /** The parts of the server that gateways use. `options` and `cluster` are read on each use. */
@@ -40,6 +41,7 @@ export interface GatewaysDeps {
   readonly broker: Broker;
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
+  readonly identities: PeerIdentities;
   readonly cluster: Cluster;
   jetStreamInfo(): JetStreamInfo;
 }
@@ -74,6 +76,7 @@ export class Gateways implements GatewayGossip, Disposable {
         open: (cluster, socket, to) => this.#dialled(cluster, socket, to),
       },
       crypto: host.crypto,
+      identities: server.identities,
       options: () => this.#options,
       ownInfo: () => this.#info(),
       isWelcome: ({ connection }, connect) =>

@@ -19,6 +19,8 @@ export interface MeshManager<Session> {
   onInfo(link: Session, info: LinkInfo): void;
   /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
   interest(link: Session, line: string): boolean;
+  /** Handles the -ERR of a server that was dialled or has authenticated. */
+  onError(text: string): void;
   left(link: Session, reason: ClosedReason): void;
 }
 
@@ -29,13 +31,15 @@ export abstract class MeshSession extends LinkSession {
   connect: LinkConnect | null = null;
   /** The two sides cannot be linked as configured, so redialling soon is pointless. */
   isIncompatible = false;
+  /** It was closed because another connection may serve the same purpose, or because it led back to this server. */
+  isSurplus = false;
   protected abstract readonly manager: MeshManager<this>;
 
   get #isIntroduced(): boolean {
     return this.isDialled || this.connect !== null;
   }
 
-  protected sendGreeting(): void {
+  sendGreeting(): void {
     this.sendInfo(this.manager.greetingFor(this));
   }
 
@@ -67,6 +71,9 @@ export abstract class MeshSession extends LinkSession {
   protected onError(text: string): void {
     this.log("error", `${this.kind === "route" ? "Route" : "Gateway"} Error '${text}'`);
     this.connection.closeFor(closedReason.parseError);
+    if (this.#isIntroduced) {
+      this.manager.onError(text);
+    }
   }
 
   /** Calls `onValid` if the credentials are valid, and otherwise closes. No input is read while the check is pending. */

@@ -23,7 +23,9 @@ import type {
 import type { AssetFailure } from "../jetstream/assets/account-deps.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
+import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
+import type { DiskSpace } from "../ports/disk.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
 import type { InterestStatistics } from "../wasm/fabric.ts";
@@ -76,6 +78,10 @@ export interface RouteRecord {
   readonly serverId: string;
   /** The remote server's route listener, which stays the same when it restarts. */
   readonly listener?: string;
+  /** The remote server has stopped answering. */
+  readonly isSilent?: boolean;
+  /** The JetStream peer ID that it had when it connected, or "". */
+  readonly peer?: string;
   /** Whether this server dialled the route, or is responsible for redialling it. */
   readonly isDialled: boolean;
   readonly isConfigured: boolean;
@@ -165,6 +171,11 @@ export interface ServerView extends SystemView {
   leafnodes(): readonly LeafnodeRecord[];
   /** Servers and clusters that are known to be up, and that this server has no route or gateway to. */
   missingLinks(): readonly MissingLink[];
+  /** The host names in `cluster.routes` whose latest lookup failed. */
+  unresolvedRoutes(): readonly string[];
+  peerIdentities(): Pick<PeerIdentities, "duplicates" | "withdrawal">;
+  /** The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot be measured. */
+  storeSpace(): DiskSpace | null;
   /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */

@@ -7,6 +7,7 @@ import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";
+import { PeerIdentities } from "../links/peer-identities.ts";
 import type { JetStreamInfo } from "../protocol/server-info.ts";
 import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import type { AccountSource } from "./account-source.ts";
@@ -24,10 +25,31 @@ export interface LinkDeps extends ServerParts {
   readonly accountSource: AccountSource;
   readonly clientInfo: ClientInfoService;
   readonly jetStream: JetStreamService;
+  readonly identities: PeerIdentities;
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;
   readonly system: SystemService | null;
   jetStreamInfo(): JetStreamInfo;
+}
+
+/** `onChanged` is called when JetStream has stopped. */
+export function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
+  const { name, host, broker, jetStream } = deps;
+  return new PeerIdentities({
+    serverName: name,
+    clock: host.clock,
+    broker,
+    registry: () => jetStream.engine?.cluster ?? null,
+    withdraw: (reason) => {
+      host.log.error(
+        `JetStream being DISABLED, ${reason}: its files are kept; restart this server with an empty store_dir and a name of its own`,
+      );
+      void jetStream.stop()?.then(() => {
+        deps.identities.closeLinks();
+        onChanged();
+      });
+    },
+  });
 }
 
 export function openCluster(deps: LinkDeps): Cluster {
@@ -49,6 +71,7 @@ export function openCluster(deps: LinkDeps): Cluster {
     },
     onChanged: () => clientInfo.broadcast(),
     gateways,
+    identities: deps.identities,
     stores: () => deps.jetStreamInfo(),
   });
 }

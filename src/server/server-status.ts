@@ -7,6 +7,7 @@ import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { SchedulerStatus } from "../base/scheduler.ts";
+import { failureOf } from "../base/server-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
@@ -26,6 +27,7 @@ import type { GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
+import type { PeerIdentities } from "../links/peer-identities.ts";
 import type {
   AccountDetail,
   AccountInterest,
@@ -39,6 +41,7 @@ import type {
   ServerView,
   TlsListener,
 } from "../monitor/server-view.ts";
+import type { DiskSpace } from "../ports/disk.ts";
 import {
   buildVersion,
   gitCommit,
@@ -61,6 +64,7 @@ import type { InterestStatistics, SlotIndex, SubscriptionDetail } from "../wasm/
 import { type LinkKind, linkKind } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
+import { storeDirectoryOf } from "./jetstream-settings.ts";
 import type { MqttService } from "./mqtt-service.ts";
 import { type OpenListener, openListeners } from "./open-listeners.ts";
 import type { ServerParts } from "./service.ts";
@@ -78,6 +82,7 @@ export interface RunningState extends ServerParts {
   readonly notReady: string | null;
   readonly isLameDuck: boolean;
   readonly cluster: Cluster;
+  readonly identities: PeerIdentities;
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;
   readonly jetStream: JetStreamService;
@@ -357,6 +362,8 @@ export class ServerStatus implements ServerView {
       connection: route.record(),
       serverId: route.info.serverId,
       listener: route.info.ip || `${route.record().address} ${route.info.port}`,
+      isSilent: this.#from.broker.silentPeers.has(route.connection),
+      peer: route.info.peer,
       isDialled: mesh.solicitationOf(route.info.serverId) !== null,
       isConfigured: mesh.solicitationOf(route.info.serverId) === "configured",
       import: route.info.import,
@@ -381,6 +388,27 @@ export class ServerStatus implements ServerView {
   missingLinks(): readonly MissingLink[] {
     const { cluster, gateways } = this.#from;
     return [...cluster.mesh.missing, ...gateways.mesh.missing];
+  }
+
+  unresolvedRoutes(): readonly string[] {
+    return this.#from.cluster.unresolved;
+  }
+
+  peerIdentities(): PeerIdentities {
+    return this.#from.identities;
+  }
+
+  storeSpace(): DiskSpace | null {
+    const { host, options, jetStream } = this.#from;
+    let space: DiskSpace | null = null;
+    if (options.jetStream.isEnabled && !options.jetStream.isInMemory) {
+      failureOf(() => {
+        space = host.disk.space(
+          jetStream.storeDirectory || storeDirectoryOf(options.jetStream, host).path,
+        );
+      });
+    }
+    return space;
   }
 
   missedHubs(): readonly LeafnodeRemote[] {

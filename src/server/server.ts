@@ -19,6 +19,7 @@ import type { Options } from "../config/options/options.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
+import type { PeerIdentities } from "../links/peer-identities.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -37,7 +38,13 @@ import { HoldingService } from "./holding-service.ts";
 import { ImportService } from "./import-service.ts";
 import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
-import { gatewayService, openCluster, openLeafnodes, routeService } from "./link-services.ts";
+import {
+  gatewayService,
+  openCluster,
+  openIdentities,
+  openLeafnodes,
+  routeService,
+} from "./link-services.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
 import { installPublishChecks } from "./publish-checks.ts";
@@ -61,6 +68,7 @@ export class Server implements RunningState {
   readonly jetStream: JetStreamService;
   readonly clusterName: ClusterName;
   readonly cluster: Cluster;
+  readonly identities: PeerIdentities;
   readonly gateways: Gateways;
   readonly clientInfo: ClientInfoService = new ClientInfoService(this);
   readonly system: SystemService | null;
@@ -105,6 +113,7 @@ export class Server implements RunningState {
     this.broker = this.#openBroker();
     this.holding = new HoldingService(this);
     this.jetStream = this.#openJetStream();
+    this.identities = openIdentities(this, () => this.#onJetStreamChanged());
     this.gateways = new Gateways(this);
     this.cluster = openCluster(this);
     this.leafnodes = openLeafnodes(this, this.cluster);
@@ -374,14 +383,16 @@ export class Server implements RunningState {
       holding: this.holding.holding,
       ...jetStreamPeers(this),
       fetchAccount: (name) => this.accountSource.fetch(name),
-      onChanged: () => {
-        this.clientInfo.broadcast();
-        this.cluster.mesh.checkStoreConflicts();
-        this.gateways.mesh.checkStoreConflicts();
-        this.leafnodes.onGroupChanged();
-      },
+      onChanged: () => this.#onJetStreamChanged(),
       onGroupChanged: () => this.leafnodes.onGroupChanged(),
     });
+  }
+
+  #onJetStreamChanged(): void {
+    this.clientInfo.broadcast();
+    this.cluster.mesh.checkStoreConflicts();
+    this.gateways.mesh.checkStoreConflicts();
+    this.leafnodes.onGroupChanged();
   }
 
   #openBroker(): Broker {

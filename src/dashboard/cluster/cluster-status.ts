@@ -2,6 +2,7 @@
 
 import { plural } from "../../base/plural.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { partition, serverDown } from "../../monitor/diagnosis/cluster-checks.ts";
 import type { RosterEntry } from "../../monitor/diagnosis/cluster-roster.ts";
 import {
   checkNames,
@@ -9,10 +10,18 @@ import {
   readFindings,
   severities,
 } from "../../monitor/diagnosis/diagnostic.ts";
-import { serverDown } from "../../monitor/diagnosis/local-diagnosis.ts";
 import { inside, objectsIn } from "../../monitor/diagnosis/page-fields.ts";
 import { noReport, type Reply } from "./cluster-queries.ts";
 
+/** Servers notice a crash at different times, so only a longer disagreement shows a partition. */
+const partitionMillis = 3000;
+/** These findings explain others, so they are listed first. */
+const causes: readonly Finding["check"][] = [
+  "disk_space",
+  "disk_slow",
+  "duplicate_peer",
+  "meta_no_quorum",
+];
 const accountInSubject = /account '([^']{1,256})'/;
 
 export interface ServerRow {
@@ -35,8 +44,12 @@ export function clusterStatus(
   roster: readonly RosterEntry[],
   replies: ReadonlyMap<string, Reply>,
 ): ClusterStatusBody {
-  const reports = [...replies.values()].flatMap((one) => (one.ok ? [new Fields(one.value)] : []));
-  const entries = roster.map((entry) => withEarliestContact(entry, reports));
+  const named = [...replies].flatMap(([name, one]) =>
+    one.ok ? [[name, new Fields(one.value)] as const] : [],
+  );
+  const reports = named.map(([, report]) => report);
+  const contacts = new Contacts(named);
+  const entries = roster.map((entry) => withEarliestContact(contacts.corrected(entry), reports));
   // A server may have failed while its report was awaited.
   const up = new Set(entries.filter(({ state }) => state === "up").map(({ name }) => name));
   const findings = [
@@ -44,10 +57,14 @@ export function clusterStatus(
     ...[...replies].flatMap(([name, reply]) =>
       reply.ok || !up.has(name) ? [] : [unchecked(name, reply.refusal)],
     ),
-    ...mergedFindings(reports, new Set(roster.map(({ name }) => `server '${name}'`))),
+    ...contacts.partitions.values(),
+    ...mergedFindings(
+      named.map(([name, report]) => contacts.credible(name, readFindings(report))),
+      new Set(roster.map(({ name }) => `server '${name}'`)),
+    ),
     ...mixedVersions(replies),
     ...omissions(reports),
-  ];
+  ].sort((one, other) => Number(causes.includes(other.check)) - Number(causes.includes(one.check)));
   const servers = entries.map(({ name, cluster, state, lastSeenMillis }) => {
     const reply = replies.get(name);
     const stats = reply?.ok ? (new Fields(reply.value).object("stats") ?? undefined) : undefined;
@@ -57,6 +74,58 @@ export function clusterStatus(
     servers: servers.sort((one, other) => (one.name < other.name ? -1 : 1)),
     findings: severities.flatMap((level) => findings.filter(({ severity }) => severity === level)),
   };
+}
+
+/** Compares the rosters of all servers, to tell a server that is down from one that only some servers cannot reach. */
+class Contacts {
+  /** By subject. */
+  readonly partitions: Map<string, Finding> = new Map();
+  readonly #running: Set<string>;
+  readonly #withoutJetStream: Set<string> = new Set();
+  /** The servers that have reported, and that reach every running server. */
+  readonly #fullyConnected: Set<string>;
+
+  constructor(reports: readonly (readonly [string, Fields])[]) {
+    this.#running = new Set(reports.map(([name]) => name));
+    this.#fullyConnected = new Set(this.#running);
+    const views = reports.flatMap(([viewer, report]) =>
+      Array.from(objectsIn(report, "others"), (other) => ({
+        viewer,
+        other,
+        name: other.string("name", ""),
+        state: other.string("state", ""),
+      })),
+    );
+    for (const { name, other } of views.filter(({ state }) => state === "up")) {
+      this.#running.add(name);
+      if (other.boolean("isJetStreamStopped", false)) {
+        this.#withoutJetStream.add(name);
+      }
+    }
+    for (const { viewer, name, state, other } of views) {
+      if (state !== "up" && this.#running.has(name) && !this.#withoutJetStream.has(name)) {
+        this.#fullyConnected.delete(viewer);
+        // A server reports an "unreachable" one itself.
+        if (state === "down" && other.number("silentMillis", partitionMillis) >= partitionMillis) {
+          const finding = partition(viewer, name);
+          this.partitions.set(finding.subject, finding);
+        }
+      }
+    }
+  }
+
+  corrected(entry: RosterEntry): RosterEntry {
+    const { name, state, silentMillis = 0 } = entry;
+    const isRunning =
+      state === "down" && silentMillis >= partitionMillis && this.#running.has(name);
+    return isRunning ? { ...entry, state: "unreachable" } : entry;
+  }
+
+  /** A server that is partly cut off cannot tell whether a stream has a leader, so the others decide. */
+  credible(viewer: string, findings: readonly Finding[]): readonly Finding[] {
+    const isCredible = this.#fullyConnected.has(viewer) || this.#fullyConnected.size === 0;
+    return findings.filter(({ check }) => isCredible || check !== "stream_no_quorum");
+  }
 }
 
 /** A server that has restarted does not know how long another one has been down, but the remaining servers do. */
@@ -119,13 +188,13 @@ function unchecked(server: string, reason: string): Finding {
  * `listed`, this server's roster decides whether they are down.
  */
 function* mergedFindings(
-  reports: readonly Fields[],
+  reports: readonly (readonly Finding[])[],
   listed: ReadonlySet<string>,
 ): Iterable<Finding> {
   const keyOf = ({ check, subject }: Finding): string => `${check} ${subject}`;
   const seen = new Set([...listed].map((subject) => `server_down ${subject}`));
   for (const report of reports) {
-    const findings = readFindings(report).filter((finding) => !seen.has(keyOf(finding)));
+    const findings = report.filter((finding) => !seen.has(keyOf(finding)));
     for (const finding of findings) {
       seen.add(keyOf(finding));
       yield withoutQuotedKeys(finding);

@@ -38,6 +38,7 @@ export interface AssignedStream {
 /** The state of a stream's Raft group. Only the leader lists followers. */
 export interface ReplicationProgress {
   readonly hasLeader: boolean;
+  readonly lostQuorum: LostQuorum | null;
   readonly followers: readonly {
     readonly name: string;
     readonly isSilent: boolean;
@@ -50,10 +51,24 @@ export interface ReplicationProgress {
   }[];
 }
 
+export interface LostQuorum {
+  /** The names of the servers that have lost their data. */
+  readonly wiped: readonly string[];
+  readonly voters: number;
+}
+
 export interface ClusterStatus {
   readonly identity: ClusterIdentity;
   /** Whether this server is the meta leader. */
   readonly isLeading: boolean;
+  /** Whether this server has caught up with a meta leader, and has one now. */
+  readonly isJoined: boolean;
+  /** The server name that the meta group has recorded for a peer ID. */
+  registeredName(peer: string): string | undefined;
+  /** Whether JetStream with that peer ID is running on a linked server. */
+  isLinked(peer: string): boolean;
+  /** The voters that keep the meta group from electing a leader, because their servers have returned without their data. */
+  lostQuorum(): LostQuorum | null;
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
   /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */

@@ -6,13 +6,14 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import { raftTickMillis } from "../../replication/ticker.ts";
 import type {
   AssignedStream,
   ClusterIdentity,
   ClusterMember,
   ClusterStatus,
+  LostQuorum,
   ReplicationProgress,
 } from "../api/cluster-status.ts";
 import { accessMismatch, bucketAccessOf } from "../meta-group/bucket-access.ts";
@@ -40,6 +41,30 @@ export class ClusterView implements ClusterStatus {
 
   get isLeading(): boolean {
     return this.#deps.meta.isLeading;
+  }
+
+  get isJoined(): boolean {
+    const { isCurrent, group } = this.#deps.meta;
+    return isCurrent && group !== null && group.leader !== "";
+  }
+
+  registeredName(peer: string): string | undefined {
+    return this.#deps.meta.nameOf(peer as PeerId);
+  }
+
+  isLinked(peer: string): boolean {
+    return this.#deps.linked().some((one) => one === peer);
+  }
+
+  lostQuorum(group: ReplicaGroup | null = this.#deps.meta.group): LostQuorum | null {
+    if (group?.leader !== "") {
+      return null;
+    }
+    const { voters } = group.members;
+    const wiped = voters
+      .filter((id) => group.log.deadMembers.includes(id))
+      .map((id) => this.registeredName(peerOf(id)) ?? this.nameOf(id));
+    return wiped.length * 2 > voters.length ? { wiped: wiped.sort(), voters: voters.length } : null;
   }
 
   get groupCount(): number {
@@ -121,6 +146,7 @@ export class ClusterView implements ClusterStatus {
     return (
       group && {
         hasLeader: group.leader !== "",
+        lostQuorum: this.lostQuorum(group),
         followers: (group.isLeading ? group.peers : []).map((id) => ({
           name: this.nameOf(id),
           isSilent: this.#deps.replicator.silenceOf(peerOf(id)).isSilent,

@@ -667,8 +667,7 @@ export class MetaGroup {
       for (const peer of this.state?.servers.keys() ?? []) {
         replicator.watch(peer);
       }
-      const nameOf = (peer: PeerId): string | undefined =>
-        this.state?.servers.get(peer)?.name ?? this.#loggedName(peer);
+      const nameOf = (peer: PeerId): string | undefined => this.nameOf(peer);
       group.setDeadMembers(this.#announcements.deadVoters(group, nameOf, replicator));
     }
     if (group.isRecovering) {
@@ -682,8 +681,9 @@ export class MetaGroup {
   }
 
   /** After a restart the snapshot may predate a server's record, and the log is not applied until there is a leader. */
-  #loggedName(peer: PeerId): string | undefined {
-    return this.isCurrent ? undefined : this.history()?.serverNames.get(peer);
+  nameOf(peer: PeerId): string | undefined {
+    const applied = this.state?.servers.get(peer)?.name;
+    return applied ?? (this.isCurrent ? undefined : this.history()?.serverNames.get(peer));
   }
 
   get #self(): MetaServer {

@@ -17,6 +17,7 @@ import { violation } from "../../protocol/violation.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
+import type { PeerIdentities } from "../peer-identities.ts";
 import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
@@ -47,6 +48,7 @@ export interface GatewayMeshDeps {
   readonly isOwnName: (serverName: string) => boolean;
   /** Starts dialling the second connection of an outbound gateway. Returns null if there is no system account. */
   readonly dialSystem: (gateway: GatewaySession, cluster: RemoteCluster) => SystemGateway | null;
+  readonly identities: PeerIdentities;
   readonly interest: UndecidedInterest;
   /** Receives the other clusters, ordered by round-trip time. */
   readonly onNearest: (clusters: readonly string[]) => void;
@@ -172,6 +174,12 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   join(gateway: GatewaySession, info: LinkInfo): void {
     const { dialTarget } = gateway;
     if (dialTarget !== null && !this.#isMeant(gateway, info)) {
+      return;
+    }
+    if (
+      info.serverId !== this.#deps.ownInfo().serverId &&
+      !this.#deps.identities.admits(gateway, info)
+    ) {
       return;
     }
     const cluster = this.#clusters.get(gateway.cluster);
@@ -346,6 +354,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     for (const gateway of this.#inbound) {
       gateway.sendInfo(this.#deps.ownInfo());
     }
+  }
+
+  onError(text: string): void {
+    this.#deps.identities.onError(text);
   }
 
   interest(gateway: GatewaySession, line: string): boolean {

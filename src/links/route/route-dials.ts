@@ -133,6 +133,11 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
     });
   }
 
+  get unresolved(): readonly string[] {
+    const failing = [...this.#configured.values()].filter(({ isUnresolved }) => isUnresolved);
+    return [...new Set(failing.map(({ url }) => url.host))];
+  }
+
   #isAnswered(route: ConfiguredRoute): boolean {
     const hasRoutes = this.#deps.mesh().routedIds.length > 0;
     // A server that starts later at an address that refuses connections will find this one through the same name.
@@ -281,6 +286,10 @@ class ConfiguredRoute implements Disposable {
   /** True if the URL can only ever stand for one machine. */
   get isLiteral(): boolean {
     return isAddress(this.url.host) || this.url.host.toLowerCase() === "localhost";
+  }
+
+  get isUnresolved(): boolean {
+    return this.#failures > 0;
   }
 
   /** Resolves the name now, unless a lookup is in progress. */

@@ -20,6 +20,7 @@ import { type Fabric, noSlot, type SlotIndex, type SlotOptions } from "../../was
 import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { MissingLink } from "../missing-links.ts";
+import type { PeerIdentities } from "../peer-identities.ts";
 import { PeerLiveness } from "../peer-liveness.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
@@ -51,6 +52,7 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly random: Random;
   readonly timers: Timers;
   readonly dials: RouteDials;
+  readonly identities: PeerIdentities;
   readonly silentPeers: SilentPeers;
   /** True if the address is this server's route listener itself, not a proxy in front of it. */
   readonly isOwnListener: (host: string, port: number) => boolean;
@@ -265,7 +267,13 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       !this.#introduction.agreesOnName(info.cluster, info.clusterDynamic, info.serverId)
     ) {
       route.connection.closeFor(closedReason.clusterNameConflict);
-    } else if (!route.isDialled && info.serverName === own.serverName) {
+    } else if (this.#deps.identities.admits(route, info)) {
+      this.#joinOther(route, info, own);
+    }
+  }
+
+  #joinOther(route: RouteSession, info: LinkInfo, own: LinkInfo): void {
+    if (!route.isDialled && info.serverName === own.serverName) {
       route.log("error", `Remote server has a duplicate name: ${goQuote(info.serverName)}`);
       route.connection.closeFor(closedReason.duplicateServerName);
     } else if (haveOwnStores(info, own)) {
@@ -430,6 +438,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       );
     }
     this.#update();
+  }
+
+  onError(text: string): void {
+    this.#deps.identities.onError(text);
   }
 
   interest(route: RouteSession, line: string): boolean {

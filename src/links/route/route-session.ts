@@ -44,8 +44,6 @@ export class RouteSession extends MeshSession {
   readonly kind = "route" as const;
   /** Why this server dialled the connection. Null if the other server dialled. */
   readonly dialTarget: RouteDialTarget | null;
-  /** It was closed because another connection serves the same purpose, or because it led back to this server. */
-  isSurplus = false;
   poolSlot: RoutePoolSlot | null = null;
   /** When the other server first answered a PING, which shows that it has admitted the connection too. */
   provenMillis: number | null = null;

@@ -2,7 +2,7 @@
 // that this server has, or recently had, a route to.
 
 import type { Clock } from "../../ports/clock.ts";
-import type { ServerView } from "../server-view.ts";
+import type { RouteRecord, ServerView } from "../server-view.ts";
 
 /** A server outside the meta group cannot be removed by an operator, so it is forgotten after being down for this long. */
 const maxDownMillis = 24 * 60 * 60 * 1000;
@@ -15,6 +15,10 @@ export interface RosterEntry {
   readonly state: "up" | "unreachable" | "down";
   /** The wall time of the last contact with a server that is not up; otherwise 0. */
   readonly lastSeenMillis: number;
+  /** The time since that contact. */
+  readonly silentMillis?: number;
+  /** Set for a member of the meta group that answers on its routes, but no longer takes part in replication. */
+  readonly isJetStreamStopped?: boolean;
 }
 
 interface RoutedServer {
@@ -43,7 +47,14 @@ export class ClusterRoster {
   others(): readonly RosterEntry[] {
     const now = this.#clock.wallMillis();
     const members = this.#members();
-    const connected = this.#observeRoutes(members, now);
+    const routes = this.#view.routes();
+    const connected = this.#observeRoutes(routes, members, now);
+    const status = this.#view.jetStream()?.context.cluster?.status;
+    const answering = new Map(
+      routes
+        .filter(({ isSilent }) => !isSilent)
+        .map(({ connection, peer = "" }) => [connection.name, peer]),
+    );
     const missing = this.#view.missingLinks().filter(({ kind }) => kind === "route");
     const unreachable = new Set(missing.map(({ name }) => name));
     const own = this.#view.identity();
@@ -56,9 +67,26 @@ export class ClusterRoster {
       if (isLinked && silentMillis === null) {
         return { name, cluster, state: "up", lastSeenMillis: 0 };
       }
+      const peer = answering.get(name);
+      if (peer !== undefined) {
+        // A server that has lost its disk runs with an ID that is not a member yet.
+        return {
+          name,
+          cluster,
+          state: "up",
+          lastSeenMillis: 0,
+          isJetStreamStopped: !status?.isLinked(peer),
+        };
+      }
       const lastSeen = silentMillis === null ? (routed?.lastSeenMillis ?? 0) : now - silentMillis;
       const state = unreachable.has(name) ? "unreachable" : "down";
-      return { name, cluster, state, lastSeenMillis: Math.round(lastSeen) };
+      return {
+        name,
+        cluster,
+        state,
+        lastSeenMillis: Math.round(lastSeen),
+        silentMillis: now - lastSeen,
+      };
     });
   }
 
@@ -72,9 +100,13 @@ export class ClusterRoster {
   }
 
   /** Returns the names of the servers that have a route now. */
-  #observeRoutes(members: ReadonlyMap<string, Member>, now: number): ReadonlySet<string> {
+  #observeRoutes(
+    routes: readonly RouteRecord[],
+    members: ReadonlyMap<string, Member>,
+    now: number,
+  ): ReadonlySet<string> {
     const connected = new Map(
-      this.#view.routes().map(({ connection, listener }) => [connection.name, listener ?? ""]),
+      routes.map(({ connection, listener }) => [connection.name, listener ?? ""]),
     );
     const listeners = new Set(connected.values());
     for (const [name, { listener, lastSeenMillis, wasMember }] of this.#routed) {

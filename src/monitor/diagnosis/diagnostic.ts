@@ -56,6 +56,12 @@ export const checkNames = [
   "access_denied",
   "clients_throttled",
   "oidc_keys",
+  "jetstream_stopped",
+  "meta_no_quorum",
+  "duplicate_peer",
+  "name_lookup",
+  "disk_space",
+  "disk_slow",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

@@ -4,20 +4,28 @@
 import { readableText } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
-import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
-import { goTime } from "../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
 import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Fitness } from "../../replication/fitness.ts";
 import { gradualHealthz, type HealthBody, missedHub, plainHealthz } from "../pages/healthz.ts";
 import { varz } from "../pages/varz.ts";
 import type { ServerView, TlsListener } from "../server-view.ts";
+import {
+  duplicatePeer,
+  jetStreamStopped,
+  metaQuorumLost,
+  serverDown,
+  unresolvedRoute,
+} from "./cluster-checks.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
+import { checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { checkMemory } from "./memory-checks.ts";
 import {
   checkAccountStorage,
@@ -41,6 +49,7 @@ import {
   type OriginSample,
   type StreamName,
   withoutQuorum,
+  withWipedQuorum,
 } from "./stream-checks.ts";
 import { checkDeletions, checkTier, checkTierKey, checkTierSettings } from "./tier-checks.ts";
 
@@ -77,8 +86,10 @@ export class LocalDiagnosis {
 
   *run(onFinding: (finding: Finding) => void): Gradual<void> {
     const health = yield* gradualHealthz(this.#view, { ...plainHealthz, hasDetails: true });
+    // A server that reaches fewer servers than another does cannot tell whether a stream has a leader.
+    const isCutOff = (this.#fitness?.unreached ?? 0) > 0;
     yield* forEachInBatches(this.#findings(health.body), scanBatchSize, (finding) => {
-      if (finding !== null) {
+      if (finding !== null && !(isCutOff && finding.check === "stream_no_quorum")) {
         onFinding(finding);
       }
     });
@@ -86,11 +97,15 @@ export class LocalDiagnosis {
 
   *#findings(health: HealthBody): Findings {
     const others = this.roster.others();
-    const down = others.filter(({ state }) => state === "down");
+    const down = others.filter(
+      ({ state, isJetStreamStopped }) => state === "down" || isJetStreamStopped,
+    );
     const { name } = this.#view.identity();
     const isClustered = others.length > 0 || this.#view.options().cluster !== null;
     const where = isClustered ? ` on ${name}` : "";
-    yield* down.map(serverDown);
+    yield* this.#diskFindings().map((finding) => located(finding, where));
+    yield* down.map((one) => (one.isJetStreamStopped ? jetStreamStopped(one) : serverDown(one)));
+    yield* this.#clusterFindings(others, where);
     for (const finding of this.#serverFindings(health)) {
       yield located(finding, where);
     }
@@ -119,6 +134,36 @@ export class LocalDiagnosis {
     }
   }
 
+  #diskFindings(): readonly Finding[] {
+    const jetStream = this.#view.jetStream();
+    const { waitMillis = 0, syncMillis = 0 } = jetStream?.stores.status.disk ?? {};
+    const speed = [
+      ...checkDiskSpeed({ disk: this.#fitness?.disk ?? "ok", waitMillis, syncMillis }),
+    ];
+    // Measuring a volume that hangs could block the event loop.
+    const space = speed[0]?.severity === "error" ? null : this.#view.storeSpace();
+    return space === null ? speed : [...speed, ...checkDiskSpace(space, jetStream === null)];
+  }
+
+  get #fitness(): Fitness | null {
+    const own = this.#view.identity().name;
+    const members = this.#view.jetStream()?.context.cluster?.status.members() ?? [];
+    return members.find(({ name, fitness }) => name === own && fitness !== null)?.fitness ?? null;
+  }
+
+  *#clusterFindings(others: readonly RosterEntry[], where: string): Findings {
+    const view = this.#view;
+    const lost = view.jetStream()?.context.cluster?.status.lostQuorum();
+    if (lost) {
+      yield metaQuorumLost(lost);
+    }
+    yield* view.peerIdentities().duplicates.map(duplicatePeer);
+    const isServerMissing = others.length === 0 || others.some(({ state }) => state !== "up");
+    yield* view
+      .unresolvedRoutes()
+      .map((host) => located(unresolvedRoute(host, isServerMissing), where));
+  }
+
   *#serverFindings(health: HealthBody): Iterable<Finding> {
     const view = this.#view;
     const parsed = parseJsonObject(goJson(varz(view, {})));
@@ -142,7 +187,7 @@ export class LocalDiagnosis {
         subject: "leaf node",
         problem: missedHub(remote).error,
         advice:
-          "no messages pass between this server and its hub: check that the hub is running and reachable, and the log for connection and authentication errors",
+          "no messages pass between this server and its hub: check that the hub is running and reachable, that DNS resolves its name, and the log for connection and authentication errors",
       };
     }
     for (const { account, droppedMessages } of view.mqtt().accounts) {
@@ -184,7 +229,7 @@ export class LocalDiagnosis {
     }
     const progress = status?.progressOf(account, name);
     if (progress?.hasLeader === false && !reported.has(`${account} ${name}`)) {
-      yield leaderless(named);
+      yield progress.lostQuorum ? withWipedQuorum(named, progress.lostQuorum) : leaderless(named);
     }
     if (stream.offlineReason !== "" || status?.leads(account, name) === false) {
       return;
@@ -230,18 +275,6 @@ function followerSamples({ followers }: ReplicationProgress): readonly FollowerS
 
 function located(finding: Finding, where: string): Finding {
   return { ...finding, subject: finding.subject + where };
-}
-
-export function serverDown({ name, lastSeenMillis }: RosterEntry): Finding {
-  const seconds = Math.floor(lastSeenMillis / millisPerSecond);
-  return {
-    check: "server_down",
-    severity: "error",
-    subject: `server '${name}'`,
-    problem: `it is down, last contact at ${goTime(BigInt(seconds * millisPerSecond) * bigNanosPerMilli)}`,
-    advice:
-      "restart it or restore its network; if it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove",
-  };
 }
 
 /** Covers every stream of the cluster, because a stream whose replicas are all down has no server to report it. */

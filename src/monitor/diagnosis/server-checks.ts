@@ -5,6 +5,7 @@ import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
+import { copiedStoreAdvice } from "./cluster-checks.ts";
 import { type Finding, nearLimit } from "./diagnostic.ts";
 import { inside, objectsIn } from "./page-fields.ts";
 
@@ -24,6 +25,10 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
       advice:
         "messages to that peer are lost: check the firewall, its advertised address, and the log for connection errors",
     },
+  ],
+  [
+    /uses a copy of the store/,
+    { check: "duplicate_peer", severity: "error", advice: copiedStoreAdvice },
   ],
   [
     /halted by an internal error/,
@@ -73,7 +78,7 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
       check: "health",
       severity: "error",
       advice:
-        "streams cannot be created or updated until more than half of the JetStream servers are running and can reach each other",
+        "streams cannot be created or updated until more than half of the JetStream servers are running and can reach each other; if that many are permanently lost, run nats server cluster rescue first, and only then peer-remove",
     },
   ],
 ];
@@ -91,8 +96,13 @@ export function* checkHealth(healthz: Fields): Iterable<Finding> {
   }
   for (const error of objectsIn(healthz, "errors")) {
     const problem = error.string("error", "");
-    // The stream checks report a stream without a leader, and `checkOidcIssuer` an issuer without keys.
-    if (!(problem.endsWith("group node unhealthy") || problem.startsWith("OIDC issuer "))) {
+    // Other checks report a stream without a leader, an issuer without keys, and a stalled disk.
+    if (
+      !(
+        problem.endsWith("group node unhealthy") ||
+        /^(?:OIDC issuer |JetStream storage is stalled)/.test(problem)
+      )
+    ) {
       yield healthFinding(problem);
     }
   }

@@ -3,6 +3,7 @@
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
+import type { LostQuorum } from "../../jetstream/api/cluster-status.ts";
 import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 
 const silentSeconds = 30;
@@ -106,7 +107,16 @@ export function withoutQuorum(
   return {
     ...leaderless(stream),
     problem: `it has no quorum and cannot accept messages: ${which} down`,
-    advice: `start ${down.join(" or ")}, or restore the network connection`,
+    advice: `bring ${down.join(" or ")} back into service, as advised for that server`,
+  };
+}
+
+export function withWipedQuorum(stream: StreamName, { wiped, voters }: LostQuorum): Finding {
+  const commands = wiped.map((name) => `nats server cluster peer-remove ${name}`);
+  return {
+    ...leaderless(stream),
+    problem: `it has no quorum and cannot accept messages: ${wiped.length} of ${voters} replicas were lost with their disks`,
+    advice: `to continue from the remaining replicas, which may lack the latest messages, remove the former identities of those servers: run ${commands.join(" and ")}, once each`,
   };
 }
 
@@ -161,7 +171,7 @@ function followerFinding(stream: StreamName, follower: FollowerSample): Finding 
     severity: "warning",
     problem: `its replica on ${server} is ${isDown ? "unreachable" : `${plural(lag, "entry", "entries")} behind`}`,
     advice: isDown
-      ? "start that server, or move the replica to another server"
+      ? "follow the advice for that server or its network, or move the replica to another server"
       : "the replica catches up automatically; if the lag grows, check that server's disk and network",
   };
 }

@@ -210,7 +210,12 @@ export function* diagnosisMetrics(
   const help = "0 if this server considers another server of the cluster to be down";
   yield* exposition.table(
     "midge_peer_",
-    { up: [help, ({ state }) => Number(state !== "down")] },
+    {
+      up: [
+        help,
+        ({ state, isJetStreamStopped }) => Number(state !== "down" && !isJetStreamStopped),
+      ],
+    },
     diagnosis.roster.others(),
     ({ name }) => `${serverLabel},${labelled({ peer: name })}`,
   );

@@ -173,7 +173,11 @@ function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<He
   }
   const jetStream = view.jetStream();
   if (jetStream === null) {
-    return jetStreamProblem(options, "JetStream not enabled (10076)");
+    const { withdrawal } = view.peerIdentities();
+    return jetStreamProblem(
+      options,
+      `JetStream not enabled (10076)${withdrawal ? `: ${withdrawal}` : ""}`,
+    );
   }
   if (options.isEnabledOnly) {
     return well;

@@ -106,7 +106,12 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
     sourceStatus: () => [],
     consumers: () => [],
   };
-  const status = { members: () => [], leads: () => true, progressOf: () => progress };
+  const status = {
+    lostQuorum: () => null,
+    members: () => [],
+    leads: () => true,
+    progressOf: () => progress,
+  };
   const jetStream = {
     isRecovered: true,
     context: { cluster: { status } },

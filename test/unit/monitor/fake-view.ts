@@ -138,6 +138,18 @@ export class FakeView implements ServerView {
     return [];
   }
 
+  unresolvedRoutes(): [] {
+    return [];
+  }
+
+  peerIdentities(): { duplicates: []; withdrawal: null } {
+    return { duplicates: [], withdrawal: null };
+  }
+
+  storeSpace(): null {
+    return null;
+  }
+
   missingLinks(): [] {
     return [];
   }

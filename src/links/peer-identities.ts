@@ -1,0 +1,200 @@
+// Keeps two running servers from using one JetStream peer ID, as they would if one was started on a copy of the other's store. The
+// server that is connected keeps the ID while it answers. A renamed or moved server has no such rival, and is admitted (decision 0084).
+
+import type { Broker } from "../broker/broker.ts";
+import { goQuote } from "../formats/go-quote.ts";
+import type { Clock } from "../ports/clock.ts";
+import { closedReason } from "../protocol/closed-reason.ts";
+import type { LinkInfo } from "../protocol/server-info.ts";
+import { MeshSession } from "./mesh-session.ts";
+
+/** If a copy and its original start together, the server with the registered name gets this long to connect first. */
+const renameDelayMillis = 2000;
+/** A server that neither is connected nor has tried to connect for this long is forgotten. */
+const forgetMillis = 60_000;
+/** A refused server that is not connected is reported for this long after its last attempt. */
+const reportMillis = 3000;
+const maxClaims = 256;
+/** The beginning of the -ERR that makes its receiver stop JetStream. */
+const conflictPrefix = "Duplicate JetStream peer ID: ";
+
+/** What this server's meta group knows about peer IDs. */
+export interface PeerRegistry {
+  readonly identity: { readonly peer: string };
+  /** Whether this server has caught up with a meta leader, and has one now. */
+  readonly isJoined: boolean;
+  registeredName(peer: string): string | undefined;
+  /** Whether JetStream with that ID is running on a linked server. */
+  isLinked(peer: string): boolean;
+}
+
+export interface PeerIdentitiesDeps {
+  readonly serverName: string;
+  readonly clock: Clock;
+  readonly broker: Pick<Broker, "connections" | "silentPeers">;
+  /** Null unless clustered JetStream is running. */
+  readonly registry: () => PeerRegistry | null;
+  /** Stops JetStream without deleting anything. */
+  readonly withdraw: (reason: string) => void;
+}
+
+export interface DuplicatePeer {
+  readonly name: string;
+  readonly host: string;
+  /** The name of the server that keeps the ID. */
+  readonly holder: string;
+}
+
+/** The attempts of one process that could not be admitted at once. */
+interface Claim {
+  readonly firstMillis: number;
+  lastMillis: number;
+  /** Whether each link to a rival has answered its PING. A PONG proves that both processes ran at the same time. */
+  readonly answers: WeakMap<MeshSession, boolean>;
+  refusal: DuplicatePeer | null;
+}
+
+export class PeerIdentities {
+  /** Why this server has stopped its JetStream; null if it has not. */
+  withdrawal: string | null = null;
+  readonly #deps: PeerIdentitiesDeps;
+  /** Identifies the run of JetStream that was stopped, because a reload can start another. */
+  #withdrawn: PeerRegistry | null = null;
+  /** By server ID. */
+  readonly #claims: Map<string, Claim> = new Map();
+
+  constructor(deps: PeerIdentitiesDeps) {
+    this.#deps = deps;
+  }
+
+  /** The running servers that this one has refused. A server that has not joined may itself be the copy, and lists none. */
+  get duplicates(): readonly DuplicatePeer[] {
+    const now = this.#deps.clock.monotonicMillis();
+    return this.#deps.registry()?.isJoined !== true
+      ? []
+      : [...this.#claims].flatMap(([id, { refusal, lastMillis }]) =>
+          refusal && (now - lastMillis < reportMillis || this.#isConnected(id)) ? [refusal] : [],
+        );
+  }
+
+  get #links(): readonly MeshSession[] {
+    return [...this.#deps.broker.connections.links].flatMap(({ session }) =>
+      session instanceof MeshSession && session.isRegistered ? [session] : [],
+    );
+  }
+
+  #isConnected(serverId: string): boolean {
+    return this.#links.some(({ info }) => info.serverId === serverId);
+  }
+
+  /** Returns false if the server is refused, or if it is too early to decide. The link is then closed, and redialled. */
+  admits(link: MeshSession, info: LinkInfo): boolean {
+    const registry = this.#deps.registry();
+    if (registry === null || info.peer === "" || this.#isConnected(info.serverId)) {
+      return true;
+    }
+    if (info.peer === registry.identity.peer) {
+      if (link.kind === "route" && link.isDialled && !registry.isJoined) {
+        // The other server decides, and closes the link.
+        link.sendGreeting();
+        return false;
+      }
+      return this.#refuse(link, info, this.#deps.serverName);
+    }
+    // Across a gateway, a server that has stopped only its JetStream cannot be told from its successor. Their own cluster decides.
+    const rivals = this.#links.filter(
+      ({ info: { peer, serverName }, kind }) =>
+        peer === info.peer && (kind === "route" || serverName !== info.serverName),
+    );
+    const live = rivals.filter(({ connection }) => !this.#deps.broker.silentPeers.has(connection));
+    const isDecided = live.map((rival) => this.#hasAnswered(rival, info)).every(Boolean);
+    if (isDecided && live[0] !== undefined && registry.isLinked(info.peer)) {
+      return this.#refuse(link, info, live[0].remoteName);
+    }
+    if (!isDecided || this.#awaitsOriginal(info, registry)) {
+      link.isSurplus = true;
+      link.log(
+        "debug",
+        `Checking that no other server has the peer ID of ${goQuote(info.serverName)}`,
+      );
+      link.connection.closeFor(closedReason.duplicateRoute);
+      return false;
+    }
+    for (const { connection } of rivals.filter((rival) => !live.includes(rival))) {
+      connection.closeFor(closedReason.staleConnection);
+    }
+    this.#claims.delete(info.serverId);
+    return true;
+  }
+
+  /** Handles an -ERR of an authenticated server. A working member of a meta group ignores it, because its cluster may have been copied. */
+  onError(text: string): void {
+    const registry = this.#deps.registry();
+    if (
+      text.startsWith(conflictPrefix) &&
+      registry?.isJoined === false &&
+      registry !== this.#withdrawn
+    ) {
+      this.withdrawal = text.slice(conflictPrefix.length);
+      this.#withdrawn = registry;
+      this.#deps.withdraw(this.withdrawal);
+    }
+  }
+
+  /** Closes the links on which this server has advertised its ID. They reconnect without it. */
+  closeLinks(): void {
+    for (const { connection, session } of [...this.#deps.broker.connections.links]) {
+      if (session instanceof MeshSession) {
+        connection.closeFor(closedReason.routeRemoved);
+      }
+    }
+  }
+
+  #hasAnswered(rival: MeshSession, info: LinkInfo): boolean {
+    const { answers } = this.#claimOf(info);
+    if (!answers.has(rival)) {
+      answers.set(rival, false);
+      rival.flush(() => answers.set(rival, true));
+    }
+    return answers.get(rival) === true;
+  }
+
+  #awaitsOriginal(info: LinkInfo, registry: PeerRegistry): boolean {
+    const { peer, serverName, serverId } = info;
+    if (serverName === serverId || (registry.registeredName(peer) ?? serverName) === serverName) {
+      return false;
+    }
+    const { firstMillis, lastMillis } = this.#claimOf(info);
+    return lastMillis - firstMillis < renameDelayMillis;
+  }
+
+  /** Without a meta leader, the servers may disagree on the holder, so none of them makes a server stop. */
+  #refuse(link: MeshSession, info: LinkInfo, holder: string): false {
+    this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, holder };
+    const text = `server ${goQuote(info.serverName)} uses a copy of the store of the running server ${goQuote(holder)}`;
+    const advertised = this.#deps.registry()?.isJoined ? conflictPrefix + text : text;
+    link.reject(conflictPrefix + text, closedReason.protocolViolation, advertised);
+    return false;
+  }
+
+  #claimOf({ serverId }: LinkInfo): Claim {
+    const now = this.#deps.clock.monotonicMillis();
+    const claim = this.#claims.get(serverId) ?? {
+      firstMillis: now,
+      lastMillis: now,
+      answers: new WeakMap(),
+      refusal: null,
+    };
+    claim.lastMillis = now;
+    for (const [id, { lastMillis }] of this.#claims) {
+      if (
+        this.#claims.size >= maxClaims ||
+        (now - lastMillis > forgetMillis && !this.#isConnected(id))
+      ) {
+        this.#claims.delete(id);
+      }
+    }
+    this.#claims.set(serverId, claim);
+    return claim;
+  }
+}

@@ -1,0 +1,77 @@
+// Describes the faults of a cluster's servers and of the network between them.
+
+import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
+import { goTime } from "../../formats/go-time.ts";
+import type { LostQuorum } from "../../jetstream/api/cluster-status.ts";
+import type { DuplicatePeer } from "../../links/peer-identities.ts";
+import type { RosterEntry } from "./cluster-roster.ts";
+import type { Finding } from "./diagnostic.ts";
+
+export const copiedStoreAdvice =
+  "nothing was deleted; restart the server that has the copy with an empty store_dir and a name of its own";
+
+export function serverDown({ name, lastSeenMillis }: RosterEntry): Finding {
+  const seconds = Math.floor(lastSeenMillis / millisPerSecond);
+  return {
+    check: "server_down",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem: `it is down, last contact at ${goTime(BigInt(seconds * millisPerSecond) * bigNanosPerMilli)}`,
+    advice:
+      "restart it or restore its network; if it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove, which needs a meta leader",
+  };
+}
+
+export function jetStreamStopped({ name }: RosterEntry): Finding {
+  return {
+    check: "jetstream_stopped",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem: "it is running and reachable, but its JetStream has stopped",
+    advice:
+      "that server's own findings and its log name the cause, such as a full disk or lame duck mode",
+  };
+}
+
+export function partition(one: string, other: string): Finding {
+  const [first, second] = [one, other].sort();
+  return {
+    check: "missing_link",
+    severity: "error",
+    subject: `servers '${first}' and '${second}'`,
+    problem: `partial network partition: ${first} and ${second} are running, but cannot reach each other`,
+    advice: `restore the network between ${first} and ${second}: check firewalls and routing; no restart is needed`,
+  };
+}
+
+/** A list of routes may name servers that do not exist, which matters only while a server is missing. */
+export function unresolvedRoute(host: string, isServerMissing: boolean): Finding {
+  return {
+    check: "name_lookup",
+    severity: isServerMissing ? "warning" : "note",
+    subject: `route '${host}'`,
+    problem: `the DNS lookup of ${host} fails`,
+    advice:
+      "repair the name server or the name's record, or correct the route; the server retries automatically",
+  };
+}
+
+export function duplicatePeer({ name, host, holder }: DuplicatePeer): Finding {
+  return {
+    check: "duplicate_peer",
+    severity: "error",
+    subject: `server '${name}' at ${host}`,
+    problem: `it was refused, because it uses a copy of the store, and so the identity, of the running server '${holder}'`,
+    advice: copiedStoreAdvice,
+  };
+}
+
+export function metaQuorumLost({ wiped, voters }: LostQuorum): Finding {
+  return {
+    check: "meta_no_quorum",
+    severity: "error",
+    subject: "meta group",
+    problem: `it cannot elect a leader, because ${wiped.length} of its ${voters} servers have returned with empty disks: ${wiped.join(", ")}`,
+    advice: `restart them on their former volumes if those exist; otherwise run nats server cluster rescue with a quorum of ${voters - wiped.length}, which can lose the latest changes, and then run the doctor again`,
+  };
+}

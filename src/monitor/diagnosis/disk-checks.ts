@@ -1,0 +1,68 @@
+// Checks the free space and the speed of the volume that holds this server's store.
+
+import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import type { DiskSpace } from "../../ports/disk.ts";
+import type { Fitness } from "../../replication/fitness.ts";
+import type { Finding } from "./diagnostic.ts";
+
+const almostFullPercent = 95;
+const fullBytes = 1024 * 1024;
+/** With less free space than this, the volume is taken to be the reason why JetStream has stopped. */
+const stoppingBytes = 64 * 1024 * 1024;
+
+/** These apply even if no other server has a better disk. */
+const slowSyncMillis = 500;
+const hungMillis = 3000;
+
+/** `disk` compares the server with the others of its cluster. */
+export function* checkDiskSpeed({
+  disk,
+  waitMillis,
+  syncMillis,
+}: Omit<Fitness, "unreached">): Iterable<Finding> {
+  const about = {
+    check: "disk_slow",
+    subject: "disk",
+    advice:
+      "check the volume (dmesg, iostat, its IOPS limit) and the other programs that use it; the server recovers without a restart when the disk does, or can be replaced",
+  } as const;
+  if (
+    waitMillis >= (disk === "stalled" ? slowSyncMillis : hungMillis) &&
+    waitMillis > 2 * syncMillis
+  ) {
+    yield {
+      ...about,
+      severity: "error",
+      problem: `the disk hangs: no sync has completed for ${waitMillis} ms`,
+    };
+  } else if (disk === "slow" || disk === "stalled" || syncMillis >= slowSyncMillis) {
+    const effect =
+      disk === "ok"
+        ? ""
+        : ", and the server avoids leaderships until they have been as fast as the others' for a while";
+    yield {
+      ...about,
+      severity: "warning",
+      problem: `the disk has been slow: its syncs take ${syncMillis} ms${effect}`,
+    };
+  }
+}
+
+export function* checkDiskSpace({ free, total }: DiskSpace, isStopped: boolean): Iterable<Finding> {
+  const percent = Math.round(100 * (1 - free / total));
+  const isFull = free < (isStopped ? stoppingBytes : fullBytes);
+  if (total > 0 && (isFull || percent >= almostFullPercent)) {
+    const effect = isStopped
+      ? "JetStream has stopped"
+      : "JetStream stops when it has no space left";
+    yield {
+      check: "disk_space",
+      severity: isFull ? "error" : "warning",
+      subject: "disk",
+      problem: `the disk of the store is ${percent}% full, with ${friendlyBytes(free)} of ${friendlyBytes(total)} free: ${effect}`,
+      advice: isStopped
+        ? "free some space on the volume or enlarge it; if JetStream has not resumed a minute later, restart the server"
+        : "free some space on the volume or enlarge it, or set limits on the largest streams (max_age, max_bytes)",
+    };
+  }
+}

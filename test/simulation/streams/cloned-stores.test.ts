@@ -1,0 +1,114 @@
+// Starts a server on a copy of another's store. It is refused while the original runs, and takes its place otherwise.
+
+import { expect, test } from "bun:test";
+import { ip } from "../cluster/configured-servers.ts";
+import { DiagnosedCluster, memberConfig, three } from "./diagnosed-cluster.ts";
+
+const gateway = (name: string): string =>
+  `gateway { name: ${name}, port: 7222, gateways: [{ name: c, url: "nats://${ip(1)}:7222" }] }`;
+
+/** s0 has the only replica of JOBS, with one message, and machine 3 has a copy of its store. */
+async function copied(more = ""): Promise<DiagnosedCluster> {
+  const world = await DiagnosedCluster.formed(more);
+  await world.request(1, "$JS.API.STREAM.CREATE.JOBS", {
+    name: "JOBS",
+    placement: { tags: ["t0"] },
+  });
+  await world.request(1, "JOBS");
+  world.copyStore(0, 3);
+  return world;
+}
+
+/** Publishes for five seconds. A second server with the stream would acknowledge too. */
+async function expectOneStream(world: DiagnosedCluster): Promise<void> {
+  const client = world.client(1, "a");
+  const sequences: number[] = [];
+  client.subscribe("acks", ({ body }) => sequences.push(JSON.parse(body).seq));
+  await world.run(10);
+  for (let sent = 0; sent < 50; sent++) {
+    client.publish("JOBS", "", "acks");
+    await world.run(100);
+  }
+  expect(sequences).toEqual(Array.from({ length: 50 }, (_, at) => at + 2));
+}
+
+test.each([
+  ["another name", "", memberConfig()],
+  ["the same name", "", memberConfig("server_name: s0")],
+  ["a route only to the original", "", memberConfig("", [0])],
+  ["a route only to another server", "", memberConfig("", [1])],
+  ["a gateway", gateway("c"), memberConfig(gateway("d"), []).replace("name: c", "name: d")],
+])(
+  "a copy with %s is refused, keeps its files, and joins as the doctor advises",
+  async (_, more, config) => {
+    const world = await copied(more);
+    const segments = (): string[] =>
+      [...world.simulation.machine(ip(3)).disk.files().keys()].filter((path) =>
+        path.includes("/streams/"),
+      );
+    const before = segments();
+    world.start(3, config);
+    await expectOneStream(world);
+    expect(await world.get(3, "/healthz")).toContain("uses a copy of the store");
+    expect(before).not.toBeEmpty();
+    expect(segments()).toContainValues(before);
+    for (const index of three) {
+      expect(await world.get(index, "/healthz")).toContain('"ok"');
+    }
+    for (const index of [1, 3]) {
+      expect(await world.adviceFor(index, /^duplicate_peer .* copy of the store.*s0/)).toContain(
+        "an empty store_dir and a name of its own",
+      );
+    }
+    world.wipe(3);
+    world.start(3, config.replace("server_name: s0", ""));
+    await world.run(6000);
+    await world.expectHealthy([0, 1, 2, 3]);
+  },
+);
+
+test.each([[[0]], [[0, 1, 2]]])(
+  "the original wins if servers %p start just after the copy",
+  async (restarted) => {
+    const world = await copied();
+    for (const index of restarted) {
+      world.kill(index);
+    }
+    world.start(3, memberConfig());
+    for (const index of restarted.toReversed()) {
+      await world.run(500);
+      world.start(index);
+    }
+    await world.run(5000);
+    await expectOneStream(world);
+    expect(world.at(3).jetStream.engine).toBeNull();
+    expect(await world.get(0, "/healthz")).toContain('"ok"');
+  },
+);
+
+test.each([
+  ["s0", "kill"],
+  ["s0", "losePower"],
+  ["renamed", "kill"],
+  ["renamed", "losePower"],
+] as const)("a store that moves to a server named %s after %s keeps working", async (name, end) => {
+  const world = await copied();
+  world[end](0);
+  world.start(3, memberConfig(`server_name: ${name}`));
+  await world.run(5000);
+  await expectOneStream(world);
+  await world.expectHealthy([1, 2, 3]);
+});
+
+test("an original that was replaced during a partition stops when it returns", async () => {
+  const world = await copied();
+  for (const other of [1, 2, 3]) {
+    world.simulation.network.cut(ip(0), ip(other));
+  }
+  world.start(3, memberConfig());
+  await world.run(8000);
+  world.simulation.network.healAll();
+  await expectOneStream(world);
+  expect(world.at(0).jetStream.engine).toBeNull();
+  expect(await world.get(3, "/healthz")).toContain('"ok"');
+});
