@@ -51,7 +51,7 @@ const noAmounts: Readonly<Amounts> = { memory: 0, file: 0 };
 export class ServerResources {
   readonly used: Amounts = { memory: 0, file: 0 };
   readonly reserved: Amounts = { memory: 0, file: 0 };
-  /** The part of `used.memory` that is in the process's memory. Replicas of memory streams are stored in files. */
+  /** The part of `used.memory` that is in the process's memory. Replicas without write caching are stored in files. */
   residentBytes = 0;
   readonly remote: RemoteTotals = new RemoteTotals();
   readonly max: Amounts;
@@ -155,7 +155,6 @@ export class AccountResources {
     this.#tierOf(replicas).here[storage] += bytes;
     this.used[storage] += bytes;
     this.server.used[storage] += bytes;
-    this.server.residentBytes += storage === "memory" && replicas <= 1 ? bytes : 0;
   }
 
   /** Replaces the usage on the other servers, which is keyed by replica count. */
@@ -183,6 +182,8 @@ export class AccountResources {
 /** Counts the bytes that one stream holds and reserves towards the totals of its account and the server. */
 export class StreamBudget implements StorageBudget, Disposable {
   readonly remote: RemoteBudget;
+  /** Whether the messages are in this process's memory. It must be set before the first change. */
+  isResident = false;
   readonly #account: AccountResources;
   readonly #storage: Storage;
   #replicas = 1;
@@ -248,6 +249,7 @@ export class StreamBudget implements StorageBudget, Disposable {
 
   changed(_messages: number, bytes: number): void {
     this.#bytes += bytes;
+    this.#account.server.residentBytes += this.isResident ? bytes : 0;
     this.#account.add(this.#storage, this.#replicas, bytes);
   }
 

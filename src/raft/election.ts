@@ -1,8 +1,9 @@
 // Implements Raft elections with pre-vote, for both candidates and voters. A candidate increments its term only after winning a
 // pre-vote.
 
+import { encodeMembers, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
-import { isQuorum, type MemberId, noMember } from "./members.ts";
+import { isQuorum, type MemberId, noMember, noMembers } from "./members.ts";
 import type { PreVoteRequest, VoteRequest } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 
@@ -43,7 +44,33 @@ export class Election {
 
   /** True if this member is needed as a voter and no missing or damaged entry prevents it from voting for itself. */
   get mayCampaign(): boolean {
-    return this.#mayElect(this.#logEnd) && this.#store.isNeeded(this.#self);
+    return (
+      this.#mayElect(this.#logEnd) &&
+      (this.#founders?.includes(this.#self) ?? this.#store.isNeeded(this.#self))
+    );
+  }
+
+  /**
+   * The voters of a blank candidate, and otherwise null. It needs all of their votes, because blank members may remember different
+   * memberships, whose quorums need not overlap.
+   */
+  get #founders(): readonly MemberId[] | null {
+    return this.#store.isBlank ? this.electorate : null;
+  }
+
+  /** Called on the winner. If it is blank, its first entry gives the group a common membership again. */
+  won(): void {
+    const voters = this.#founders;
+    if (voters !== null) {
+      const bytes = encodeMembers({ ...noMembers, voters });
+      this.#store.append({
+        index: 1,
+        term: this.#store.state.term,
+        kind: entryKind.members,
+        bytes,
+      });
+    }
+    this.end();
   }
 
   /** Used while recovering: sends pre-vote requests only to exchange log positions with the electorate. */
@@ -136,7 +163,11 @@ export class Election {
     const { agreeing } = candidacy;
     agreeing.add(id);
     const { quorumMembers, loweredQuorum } = this.#store.log;
-    if (!isQuorum(quorumMembers, (one) => agreeing.has(one), loweredQuorum)) {
+    const agrees = (one: MemberId): boolean => agreeing.has(one);
+    const isWon = this.#store.isBlank
+      ? this.electorate?.every(agrees) === true
+      : isQuorum(quorumMembers, agrees, loweredQuorum);
+    if (!isWon) {
       return false;
     }
     if (isPre) {
@@ -214,12 +245,16 @@ export class Election {
 
   get #logEnd(): LogEnd {
     const { lastIndex, lastTerm } = this.#store.log;
-    return { lastIndex, lastTerm };
+    // Any entry has a term above 0, and outranks a blank log.
+    return {
+      lastIndex: this.#store.isBlank ? (this.#store.cache.policy?.blankRank ?? 0) : lastIndex,
+      lastTerm,
+    };
   }
 
   #sendToVoters(message: PreVoteRequest | VoteRequest): void {
     const { voters, leaving } = this.#store.log.members;
-    for (const id of new Set([...voters, ...leaving])) {
+    for (const id of this.#founders ?? new Set([...voters, ...leaving])) {
       if (id !== this.#self) {
         this.#outbox.sendStored(id, message);
       }

@@ -178,6 +178,11 @@ export class MemberStore {
     return this.#state.isCaching === true && this.isRecovering;
   }
 
+  /** The member has lost its whole log, as every replica in memory has after a restart. */
+  get isBlank(): boolean {
+    return this.log.lastIndex === 0 && this.hasLostCache;
+  }
+
   /** True if the whole log may be acknowledged now, whether or not it is synced. */
   get isCaching(): boolean {
     return (

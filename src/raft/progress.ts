@@ -180,6 +180,8 @@ export class Progress {
     this.#idleTicks = index > this.match || index >= this.next - 1 ? 0 : this.#idleTicks;
     this.#forget(index);
     if (index >= this.match) {
+      // The follower needs the present commit index to know when it has caught up.
+      this.sentCommitted = this.mode === "snapshot" ? 0 : this.sentCommitted;
       this.match = index;
       this.next = Math.max(this.next, index + 1);
       this.#isAwaited = false;

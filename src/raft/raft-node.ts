@@ -605,7 +605,7 @@ export class RaftNode {
   #lead(): void {
     this.#catchUpTo(this.committed);
     this.mayLackCommitted = this.#election.takePossibleLoss();
-    this.#election.end();
+    this.#election.won();
     this.#leader = this.id;
     this.#countTerm();
     this.#leadership = new Leadership({

@@ -9,8 +9,10 @@ const maxUnsyncedBytes = 8 * 1024 * 1024;
 /** The state machine's part in write caching. */
 export interface CachePolicy {
   readonly isWanted: boolean;
-  /** Whether a leader may now apply committed entries that its own disk lacks. */
+  /** Whether the member may now apply committed entries that its own disk lacks. */
   readonly mayApplyAhead: boolean;
+  /** If all members have lost their whole log, one with the highest rank is elected. */
+  readonly blankRank: number;
   /** Whether this entry may be acknowledged before it is synced. It must be false for an entry that can change `isWanted`. */
   covers(entry: Uint8Array): boolean;
 }

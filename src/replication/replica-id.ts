@@ -21,3 +21,22 @@ export function peerOf(replica: MemberId): PeerId {
 
 /** The name by which other modules refer to a Raft member ID. */
 export type ReplicaId = MemberId;
+
+/** The cache of the members' peer IDs is emptied at this size. */
+const maxCachedMembers = 16_384;
+
+/** Returns a function like `peerOf` that does not create and hash a string for each message. */
+export function cachedPeerOf(): typeof peerOf {
+  const peers: Map<ReplicaId, PeerId> = new Map();
+  return (id) => {
+    let peer = peers.get(id);
+    if (peer === undefined) {
+      if (peers.size >= maxCachedMembers) {
+        peers.clear();
+      }
+      peer = peerOf(id);
+      peers.set(id, peer);
+    }
+    return peer;
+  };
+}

@@ -53,6 +53,8 @@ export interface StateCaching extends CachePolicy {
 
 export interface ReplicatedState {
   readonly caching?: StateCaching;
+  /** If true, the state and its log are only in memory, and both are empty after a restart. See volatile-log.ts. */
+  readonly isVolatile?: boolean;
   /** If true, a replica that is catching up applies its backlog over several turns. */
   readonly appliesInSlices?: boolean;
   /**

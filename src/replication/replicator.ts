@@ -35,11 +35,12 @@ import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { dataEntriesOf, endsBeforeState } from "./recovered-log.ts";
 import { ReplicaGroup } from "./replica-group.ts";
-import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
+import { cachedPeerOf, newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
 import { UnstoredChanges } from "./unstored-changes.ts";
+import { blankOf, VolatileLog } from "./volatile-log.ts";
 
 /** How often logs are checked for compaction. */
 const trimTicks = 10;
@@ -51,8 +52,6 @@ const rareTicks = 600;
 const reopenTicks = 50;
 /** Limits the log bytes that one batch copies out of old segments. */
 const maxRewriteBytes = 4 * 1024 * 1024;
-/** The cache of the members' peer IDs is emptied at this size. */
-const maxCachedMembers = 16_384;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
@@ -78,8 +77,9 @@ export class Replicator {
   readonly #memory: LogMemory;
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
+  readonly #volatile: Map<string, VolatileLog> = new Map();
   readonly #groupsByPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
-  readonly #peerIds: Map<MemberId, PeerId> = new Map();
+  readonly #peerOf: typeof peerOf = cachedPeerOf();
   /** Each group's peers as of the last call to `#updateTracking`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
   readonly #turns: GroupTurns<ReplicaGroup>;
@@ -239,6 +239,13 @@ export class Replicator {
     if (found === undefined) {
       return "unknown";
     }
+    if (state.isVolatile === true) {
+      // The replica may have had its entries in the journal until now.
+      this.#isRewriteDue ||= found.saved.log.lastIndex > 0;
+      this.#journal.found.delete(name);
+      const blank = { saved: blankOf(found.saved), isIntact: true };
+      return this.#add(new ReplicaGroup(name, found.member, state, blank, this));
+    }
     const isBehind = !this.#receiving.has(name) && endsBeforeState(found.saved, state);
     if (isBehind) {
       this.#options.storage.log.error(
@@ -256,7 +263,8 @@ export class Replicator {
   }
 
   #logOf(name: string): RaftLog | undefined {
-    return this.#groups.get(name)?.log ?? this.#journal.found.get(name)?.saved.log;
+    const open = this.#volatile.get(name)?.blank ?? this.#groups.get(name);
+    return (open ?? this.#journal.found.get(name)?.saved)?.log;
   }
 
   /**
@@ -294,14 +302,17 @@ export class Replicator {
    */
   putBack(name: string): boolean {
     const group = this.#groups.get(name);
-    if (group?.isStored) {
-      this.#journal.found.set(name, { member: group.id, saved: group.saved });
+    const volatile = this.#volatile.get(name);
+    const isStored = (volatile ?? group)?.isStored !== false;
+    if (group !== undefined && isStored) {
+      this.#journal.found.set(name, { member: group.id, saved: volatile?.blank ?? group.saved });
       this.#forget(group);
     }
-    return group?.isStored !== false;
+    return isStored;
   }
 
   #forget(group: ReplicaGroup): void {
+    this.#volatile.delete(group.name);
     this.#groups.delete(group.name);
     this.#beginning.delete(group);
     this.#peersOf.delete(group);
@@ -356,7 +367,11 @@ export class Replicator {
   }
 
   change(group: ReplicaGroup, changes: Changes): void {
-    this.#unstored.addChanges(this.#journal.change(group.name, changes), group, changes);
+    if (group.state.isVolatile === true) {
+      this.#volatile.get(group.name)?.change(changes);
+    } else {
+      this.#unstored.addChanges(this.#journal.change(group.name, changes), group, changes);
+    }
   }
 
   send(group: ReplicaGroup, to: MemberId, message: Message): void {
@@ -441,19 +456,6 @@ export class Replicator {
     return this.#groups.get(group.name) === group;
   }
 
-  /** Like `peerOf`, without creating and hashing a string for each message. */
-  #peerOf(id: MemberId): PeerId {
-    let peer = this.#peerIds.get(id);
-    if (peer === undefined) {
-      if (this.#peerIds.size >= maxCachedMembers) {
-        this.#peerIds.clear();
-      }
-      peer = peerOf(id);
-      this.#peerIds.set(id, peer);
-    }
-    return peer;
-  }
-
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
     return new Journal(
@@ -467,6 +469,9 @@ export class Replicator {
 
   #add(group: ReplicaGroup): ReplicaGroup {
     this.#groups.set(group.name, group);
+    if (group.state.isVolatile === true) {
+      this.#volatile.set(group.name, new VolatileLog(group, () => this.#journal, this.#unstored));
+    }
     this.touch(group);
     return group;
   }
@@ -551,6 +556,7 @@ export class Replicator {
   #receive(group: ReplicaGroup, from: MemberId, message: Message): void {
     if (!this.#memory.mustDrop(group, message)) {
       group.receiveMessage(from, message);
+      this.#volatile.get(group.name)?.received(message);
       this.#memory.update(group);
     }
   }
@@ -629,7 +635,8 @@ export class Replicator {
 
   #work(group: ReplicaGroup, storesFirst: boolean): void {
     if (this.#has(group)) {
-      group.work(this.#journal.isBusy, storesFirst);
+      const volatile = this.#volatile.get(group.name);
+      volatile === undefined ? group.work(this.#journal.isBusy, storesFirst) : volatile.work();
       this.#updateTracking(group);
     }
   }
@@ -763,7 +770,9 @@ export class Replicator {
     for (const group of this.#groups.values()) {
       this.#snapshots.forget(group);
       const saved = this.#journal.found.get(group.name)?.saved ?? this.#beginAgain(group);
-      if (saved !== null) {
+      if (group.state.isVolatile === true) {
+        this.#volatile.get(group.name)?.restart();
+      } else if (saved !== null) {
         group.restart(saved);
       }
     }

@@ -139,6 +139,9 @@ export class SnapshotTransfers {
   }
 
   #take(group: ReplicaGroup, chunk: SnapshotChunk): void {
+    if (group.error !== null) {
+      this.forget(group);
+    }
     const target = this.#incoming.get(group)?.take(chunk, ({ index }) => group.isBeyond(index));
     if (target) {
       this.#installing.add(group);

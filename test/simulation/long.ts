@@ -36,6 +36,7 @@ const kinds: readonly Kind[] = [
   { name: "replication", share: 8, make: (seed) => new ReplicatedRun(seed) },
   { name: "meta", share: 3, make: (seed) => new MetaRun(seed) },
   { name: "streams", share: 15, make: (seed) => playable(runOf(seed)) },
+  { name: "cache-loss", share: 1, make: (seed) => playable(runOf(seed, "cache-loss")) },
   { name: "tier", share: 5, make: (seed) => playable(new TierRun(seed)) },
   { name: "mqtt", share: 3, make: (seed) => new MqttRun(seed) },
   { name: "topology", share: 3, make: (seed) => new TopologyRun(seed) },

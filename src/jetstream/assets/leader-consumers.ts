@@ -233,8 +233,14 @@ export class LeaderConsumers implements ConsumerHost {
 /** Each step starts a consumer, or copies some of the pending messages of one that has many. */
 function* takeOverAll(
   { log, consumers, inheritanceOf }: Leadership,
-  { consumers: replicas, clock, stream, hasSentAhead }: StreamReplica,
+  { consumers: replicas, clock, stream, hasSentAhead, forgotten }: StreamReplica,
 ): Gradual<void> {
+  for (const description of forgotten) {
+    if (!replicas.has(description.name) && consumers.find(description.name) === null) {
+      consumers.adopt(description, null);
+    }
+    yield;
+  }
   for (const replica of replicas.values()) {
     const { name, config, createdNanos, ledger } = replica;
     const pending = isLarge(ledger) ? new Pending() : undefined;

@@ -36,13 +36,14 @@ export function prepareReplica(
   config: StreamConfig,
   files: StreamLocation,
   isNew: boolean,
+  isVolatile: boolean,
 ): Gradual<PreparedStream> {
-  // Replicated entries are on disk in the journal anyway. So replicas of memory streams use files and survive a restart too, and
+  // Unless the replica is volatile, its entries are on disk in the journal anyway. So a memory stream uses files too, and
   // the store is synced only before the journal drops the entries.
   return assets.host.prepare(config, {
     files,
     options: {
-      storage: "file",
+      storage: isVolatile ? "memory" : "file",
       cost: config.storage,
       compression: config.compression,
       isAsync: true,

@@ -43,6 +43,8 @@ export interface ReplicaDeps {
 
 /** A stream's store and the state that was recovered from it, for `StreamHost.openPrepared`. */
 export interface PreparedStream {
+  /** Where the messages are. A replica of a memory stream may have them in files. */
+  readonly storage: StreamConfig["storage"];
   readonly store: MessageStore;
   readonly recovered: RecoveredStream;
 }
@@ -110,13 +112,14 @@ export class StreamHost {
     const store = stores.openMessagesGradually
       ? yield* stores.openMessagesGradually(files, options)
       : stores.openMessages(files, options);
-    return yield* this.#recover(config, store, replica?.files ?? null);
+    return yield* this.#recover(config, store, replica?.files ?? null, options.storage);
   }
 
   *#recover(
     config: StreamConfig,
     store: MessageStore,
     replicaFiles: StreamLocation | null,
+    storage: StreamConfig["storage"] = config.storage,
   ): Gradual<PreparedStream> {
     const { failure } = store;
     if (failure !== null) {
@@ -126,20 +129,19 @@ export class StreamHost {
     }
     const { stores, clock, timers, log } = this.#deps;
     const location = this.#locationOf(config.name);
-    const storage = replicaFiles === null ? config.storage : "file";
     const openIds: OpenIds = (isWanted) =>
       stores.openIds(replicaFiles ?? location, storage, isWanted);
     const recovered = yield* recoverStreamState(
       { store, config, location, clock, timers, log, openIds },
       replicaFiles !== null,
     );
-    return { store, recovered };
+    return { store, recovered, storage };
   }
 
   /** Lists the stream; it takes no messages before `start()`. */
   openPrepared(
     { config, createdNanos }: StreamDescription,
-    { store, recovered }: PreparedStream,
+    { store, recovered, storage }: PreparedStream,
     replica: ReplicaDeps | null = null,
   ): AccountStream {
     const deps = this.#deps;
@@ -147,10 +149,10 @@ export class StreamHost {
     const { accountClient, advisories, resources } = this.#account;
     const location = this.#locationOf(config.name);
     const budget = resources.budgetFor(config.storage);
+    budget.isResident = storage === "memory";
     // The stream reports changes relative to this.
     budget.changed(store.state.messages, localBytesOf(store));
     const files = replica?.files ?? location;
-    const journalStorage = replica === null ? config.storage : "file";
     const stream = new Stream(
       {
         ...deps,
@@ -173,7 +175,7 @@ export class StreamHost {
         },
         settings: settings.stream,
         entries: deps.recorderOf({ ...location, name: config.name, config, createdNanos, store }),
-        openOrigins: () => stores.openOrigins(files, journalStorage),
+        openOrigins: () => stores.openOrigins(files, storage),
         configOf: (name) => deps.configOf(location.account, name),
         ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
       },

@@ -7,7 +7,6 @@ import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
-import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { type ReplicaMessage, tierLevel } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
@@ -30,7 +29,15 @@ import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
 import { changesLevel, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
+import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
+import {
+  noTier,
+  type SavedProgress,
+  type TierProgress,
+  tierProgressOf,
+  writeProgress,
+} from "./replica-progress.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -63,6 +70,10 @@ export interface ReplicatedStreamDeps {
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
   /** The contents of that file. If it has a configuration, `makeStream` must use it. */
   readonly saved: SavedProgress | null;
+  /** Set instead of `saved` if the replica is volatile, or was before this start. */
+  readonly definitions?: Definitions | null;
+  /** The stream's store is in memory, and the file gets only the definitions. */
+  readonly isVolatile?: boolean;
   readonly onConfigured?: () => void;
   readonly onHalted: (reason: string) => void;
 }
@@ -76,7 +87,8 @@ export class ReplicatedStream implements ReplicatedState {
   readonly appliesInSlices = true;
   readonly stream: Stream;
   readonly replica: StreamReplica;
-  readonly caching: WriteCaching = new WriteCaching(this);
+  readonly caching: WriteCaching;
+  readonly isVolatile: boolean;
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   /** Called when this replica has become the leader and its stream accepts messages. */
@@ -87,6 +99,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #deps: ReplicatedStreamDeps;
   readonly #committer: LogCommitter;
   readonly #file: ReplacedFile | null;
+  readonly #definitions: KeptDefinitions | null;
   readonly #reads: ReplicaReads;
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
@@ -119,7 +132,10 @@ export class ReplicatedStream implements ReplicatedState {
   #isStarting = false;
 
   constructor(deps: ReplicatedStreamDeps) {
+    const { definitions, openFile, isVolatile = false } = deps;
     this.#deps = deps;
+    this.isVolatile = isVolatile;
+    this.caching = new WriteCaching(this, definitions?.recency ?? 0);
     // `release` gives back only these entries.
     entryBuffers.isGivenBack = isChangesAt;
     let committer: LogCommitter | null = null;
@@ -134,7 +150,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
-    this.#file = deps.openFile?.(() => this.#takeEncoded()) ?? null;
+    this.#file = openFile && !isVolatile ? openFile(() => this.#takeEncoded()) : null;
+    this.#definitions =
+      openFile && isVolatile && definitions ? new KeptDefinitions(definitions, openFile) : null;
     try {
       if (deps.saved !== null) {
         this.#recover(deps.saved);
@@ -174,6 +192,8 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.stream.ages.compareClocks();
     this.caching.maintain();
+    this.#definitions?.maintain();
+    this.#keepDefinitions();
     this.#bytesUntilSave -= savedBytesPerSecond;
     this.#repair?.tick();
     this.#deps.consumers.maintain?.();
@@ -270,7 +290,20 @@ export class ReplicatedStream implements ReplicatedState {
       this.#deps.onConfigured?.();
     }
     this.#reads.applied(index);
+    this.durableIndex = this.isVolatile ? index : this.durableIndex;
+    this.#keepDefinitions();
     return true;
+  }
+
+  #keepDefinitions(): void {
+    if (
+      this.#definitions !== null &&
+      this.#configuration !== null &&
+      this.#installing === null &&
+      this.group?.hasCaughtUp
+    ) {
+      this.#definitions.update(this.replica, this.#configuration.entry);
+    }
   }
 
   /** Applying a `changes` entry copies everything that is kept. Other entries are rare, and are left to the garbage collector. */
@@ -302,6 +335,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.#isStarting = true;
     const lease = this.group?.lease ?? null;
     assert(lease !== null, "the leader has no lease");
+    // Only the first leader of a log finds no configuration in it.
+    const definitions = this.#configuration === null ? this.#deps.definitions : null;
+    this.replica.forgotten = definitions ? consumersOf(definitions) : [];
     this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease, () => this.#serve());
   }
 
@@ -556,107 +592,6 @@ export class ReplicatedStream implements ReplicatedState {
       },
       abandon: () => undefined,
     };
-  }
-}
-
-/** The first byte of the progress file's sequence record. No log entry has version 0. */
-const sequenceRecordTag = 0;
-
-/** Both are 0 unless the stream is tiered. */
-interface TierProgress {
-  readonly epoch: number;
-  readonly uploadedSequence: number;
-}
-
-const noTier: TierProgress = { epoch: 0, uploadedSequence: 0 };
-
-function tierProgressOf({ store: { tier } }: Stream): TierProgress {
-  return tier?.archive
-    ? { epoch: tier.archive.epoch, uploadedSequence: tier.uploadedSequence }
-    : noTier;
-}
-
-export interface ReplicaProgress {
-  /** The log index that the saved consumer state reflects. */
-  readonly index: number;
-  /** The message store reflects at least the entries up to this log index. */
-  readonly stored: number;
-  /** The stream's last sequence at index `stored`. */
-  readonly lastSequence: number;
-  /** The index of the last synced checkpoint of message ids, if there is one. */
-  readonly idsIndex?: number;
-  /** How many sequences up to `lastSequence` had been removed at index `stored`. */
-  readonly removals?: number;
-  /** The store's tier at index `stored`. */
-  readonly tier?: TierProgress;
-  /** Damage was found and the replica has not been compared with its peers since. A rewritten segment no longer shows the damage. */
-  readonly isUnverified?: boolean;
-  /** The last `configure` entry up to `index`. Null if the group has committed none, or if an earlier release wrote the file. */
-  readonly configuration: Uint8Array | null;
-  /** Entries that restore the rest of the replica's state other than its messages. */
-  readonly entries: readonly Uint8Array[];
-}
-
-export type SavedProgress = Required<ReplicaProgress> & {
-  readonly erasures: readonly Uint8Array[];
-};
-
-export function readProgress(bytes: Uint8Array): SavedProgress {
-  const reader = new VarintReader(bytes);
-  const [index, stored] = [reader.number(), reader.number()];
-  const entries: Uint8Array[] = [];
-  const erasures: Uint8Array[] = [];
-  let configuration: Uint8Array | null = null;
-  let lastSequence = 0;
-  let idsIndex = 0;
-  let removals = 0;
-  let isUnverified = false;
-  let tier = noTier;
-  while (!reader.isAtEnd) {
-    const entry = reader.range();
-    if (entry[0] === sequenceRecordTag) {
-      const numbers = new VarintReader(entry.subarray(1));
-      lastSequence = numbers.number();
-      idsIndex = numbers.isAtEnd ? 0 : numbers.number();
-      removals = numbers.isAtEnd ? 0 : numbers.number();
-      isUnverified = !numbers.isAtEnd && numbers.number() === 1;
-      tier = numbers.isAtEnd
-        ? noTier
-        : { epoch: numbers.number(), uploadedSequence: numbers.number() };
-    } else if (isConfiguration(entry)) {
-      configuration = entry;
-    } else {
-      (isErasure(entry) ? erasures : entries).push(entry);
-    }
-  }
-  const counters = { index, stored, lastSequence, idsIndex, removals, tier };
-  return { ...counters, isUnverified, configuration, entries, erasures };
-}
-
-/** Encodes the contents of a replica's progress file. */
-export function progressOf(progress: ReplicaProgress): Uint8Array {
-  const writer = new VarintWriter();
-  writeProgress(writer, progress);
-  return writer.bytes;
-}
-
-function writeProgress(writer: VarintWriter, progress: ReplicaProgress): void {
-  const { index, stored, configuration, entries } = progress;
-  const sequence = new VarintWriter();
-  sequence.byte(sequenceRecordTag);
-  sequence.number(progress.lastSequence);
-  sequence.number(progress.idsIndex ?? 0);
-  sequence.number(progress.removals ?? 0);
-  sequence.number(progress.isUnverified === true ? 1 : 0);
-  if (progress.tier !== undefined && progress.tier.epoch > 0) {
-    sequence.number(progress.tier.epoch);
-    sequence.number(progress.tier.uploadedSequence);
-  }
-  writer.number(index);
-  writer.number(stored);
-  writer.range(sequence.bytes, 0, sequence.length);
-  for (const entry of configuration === null ? entries : [configuration, ...entries]) {
-    writer.range(entry, 0, entry.length);
   }
 }
 

@@ -4,6 +4,8 @@ import { equalBytes } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { clearList } from "../../base/lists.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -22,12 +24,21 @@ const maxBatchedBytes = 4096;
 /** Applying a message keeps nothing of its draft, so all replicas share one. */
 const spareDraft: MessageDraft = new MessageDraft();
 
+/** Whether a consumer outlives the loss of all volatile replicas. Clients replace their ordered consumers themselves. */
+export function isKept(config: ConsumerConfig | null): boolean {
+  return config !== null && !config.direct && (config.durable !== "" || !config.memoryStorage);
+}
+
 export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
   /** A snapshot from this replica had consumers that were ahead of its index, so a receiver before 1.2.4 applies some changes twice. */
   hasSentAhead = false;
+  /** Counts the creations, updates and deletions of the consumers that are kept. */
+  definitionChanges = 0;
+  /** The consumers that this replica must create as the leader, because the log that had them is lost. */
+  forgotten: Iterable<ConsumerDescription> = [];
   /** The consumers that the entry being applied has changed. */
   readonly #changed: ConsumerReplica[] = [];
   readonly #reader: ChangesReader = new ChangesReader();
@@ -175,6 +186,7 @@ export class StreamReplica {
   #change(index: number, { name, change, bytes }: ConsumerEntry): boolean {
     const known = this.consumers.get(name);
     if (change === consumerChange.ended) {
+      this.definitionChanges += isKept(known?.config ?? null) ? 1 : 0;
       known?.stop();
       this.consumers.delete(name);
       return true;
@@ -185,6 +197,7 @@ export class StreamReplica {
     consumer.index = index;
     const isValid = consumer.apply(change, bytes);
     if (isValid && change === consumerChange.configured) {
+      this.definitionChanges += isKept(consumer.config) ? 1 : 0;
       consumer.configEntry = consumerEntry(new VarintWriter(), name, change, bytes);
     }
     return isValid;

@@ -14,11 +14,13 @@ const minWriteBytes = 256 * 1024;
 
 interface CachingReplica {
   readonly stream: Stream;
+  readonly isVolatile: boolean;
   readonly group: ReplicaGroup | null;
 }
 
 export class WriteCaching implements StateCaching {
   aheadIndex = 0;
+  readonly blankRank: number;
   readonly #replica: CachingReplica;
   /** The configuration from which `#isConfigured` was computed. */
   #config: StreamConfig | null = null;
@@ -29,7 +31,8 @@ export class WriteCaching implements StateCaching {
   /** Callbacks by the log index that must be synced first. */
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
-  constructor(replica: CachingReplica) {
+  constructor(replica: CachingReplica, blankRank: number) {
+    this.blankRank = blankRank;
     this.#replica = replica;
   }
 
@@ -108,7 +111,17 @@ export class WriteCaching implements StateCaching {
 
   /** Has the group store a change of mode now, and not only with the next message. */
   configured(): void {
-    const { group } = this.#replica;
+    const { group, stream, isVolatile } = this.#replica;
+    if (
+      isVolatile &&
+      !this.isWanted &&
+      group?.saved.state.isCaching === true &&
+      group.hasCaughtUp
+    ) {
+      stream.log.warn(
+        `JetStream stream '${stream.account} > ${stream.name}': write caching is off, but this replica keeps its messages only in memory until the server restarts`,
+      );
+    }
     if (this.isWanted !== (group?.saved.state.isCaching === true)) {
       group?.wantFlush();
     }

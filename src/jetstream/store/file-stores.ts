@@ -197,6 +197,9 @@ class FileStores implements Stores {
     options: StreamStoreOptions,
   ): Gradual<MessageStore> {
     if (options.storage === "memory") {
+      if (options.isReplayable === true) {
+        this.#discardMessages(this.#streamDirectory(location));
+      }
       return this.#options.memory.openMessages(location, options);
     }
     const stream = this.#streamDirectory(location);
@@ -321,6 +324,22 @@ class FileStores implements Stores {
   }
 
   // --- internals
+
+  /** Deletes the messages and ids that a replica had on disk before it became volatile. Throws DiskError. */
+  #discardMessages(stream: string): void {
+    const { disk } = this.#options;
+    const messages = `${stream}/${messagesDirectory}`;
+    const ids = [0, 1]
+      .map((turn) => journalPath(stream, idsName, turn))
+      .filter((path) => disk.exists(path));
+    if (ids.length > 0 || disk.exists(messages)) {
+      for (const path of ids) {
+        this.#deps.files.remove(path);
+      }
+      disk.removeDirectory(messages);
+      disk.syncDirectoryNow(stream);
+    }
+  }
 
   /** Returns null if the closed stream has no objects in the bucket, or if that cannot be read. */
   #archiveOf(location: StreamLocation): Archive | null {

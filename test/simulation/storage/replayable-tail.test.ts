@@ -69,6 +69,75 @@ test("after a power failure a replica's store ends before the first missing mess
   expect(cut).toBeGreaterThan(seeds(40).length / 2);
 });
 
+/** Changes a suspended store, and writes some of its closed batches. Returns its sequences as of the last written batch. */
+function changeAhead(
+  store: MessageStore,
+  random: SimulatedRandom,
+  endTurn: () => void,
+): readonly number[] {
+  const closed: (() => void)[] = [];
+  let written: readonly number[] = [];
+  store.suspendWrites?.();
+  for (let turns = 20 + random.below(80); turns > 0; turns--) {
+    append(store, random.below(random.isOne(10) ? 9000 : 900));
+    const sequence = store.state.lastSequence - random.below(6);
+    random.isOne(15) ? store.removeBelow(Math.max(1, sequence)) : store.remove(sequence, false);
+    if (random.isOne(3)) {
+      const [write, sequences] = [store.closeBatch?.(), readableIn(store)];
+      closed.push(() => {
+        write?.();
+        written = sequences;
+      });
+    }
+    if (random.isOne(3)) {
+      closed.shift()?.();
+    }
+    endTurn();
+  }
+  return written;
+}
+
+function readableIn(store: MessageStore): readonly number[] {
+  const view = new MessageView();
+  return Array.from({ length: store.state.lastSequence }, (_, at) => at + 1).filter((sequence) =>
+    store.read(sequence, view),
+  );
+}
+
+test("the files of a suspended store have exactly the closed batches that were released", () => {
+  for (const seed of seeds(40)) {
+    const random = new SimulatedRandom(seed);
+    const time = new SimulatedTime();
+    const disk = new SimulatedDisk({ random, timers: time });
+    disk.makeDirectory("/data");
+    const small = { segmentLimits, checkpointBytes: 3000, blockCacheBytes: 10_000, scrubRate: 1e6 };
+    const variety = { ...small, syncIntervalMillis: 100, isSealed: random.isOne(3) };
+    const options = {
+      storage: "file",
+      compression: "none",
+      firstSequence: 1,
+      isAsync: true,
+      isReplayable: true,
+    } as const;
+    const stores = openStores(disk, time, random, variety);
+    const store = stores.openMessages(location, options);
+    const written = changeAhead(store, random, () => {
+      stores.commitTurn();
+      time.advance(random.below(100));
+    });
+    const found = openStores(disk.killProcess(time), time, random, variety).openMessages(
+      location,
+      options,
+    );
+    expect([seed, store.failure, store.lost, found.lost]).toEqual([seed, null, null, null]);
+    expect([seed, found.state.messages, readableIn(found)]).toEqual([
+      seed,
+      written.length,
+      written,
+    ]);
+  }
+});
+
 test("a busy replica's store writes several turns together, unless they are large or a sync is wanted", async () => {
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();

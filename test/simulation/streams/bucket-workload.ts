@@ -27,6 +27,7 @@ export class BucketWorkload implements Workload {
       name: "KV",
       subjects: ["kv.*"],
       num_replicas: 3,
+      ...load.streamSettings,
       discard: "new",
       max_msgs_per_subject: load.cluster.simulation.random.pick([1, 1, 3]),
     };

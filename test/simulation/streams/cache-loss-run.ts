@@ -2,13 +2,12 @@
 // stream must resume with identical replicas, and may lack only recent messages that a warning has announced.
 
 import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
-import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
+import { localReplicas, type StoredMessage, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { createStream } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { idOf, sequenceOf, success } from "./workload.ts";
 
-const rounds = 2;
 const keys = 5;
 /** No simulated disk takes this long for the writes in its queue. */
 const maxLostMillis = 2500;
@@ -28,6 +27,10 @@ interface Acknowledged {
 export class CacheLossRun {
   readonly history: string[] = [];
   lostMessages = 0;
+  /** The failures that interrupted several direct writes of a journal, of which any parts survive. */
+  tornOverlaps = 0;
+  readonly #storage: "file" | "memory";
+  readonly #rounds: number;
   readonly #cluster: StreamCluster;
   readonly #servers: readonly number[];
   readonly #limit: (typeof limits)[number];
@@ -38,10 +41,16 @@ export class CacheLossRun {
   #isBusy = false;
 
   constructor(seed: number) {
-    this.#servers = seed % 5 === 0 ? [0, 1, 2, 3, 4] : [0, 1, 2];
+    this.#servers = seed % 10 === 5 ? [0, 1, 2, 3, 4] : [0, 1, 2];
     this.#cluster = new StreamCluster(seed, this.#servers);
     this.#limit = this.#cluster.simulation.random.pick(limits);
-    this.history.push(`cache-loss, seed ${seed}: ${JSON.stringify(this.#limit)}`);
+    this.#storage = seed % 3 === 0 ? "memory" : "file";
+    this.#rounds = seed % 4 === 2 ? 2 : 1;
+    this.history.push(`cache-loss, seed ${seed}: ${this.#storage} ${JSON.stringify(this.#limit)}`);
+  }
+
+  get consumedMessages(): number {
+    return this.#consumed.size;
   }
 
   run(): Promise<void> {
@@ -49,6 +58,7 @@ export class CacheLossRun {
     return cluster.play(async () => {
       await createStream(cluster, "S", {
         ...this.#limit,
+        storage: this.#storage,
         subjects: ["s.*"],
         num_replicas: this.#servers.length,
         duplicate_window: 3_600_000_000_000,
@@ -57,7 +67,7 @@ export class CacheLossRun {
       const config = { durable_name: "D", ack_policy: "explicit" };
       await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.D", { stream_name: "S", config }, success);
       await untilHealthy(cluster);
-      for (let round = 0; round < rounds; round++) {
+      for (let round = 0; round < this.#rounds; round++) {
         await this.#round();
       }
     });
@@ -68,12 +78,12 @@ export class CacheLossRun {
     const { random, time } = cluster.simulation;
     const seen = this.#servers.map((at) => cluster.complaintsOf(at).length);
     for (const at of this.#servers) {
-      cluster.machine(at).disk.extraSyncMillis = random.pick([0, 30, 100, 300]);
+      cluster.machine(at).disk.extraSyncMillis = random.pick([0, 30, 30, 60, 300]);
     }
     this.#isBusy = true;
     const padding = "x".repeat(random.pick([0, 0, 0, 30_000]));
     const clients = Promise.all([this.#publish(0, padding), this.#publish(1, ""), this.#consume()]);
-    await cluster.pause(200 + random.below(2500));
+    await cluster.pause(200 + random.below(random.isOne(4) ? 2500 : 800));
     const failed = this.#servers.filter(() => !random.isOne(4));
     const survivor = this.#servers.find((at) => !failed.includes(at));
     if (survivor !== undefined && random.isOne(2)) {
@@ -85,6 +95,7 @@ export class CacheLossRun {
     this.history.push(`${Math.round(failedMillis)} fail ${failed.join(" ")}`);
     this.#isBusy = false;
     for (const at of failed) {
+      this.tornOverlaps += cluster.machine(at).disk.overwriting.length > 1 ? 1 : 0;
       // A killed process leaves all of the stream's writes, but not the journal's queue.
       random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
       seen[at] = 0;
@@ -95,17 +106,17 @@ export class CacheLossRun {
     }
     for (const at of failed) {
       cluster.start(at);
-      await cluster.pause(random.below(1000));
+      await cluster.pause(random.below(random.isOne(4) ? 1000 : 100));
     }
     cluster.simulation.network.healAll();
     await untilHealthy(cluster);
-    await untilReplicasAgree(cluster, "S");
+    const messages = await untilReplicasAgree(cluster, "S");
+    await cluster.ask(0, "$JS.API.CONSUMER.INFO.S.D", "", success);
+    const isErased = this.#storage === "memory" && survivor === undefined;
     const log = this.#servers.flatMap((at) => cluster.complaintsOf(at).slice(seen[at])).join("\n");
-    this.#checkLoss(
-      log,
-      failed.length * 2 > this.#servers.length ? failedMillis - maxLostMillis : Infinity,
-    );
-    await this.#checkContents();
+    const lossFromMillis = isErased ? 0 : failedMillis - maxLostMillis;
+    this.#checkLoss(log, failed.length * 2 > this.#servers.length ? lossFromMillis : Infinity);
+    this.#checkContents(messages);
   }
 
   #checkLoss(log: string, lossFromMillis: number): void {
@@ -127,8 +138,7 @@ export class CacheLossRun {
   }
 
   /** The known ids must be those of the sequences from 1 on, and the messages those that the limit leaves of them. */
-  async #checkContents(): Promise<void> {
-    const messages = await untilReplicasAgree(this.#cluster, "S");
+  #checkContents(messages: readonly StoredMessage[]): void {
     const [stream] = localReplicas(this.#cluster, "S").values();
     const ids = [...this.#sent.keys()].filter((id) => this.#sequenceOf(id) > 0);
     ids.sort((one, other) => this.#sequenceOf(one) - this.#sequenceOf(other));
@@ -172,24 +182,21 @@ export class CacheLossRun {
       if (sequence > 0) {
         this.#acknowledged.push({ id, sequence, millis: time.monotonicMillis() });
       }
-      await this.#cluster.pause(1 + random.below(40));
+      await this.#cluster.pause(1 + random.below(80));
     }
   }
 
   async #consume(): Promise<void> {
     const client = this.#cluster.client(2);
-    while (this.#isBusy) {
-      const message = await client.request(
-        "$JS.API.CONSUMER.MSG.NEXT.S.D",
-        '{"no_wait":true}',
-        "",
-        700,
-      );
-      if (message?.reply) {
-        this.#consumed.add(idOf(message.body));
-        client.publish(message.reply, "");
+    using _deliveries = client.subscribe("deliveries", ({ body, reply }) => {
+      if (reply !== "") {
+        this.#consumed.add(idOf(body));
+        client.publish(reply, "");
       }
-      await this.#cluster.pause(5);
+    });
+    while (this.#isBusy) {
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.D", '{"no_wait":true,"batch":4}', "deliveries");
+      await this.#cluster.pause(100);
     }
   }
 }

@@ -17,19 +17,20 @@ const chainSubject = "s.chain";
 const config = { name: "S", subjects: ["s.*"], num_replicas: 3, allow_direct: true };
 
 export class LogWorkload implements Workload {
-  readonly config: Workload["config"] = config;
+  readonly config: Workload["config"];
   readonly #load: Load;
   readonly #publisher: Publisher;
   readonly #consumer: CheckedConsumer;
 
   constructor(load: Load) {
+    this.config = { ...config, ...load.streamSettings };
     this.#load = load;
     this.#publisher = new Publisher(load, "s.a");
     this.#consumer = new CheckedConsumer(load, config.name, "D");
   }
 
   async create(): Promise<void> {
-    await this.#load.cluster.ask(0, "$JS.API.STREAM.CREATE.S", config, success);
+    await this.#load.cluster.ask(0, "$JS.API.STREAM.CREATE.S", this.config, success);
     await this.#consumer.create();
   }
 

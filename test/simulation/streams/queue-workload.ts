@@ -21,6 +21,7 @@ export class QueueWorkload implements Workload {
       name: "Q",
       subjects: ["q"],
       num_replicas: 3,
+      ...load.streamSettings,
       retention: isInterest ? "interest" : "workqueue",
       duplicate_window: hourNanos,
     };

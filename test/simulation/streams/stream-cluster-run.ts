@@ -32,7 +32,7 @@ export interface Plot {
   readonly layout: "one" | "three" | "four" | "gateways" | "leafnodes";
   /** With three servers: some stream has only one replica, at least for a while. */
   readonly hasUnreplicated?: boolean;
-  /** Streams use write caching, and each fault waits until the cluster has recovered from the previous one. */
+  /** Streams use write caching, about half of them in memory, and each fault waits until the cluster has recovered from the previous one. */
   readonly cachesWrites?: boolean;
 }
 
@@ -212,6 +212,9 @@ export class ClusterRun {
     this.#story = story;
     this.#line = this.#layLine(seed);
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
+    if (plot.cachesWrites && (seed % 7) % 2 === 0) {
+      this.#load.streamSettings = { storage: "memory" };
+    }
     if (story === "busy") {
       this.#load.maxPauseMillis = busyPauseMillis;
     }

@@ -27,6 +27,8 @@ export class Load {
   /** The number of servers that clients connect to. */
   readonly size: number;
   isOver = false;
+  /** Added to the configuration of the log, queue and bucket workloads. */
+  streamSettings: { readonly storage?: "memory" } = {};
   /** Limits the clients' pauses. Only a leader with steady traffic delays its commit indexes and its consumers' changes. */
   maxPauseMillis: number = Number.POSITIVE_INFINITY;
   /** The power cuts that hit the only copy of the workload's stream. */

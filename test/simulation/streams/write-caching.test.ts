@@ -322,7 +322,7 @@ test("a busy stream can erase a message, and can be deleted", () =>
 
 test.each([
   ["the failure of any one server", "caching", 4],
-  ["membership changes", "caching-orders", 1],
+  ["membership changes", "caching-orders", 2],
 ] as const)(
   "acknowledged messages survive %s",
   async (_what, story, count) => {
@@ -334,11 +334,13 @@ test.each([
 );
 
 test("after a quorum's power failure the replicas are identical, and a warning covers what is lost", async () => {
-  let lost = 0;
-  for (const seed of allSeeds(6)) {
+  let [lost, torn, consumed] = [0, 0, 0];
+  for (const seed of allSeeds(10)) {
     const run = new CacheLossRun(seed);
     await runWithHistory(run);
     lost += run.lostMessages;
+    torn += run.tornOverlaps;
+    consumed += run.consumedMessages;
   }
-  expect(lost).toBeGreaterThan(0);
+  expect([lost, torn, consumed]).not.toContain(0);
 }, 600_000);

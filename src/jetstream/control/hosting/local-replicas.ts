@@ -8,6 +8,7 @@ import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../../replication/replicated-state.ts";
+import { incompleteCopy } from "../../../replication/volatile-log.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { sameStreamConfig } from "../../assets/account-checks.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
@@ -355,6 +356,9 @@ export class LocalReplicas implements ReplicaHost {
     for (const replica of this.#registry.all.values()) {
       const { state, location } = replica;
       if (state.kind === "replicated") {
+        if (state.replicated.group?.error === incompleteCopy && !isClosed(replica)) {
+          void replica.account.host.close(state.local, "leadership");
+        }
         isClosed(replica) ? this.#halt(replica, state) : state.replicated.maintain();
       } else if (state.kind === "halted" && state.group !== null) {
         if (this.#deps.account(location.account)?.isEnabled && replicator.putBack(state.group)) {

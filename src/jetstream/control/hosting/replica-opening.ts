@@ -13,8 +13,11 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import { hostReplica, prepareReplica } from "../../assets/local-replica.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { readEntry } from "../../replica/entry-reader.ts";
-import { readProgress, type SavedProgress } from "../../replica/replicated-stream.ts";
+import { type Definitions, definitionsOf } from "../../replica/kept-definitions.ts";
+import { readProgress, type SavedProgress } from "../../replica/replica-progress.ts";
 import { memoryStreamFiles, replicaFiles, type StreamLocation } from "../../store/stores.ts";
+import { isVolatileReplica } from "../../stream/config/caching-config.ts";
+import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import {
   encodeStreamDescription,
   type StreamDescription,
@@ -162,20 +165,23 @@ function* recoverReplicated(
   const location = { account: stream.account, stream: stream.name };
   let opened: Replicated | null = null;
   function* open(assigned: StreamDescription): Gradual<void> {
-    const saved = savedProgress(registry, id);
-    const entry = saved?.configuration ? readEntry(saved.configuration) : null;
+    const { config, saved, definitions, isVolatile } = startOf(
+      registry,
+      id,
+      stream,
+      assigned.config,
+    );
     // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
-    if (saved !== null && entry === null && !registry.deps.service().meta.currency.isProven) {
+    if (saved?.configuration === null && !registry.deps.service().meta.currency.isProven) {
       return;
     }
     const { createdNanos } = assigned;
-    const config = entry?.kind === "configure" ? entry.config : assigned.config;
     const files = markers.claim(id, stream) ?? filesOf(id);
     let described = encodeStreamDescription({ config, createdNanos });
     const describe = (): void =>
       accountDeps.stores.describeStream(files, described, () => undefined);
     const isNew = !markers.isDescribed(files, described);
-    const prepared = yield* prepareReplica(account, config, files, isNew);
+    const prepared = yield* prepareReplica(account, config, files, isNew, isVolatile);
     if (!account.isEnabled) {
       void Promise.all([prepared.store.close(), prepared.recovered.gone?.close()]);
       return;
@@ -187,6 +193,8 @@ function* recoverReplicated(
       copyBytes: storage.copyBytes,
       openFile: (content) => progressFile(registry, id, content),
       saved,
+      definitions,
+      isVolatile,
       // `doctor` and a standalone server read the configuration from the stream's directory.
       onConfigured: () => {
         const before = described;
@@ -217,6 +225,37 @@ function* recoverReplicated(
     reportOpenFailure(registry, id, account, location, error);
   }
   return opened;
+}
+
+interface ReplicaStart {
+  readonly config: StreamConfig;
+  readonly saved: SavedProgress | null;
+  readonly definitions: Definitions | null;
+  readonly isVolatile: boolean;
+}
+
+/** Becoming volatile discards the stored messages, so the latest configuration decides that, even if only the log has it. */
+function startOf(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  stream: MetaStream,
+  assigned: StreamConfig,
+): ReplicaStart {
+  const { service, accountDeps } = registry.deps;
+  const configOf = (bytes?: Uint8Array | null): StreamConfig => {
+    const entry = bytes ? readEntry(bytes) : null;
+    return entry?.kind === "configure" ? entry.config : assigned;
+  };
+  const saved = savedProgress(registry, id);
+  if (stream.isInMemory) {
+    const definitions = definitionsOf(saved, service().replicator.entriesOf(stream.group));
+    const config = configOf(definitions.configuration);
+    const isVolatile = isVolatileReplica(config, accountDeps.settings.stream.cachesWrites);
+    if (isVolatile || (saved?.recency ?? 0) > 0) {
+      return { config, saved: null, definitions, isVolatile };
+    }
+  }
+  return { config: configOf(saved?.configuration), saved, definitions: null, isVolatile: false };
 }
 
 export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedProgress | null {

@@ -5,7 +5,7 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import { entriesOf } from "../../replica/consumer-recorder.ts";
 import { EntryWriter, originEntries } from "../../replica/entry-writer.ts";
-import { progressOf } from "../../replica/replicated-stream.ts";
+import { progressOf } from "../../replica/replica-progress.ts";
 import { StreamSnapshot } from "../../replica/stream-snapshot.ts";
 import { writeConsumers } from "../../replica/written-consumers.ts";
 import type { OnDone } from "../../store/stores.ts";
@@ -71,7 +71,7 @@ export async function promote(
   }
 }
 
-/** Replicas of memory streams are kept in files. */
+/** The replica of a memory stream has a store of its own, which may be in files. */
 function copy(
   registry: ReplicaRegistry,
   { stream }: AccountStream,

@@ -21,6 +21,11 @@ export function usesCaching(config: StreamConfig, isDefault: boolean): boolean {
   return isChosen && conflictOf(config) === null;
 }
 
+/** Whether a replica that is opened with this configuration keeps its messages and its Raft log only in memory. */
+export function isVolatileReplica(config: StreamConfig, isDefault: boolean): boolean {
+  return config.storage === "memory" && config.replicas > 1 && usesCaching(config, isDefault);
+}
+
 export function cachingRefusal(config: StreamConfig): ApiError | null {
   const value = config.metadata?.[cachingKey] ?? "false";
   if (value !== "true") {

@@ -29,7 +29,7 @@ export class GrowthLimit {
     this.#stream = stream;
   }
 
-  /** A replicated stream has its messages in files, even with memory storage. */
+  /** Without write caching, a replicated stream has its messages in files, even with memory storage. */
   get #isInMemory(): boolean {
     return this.#stream.store.checkpoints === undefined;
   }

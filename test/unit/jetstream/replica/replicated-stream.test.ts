@@ -8,11 +8,8 @@ import {
 } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { consumerChange } from "../../../../src/jetstream/replica/entry-layout.ts";
 import { EntryWriter } from "../../../../src/jetstream/replica/entry-writer.ts";
-import {
-  progressOf,
-  ReplicatedStream,
-  readProgress,
-} from "../../../../src/jetstream/replica/replicated-stream.ts";
+import { progressOf, readProgress } from "../../../../src/jetstream/replica/replica-progress.ts";
+import { ReplicatedStream } from "../../../../src/jetstream/replica/replicated-stream.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import type { ReplicaGroup } from "../../../../src/replication/replica-group.ts";
 import type { SnapshotPoint } from "../../../../src/replication/replicated-state.ts";
