@@ -11,6 +11,7 @@ import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
+const parallelRequests = 8;
 const scope = { replicas: 1, isTimed: false };
 const largest = JSON.rawJSON("9223372036854775807");
 const longNanos = JSON.rawJSON("315360000000000001");
@@ -210,7 +211,7 @@ function settled(client: NatsConnection, subject: string, body = ""): Promise<Re
       ? null
       : reply;
   };
-  return waitUntil(subject, attempt, 30_000);
+  return waitUntil(`${subject} on ${client.info?.git_commit ?? "nats-server"}`, attempt, 30_000);
 }
 
 async function perform(
@@ -226,11 +227,15 @@ async function perform(
     );
   }
   const change = step === "update" ? { description: "updated" } : {};
-  return await Promise.all(
-    assets.map(({ subjects, body }) =>
-      settled(client, subjects[step], step === "info" ? "" : body(change)),
-    ),
-  );
+  const replies: Reply[] = [];
+  const remaining = assets.entries();
+  const work = async (): Promise<void> => {
+    for (const [at, { subjects, body }] of remaining) {
+      replies[at] = await settled(client, subjects[step], step === "info" ? "" : body(change));
+    }
+  };
+  await Promise.all(Array.from({ length: parallelRequests }, work));
+  return replies;
 }
 
 describe.skipIf(!hasReference)(`a configuration reads back as from nats-server${skipNote}`, () => {
