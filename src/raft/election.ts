@@ -6,6 +6,7 @@ import type { MemberStore } from "./member-store.ts";
 import { isQuorum, type MemberId, noMember, noMembers } from "./members.ts";
 import type { PreVoteRequest, VoteRequest } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
+import type { Paths } from "./paths.ts";
 
 interface Candidacy {
   readonly isPre: boolean;
@@ -99,14 +100,15 @@ export class Election {
 
   /**
    * Returns the number of ticks until this member campaigns. All followers notice the loss at about the same time, so they
-   * campaign in the order of the voter list to avoid a split vote. A pre-vote request that arrived just before the loss was
+   * campaign in the order of their fitness and of the voter list, to avoid a split vote. A pre-vote request that arrived just before the loss was
    * noticed is handled again.
    */
-  leaderLost(silent: ReadonlySet<MemberId>, turnTicks: number): number {
+  leaderLost(silent: ReadonlySet<MemberId>, turnTicks: number, paths: Paths): number {
     if (this.#early !== null) {
       this.handlePreVote(this.#early.from, this.#early.message, false);
     }
     const there = this.#store.log.members.voters.filter((id) => !silent.has(id));
+    there.sort((one, other) => paths.handicapOf(one) - paths.handicapOf(other));
     return 1 + Math.max(there.indexOf(this.#self), 0) * turnTicks;
   }
 

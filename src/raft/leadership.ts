@@ -68,6 +68,8 @@ export class Leadership {
   isOver = false;
   /** True if the last `replicate` left entries unsent that the quorum does not need. */
   isDeferring = false;
+  /** Set while the leader hands over because of its disk. It then sends entries, and if possible applies them, without waiting for that disk. */
+  bypassesDisk = false;
   /** The commit index at the last tick. */
   #tickCommitted = 0;
   readonly #firstIndex: number;
@@ -151,9 +153,12 @@ export class Leadership {
     this.#progressOf(id)?.snapshotConfirmed(index, share);
   }
 
-  /** Whether every reachable follower has applied the log up to `index`. */
+  /** Whether every reachable and fit follower has applied the log up to `index`. */
   isAppliedByAll(index: number): boolean {
-    return this.#followers.every(({ id, applied }) => this.#silent.has(id) || applied >= index);
+    return this.#followers.every(
+      ({ id, applied }) =>
+        applied >= index || this.#silent.has(id) || this.#paths.handicapOf(id) > 0,
+    );
   }
 
   /** True while the leader waits for a leadership transfer, a read, or a response from a reachable follower. */
@@ -178,7 +183,7 @@ export class Leadership {
       }
     }
     const isLost = this.#silent.has(this.#transferee) && !this.transferLeadership(noMember);
-    if (isLost || --this.#transferTicks <= 0) {
+    if (isLost || (!this.#awaitsDisk && --this.#transferTicks <= 0)) {
       this.#transferee = noMember;
     }
   }
@@ -242,7 +247,7 @@ export class Leadership {
    * Picks the transferee: `to`, or the most up-to-date voter if `to` is `noMember`. Returns `noMember` if that member cannot
    * lead.
    */
-  transfereeOf(to: MemberId): MemberId {
+  transfereeOf(to: MemberId = noMember): MemberId {
     const transferee = to === noMember ? this.#bestTransferee() : to;
     const isAble =
       this.#store.log.members.voters.includes(transferee) && !this.#silent.has(transferee);
@@ -291,10 +296,16 @@ export class Leadership {
     // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
     const isTransfereeReady =
       committed === log.lastIndex && this.#progressOf(this.#transferee)?.match === committed;
-    if (isTransfereeReady && !this.#hasAskedTransferee) {
+    if (isTransfereeReady && !this.#awaitsDisk && !this.#hasAskedTransferee) {
       this.#hasAskedTransferee = true;
-      this.#outbox.sendStored(this.#transferee, { kind: "timeoutNow", term: this.term });
+      const after = this.bypassesDisk ? 0 : this.#store.wantedChange;
+      this.#outbox.send(this.#transferee, { kind: "timeoutNow", term: this.term }, after);
     }
+  }
+
+  /** Some entries cannot be applied ahead of the disk. The transfer waits for them without a timeout; the caller may resign instead. */
+  get #awaitsDisk(): boolean {
+    return this.bypassesDisk && this.#store.cache.applied < this.#store.committed;
   }
 
   /** Whether the followers that form the quorum keep up, and the membership is not changing. */
@@ -541,7 +552,7 @@ export class Leadership {
     );
   }
 
-  /** Picks the most up-to-date reachable voter. Ties go to the nearest, and then to the next voter in the list, so that leadership rotates. */
+  /** Picks the fittest and then most up-to-date reachable voter. Ties go to the nearest, and then to the next voter in the list, so that leadership rotates. */
   #bestTransferee(): MemberId {
     const { voters } = this.#store.log.members;
     const at = voters.indexOf(this.#self) + 1;
@@ -549,6 +560,7 @@ export class Leadership {
     const transferees = others.filter((id) => id !== this.#self && !this.#silent.has(id));
     const paths = this.#paths;
     const compare = (one: MemberId, other: MemberId): number =>
+      paths.handicapOf(one) - paths.handicapOf(other) ||
       this.matchOf(other) - this.matchOf(one) ||
       Math.trunc((paths.distanceTicks(one) - paths.distanceTicks(other)) / nearTicks);
     return transferees.sort(compare)[0] ?? noMember;

@@ -12,10 +12,13 @@ export interface Paths {
   windowBytes(id: MemberId): number;
   /** The bytes of entries that the path accepts now. 0 while earlier messages are waiting to be sent. */
   freeBytes(id: MemberId): number;
+  /** How unfit the member's server is to lead, or 0. This also applies to the node's own ID. */
+  handicapOf(id: MemberId): number;
 }
 
 export const localPaths: Paths = {
   delayTicks: () => 0,
+  handicapOf: () => 0,
   distanceTicks: () => 0,
   windowBytes: () => Number.POSITIVE_INFINITY,
   freeBytes: () => Number.POSITIVE_INFINITY,

@@ -183,6 +183,7 @@ export class RaftNode {
   get followers(): Pick<
     Leadership,
     | "matchOf"
+    | "bypassesDisk"
     | "isCurrent"
     | "isDeferring"
     | "isAppliedByAll"
@@ -375,6 +376,14 @@ export class RaftNode {
     return this.#leadership?.transferLeadership(to) ?? false;
   }
 
+  /** Steps down in favour of `to` without waiting for anything. Proposals that are not applied yet have an unknown outcome. */
+  resign(to: MemberId): void {
+    if (this.#leadership !== null) {
+      this.#outbox.send(to, { kind: "timeoutNow", term: this.term });
+      this.#follow(noMember);
+    }
+  }
+
   /**
    * Starts a linearizable read. Returns a ticket that a later `read` action releases, or null if this node is not a serving
    * leader.
@@ -404,6 +413,9 @@ export class RaftNode {
 
   /** The stored state must never be ahead of the stored log. A state that allows applying ahead ensures that by itself. */
   get #applicableIndex(): number {
+    if (this.#leadership?.bypassesDisk && this.#store.cache.allowsBypass) {
+      return this.committed;
+    }
     const { committed, storedIndex, isCaching, cache } = this.#store;
     const isAhead = isCaching && cache.policy?.mayApplyAhead === true;
     return isAhead ? committed : Math.min(committed, storedIndex);
@@ -627,7 +639,7 @@ export class RaftNode {
 
   #loseLeader(): void {
     this.#leader = noMember;
-    this.#electionTimeout = this.#election.leaderLost(this.#silent, this.turnTicks);
+    this.#electionTimeout = this.#election.leaderLost(this.#silent, this.turnTicks, this.#paths);
   }
 
   #randomElectionTimeout(min: number): number {
@@ -637,7 +649,8 @@ export class RaftNode {
       maxBackoff,
       2 ** Math.max(0, this.#leaderlessTerms - termsBeforeBackoff),
     );
-    return backoff * (min + ticks + this.#draw.below(electionJitterTicks + ticks));
+    const yielded = this.#paths.handicapOf(this.id) > 0 ? electionJitterTicks : 0;
+    return yielded + backoff * (min + ticks + this.#draw.below(electionJitterTicks + ticks));
   }
 
   #countTerm(): void {
@@ -725,7 +738,8 @@ export class RaftNode {
 
   #apply(actions: Action[]): void {
     const upTo = this.#applyLimit(this.#applicableIndex);
-    this.#aheadIndex = Math.max(this.#aheadIndex, this.#store.isCaching ? upTo : 0);
+    const mayBeAhead = this.#store.isCaching || this.#leadership?.bypassesDisk;
+    this.#aheadIndex = Math.max(this.#aheadIndex, mayBeAhead ? upTo : 0);
     const entries: Entry[] = [];
     while (this.#applied < upTo) {
       const entry = this.log.at(this.#applied + 1);

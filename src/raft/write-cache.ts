@@ -5,6 +5,8 @@ import { type Entry, entryKind } from "./entry.ts";
 
 /** With more unsynced entry bytes than this, acknowledgements wait for the disk again. */
 const maxUnsyncedBytes = 8 * 1024 * 1024;
+/** A leader that hands over because of its disk applies at most this many bytes ahead of it. */
+const maxBypassBytes = 64 * 1024 * 1024;
 
 /** The state machine's part in write caching. */
 export interface CachePolicy {
@@ -50,6 +52,15 @@ export class WriteCache {
       this.applied >= this.#uncoveredIndex &&
       this.#appendedBytes - this.#storedBytes <= maxUnsyncedBytes &&
       this.#storedBytes >= this.#overdueBytes
+    );
+  }
+
+  /** Whether a leader that bypasses its disk may apply what the other members have committed, even if caching is not wanted. */
+  get allowsBypass(): boolean {
+    return (
+      this.applied >= this.#uncoveredIndex &&
+      this.#appendedBytes - this.#storedBytes <= maxBypassBytes &&
+      this.policy?.mayApplyAhead === true
     );
   }
 

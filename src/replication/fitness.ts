@@ -9,6 +9,8 @@ import type { PeerId } from "./replica-id.ts";
 /** A disk is stalled after this long without progress, and slow if its syncs take this long. */
 const stalledMillis = 1000;
 const slowMillis = 100;
+/** A disk that is known to be slow gets more time, up to this, so that its state does not alternate. */
+const maxStalledMillis = 4000;
 /** Another disk is better only if it is this many times faster. */
 const betterRatio = 4;
 /** Slow syncs and missing peers must last this long. Servers notice a crash or a restart of another at different times. */
@@ -73,7 +75,11 @@ interface Report extends Fitness, Numbers {
 
 export interface FitnessDeps {
   readonly self: PeerId;
-  readonly storage: { readonly clock: Clock; readonly log: Log; readonly progress: DiskProgress };
+  readonly storage: {
+    readonly clock: Pick<Clock, "monotonicMillis">;
+    readonly log: Log;
+    readonly progress: DiskProgress;
+  };
   /** The other servers of this cluster whose heartbeats arrive. */
   readonly neighbours: () => readonly PeerId[];
   readonly journal: () => { readonly failure: string | null; probe(): void };
@@ -106,6 +112,10 @@ export class ServerFitness {
   /** Null for a server that is down or runs an earlier release. Another server's times may be 0 while they are short. */
   of(peer: PeerId): Fitness | null {
     return peer === this.#deps.self ? this.own : (this.#reports.get(peer) ?? null);
+  }
+
+  diskOf(peer: PeerId): DiskState {
+    return peer === this.#deps.self ? this.#disk : (this.#reports.get(peer)?.disk ?? "ok");
   }
 
   /** 0 for a server that is not known to be unfit. The lower the number, the better the server is as a leader. */
@@ -146,7 +156,7 @@ export class ServerFitness {
       return;
     }
     const named = Object.fromEntries(
-      reportFields.map((name, at) => [name, numbers[at + 1] ?? omitted[name]]),
+      reportFields.map((name, at) => [name, numbers[at] ?? omitted[name]]),
     );
     const receivedMillis = this.#deps.storage.clock.monotonicMillis();
     const report = { ...(named as Numbers), disk, receivedMillis };
@@ -205,8 +215,9 @@ export class ServerFitness {
     const hasAdvanced = ({ delayMillis, receivedMillis, sinceSyncMillis }: Report): boolean =>
       betterRatio * delayMillis <= waitMillis &&
       now - receivedMillis + sinceSyncMillis < waitMillis - compareProbeMillis;
+    const usualMillis = this.#disk === "slow" ? this.#deps.storage.progress.syncMillis : 0;
     return (
-      waitMillis >= stalledMillis &&
+      waitMillis >= Math.min(stalledMillis + betterRatio * usualMillis, maxStalledMillis) &&
       this.#isOutdone(reports, hasAdvanced) &&
       reports.some(({ peakMillis }) => betterRatio * peakMillis <= waitMillis)
     );

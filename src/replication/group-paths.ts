@@ -2,10 +2,13 @@
 
 import type { MemberId } from "../raft/members.ts";
 import type { Paths } from "../raft/paths.ts";
+import type { ServerFitness } from "./fitness.ts";
 import { type PeerPath, responseLaneOf } from "./peer-channel.ts";
+import { peerOf } from "./replica-id.ts";
 import { raftTickMillis } from "./ticker.ts";
 
 export interface MemberPaths {
+  readonly fitness: ServerFitness;
   pathTo(id: MemberId): PeerPath;
 }
 
@@ -52,6 +55,20 @@ export class GroupPaths implements Paths {
 
   distanceTicks(id: MemberId): number {
     return this.to(id).roundTripMillis / raftTickMillis;
+  }
+
+  handicapOf(id: MemberId): number {
+    return this.#owner.fitness.handicapOf(peerOf(id));
+  }
+
+  /** Whether the member's disk is much worse than those of the other servers. */
+  hasUnfitDisk(id: MemberId): boolean {
+    return this.#owner.fitness.diskOf(peerOf(id)) !== "ok";
+  }
+
+  /** Whether a partial partition cuts the member's server off from others. */
+  missesServers(id: MemberId): boolean {
+    return (this.#owner.fitness.of(peerOf(id))?.unreached ?? 0) > 0;
   }
 
   windowBytes(id: MemberId): number {

@@ -532,7 +532,7 @@ export class ReplicaGroup {
    * With `storesFirst`, the caller must call again after the journal's write if `hasUnapplied` is set.
    */
   work(isJournalBusy: boolean, storesFirst = false): void {
-    const isWriting = isJournalBusy && !this.#node.saved.isCaching;
+    const isWriting = isJournalBusy && !this.#node.saved.isCaching && !this.followers?.bypassesDisk;
     const { linger, state } = this;
     const mayWait = linger.begin() && this.#node.refusal === null;
     this.#isCollecting = isWriting && mayWait && this.members.leaving.length === 0;

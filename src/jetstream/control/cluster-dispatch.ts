@@ -73,6 +73,7 @@ interface Running {
   readonly request: RoutedRequest;
   readonly epoch: string;
   readonly execution: Execution;
+  readonly finish: (response: Response) => void;
   currentMillis: number;
 }
 
@@ -322,21 +323,22 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       respond({ kind: "retry" });
       return;
     }
+    const finish = (response: Response): void => {
+      if (this.#running.delete(running)) {
+        pauses?.count(request, -1);
+        respond(response);
+      }
+    };
     const execution: Execution = {
       isCurrent: () => {
         const now = routing.destinationOf(request, isLate);
         return now.kind === "here" && now.epoch === epoch;
       },
       isAwaited: () => pauses?.isPaused(request) === true,
-      finish: (result) => {
-        if (this.#running.delete(running)) {
-          pauses?.count(request, -1);
-          respond(result as Response);
-        }
-      },
+      finish: (result) => finish(result as Response),
       onAbandoned: () => execution.finish({ kind: "retry" }),
     };
-    const running = { request, epoch, execution, currentMillis: clock.monotonicMillis() };
+    const running = { request, epoch, execution, finish, currentMillis: clock.monotonicMillis() };
     this.#running.add(running);
     pauses?.count(request, 1);
     execute(request, execution);
@@ -392,11 +394,19 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     return kind === "here" || kind === "peers";
   }
 
-  /** A stream drops its uncommitted work with its leadership. The catalog completes the meta leader's work by itself. */
+  /** A stream drops its uncommitted work with its leadership. The catalog completes the meta leader's work by itself, unless the disk is stalled. */
   #checkRunning(): void {
     const now = this.#deps.clock.monotonicMillis();
+    const { replicator, meta, self } = this.#deps;
+    const isStuck = replicator.fitness.diskOf(self) === "stalled" && !meta.isLeading;
     for (const running of this.#running) {
-      if (!isOfStream(running.request) || running.execution.isCurrent()) {
+      if (
+        isStuck &&
+        !isOfStream(running.request) &&
+        meta.group?.applied !== meta.group?.log.lastIndex
+      ) {
+        running.finish({ kind: running.request.isReadOnly ? "retry" : "unavailable" });
+      } else if (!isOfStream(running.request) || running.execution.isCurrent()) {
         running.currentMillis = now;
       } else if (
         now - running.currentMillis >

@@ -32,6 +32,7 @@ import { ReplicaRebalancing } from "./replica-rebalancing.ts";
 import { RequestPauses } from "./request-pauses.ts";
 import { RequestRouting } from "./request-routing.ts";
 import { StreamPlacement } from "./stream-placement.ts";
+import { UnfitLeader } from "./unfit-leader.ts";
 
 const maintenanceMillis = 1000;
 /** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
@@ -63,6 +64,7 @@ export class EngineCluster {
   readonly #timedServices: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
   readonly #streams: StreamIndex = new StreamIndex();
+  #unfit: UnfitLeader | null = null;
   #isReconcileDue = false;
   #missingServers = "";
 
@@ -268,6 +270,12 @@ export class EngineCluster {
     this.dispatch.start();
     this.#batches.listen(this.#service.replicator.peer);
     this.#service.start();
+    this.#unfit = new UnfitLeader({
+      ...this.#deps.storage,
+      service: this.#service,
+      replicas: () => this.#replicas.replicated(),
+      transfer: (replica, to) => this.#transfer.begin(replica, to),
+    });
     this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
     if (isAlone) {
@@ -328,6 +336,7 @@ export class EngineCluster {
       replicated.stopLeading();
       replicated.stream.readGate.stop?.();
     }
+    this.#unfit?.[Symbol.dispose]();
     this.#batches[Symbol.dispose]();
     this.#deps.frames[Symbol.dispose]();
     this.#deps.messages[Symbol.dispose]();

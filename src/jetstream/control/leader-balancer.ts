@@ -176,8 +176,8 @@ export class LeaderBalancer implements Disposable {
   }
 
   #round(): void {
-    const { meta, balancesLeaders } = this.#deps;
-    if (!meta.isSettled) {
+    const { meta, replicator, balancesLeaders } = this.#deps;
+    if (!meta.isSettled || replicator.fitness.handicapOf(replicator.peer) > 0) {
       this.decline();
     }
     const isAccepting = balancesLeaders() && this.#now >= this.#acceptsFrom;
@@ -354,6 +354,7 @@ export class LeaderBalancer implements Disposable {
     const refusedBy = offered !== null && offered.until > this.#now ? offered.serverId : "";
     return group.members.voters
       .filter((id) => group.canTransferLeadership(id) && group.matchOf(id) >= appliedBefore)
+      .filter((id) => group.paths.handicapOf(id) === 0)
       .map(peerOf)
       .filter((peer) => accepting.some((one) => one.peer === peer && one.serverId !== refusedBy));
   }

@@ -275,8 +275,9 @@ export class StreamPlacement {
       const { streams, replicated, leaders } = loads.of(peer);
       const availableBytes = availableOn(server, loads, kind === "memory");
       const isOnline = !replicator.silenceOf(peer).isSilent;
+      const handicap = replicator.fitness.handicapOf(peer);
       const counts = { streams, replicated, leaders };
-      return { peer, cluster, tags: ownTags, isOnline, availableBytes, ...counts };
+      return { peer, cluster, tags: ownTags, isOnline, handicap, availableBytes, ...counts };
     });
     const chosen = choosePeers(
       candidates,

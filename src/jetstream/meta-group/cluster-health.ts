@@ -32,6 +32,9 @@ export function metaProblem(deps: ClusterHealthDeps): string | null {
   if (group?.error) {
     return `JetStream meta layer write error: ${group.error}`;
   }
+  if (replicator.fitness.diskOf(replicator.peer) === "stalled") {
+    return "JetStream storage is stalled: the disk does not complete its syncs";
+  }
   if (group === null || group.leader === "") {
     return "JetStream has not established contact with a meta leader";
   }

@@ -14,6 +14,8 @@ const minShareOfSpace = 0.1;
 
 export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags"> {
   readonly isOnline: boolean;
+  /** An unfit server is chosen only if too few others are eligible. */
+  readonly handicap?: number;
   /** Unreserved space of the storage type that the stream uses. */
   readonly availableBytes: number;
   /** The number of replicas on the server, and how many of those belong to replicated streams. */
@@ -132,7 +134,7 @@ function chooseIn(
     .filter((candidate) => mayHave(candidate, request, why));
   const chosen = eligible
     .sort(replicas > 1 ? forReplicated : forUnreplicated(eligible))
-    .sort(onlineFirst)
+    .sort(fittestFirst)
     .filter((candidate) => {
       const isUnique = unique.take(candidate);
       if (!isUnique) {
@@ -141,14 +143,16 @@ function chooseIn(
       return isUnique;
     })
     .slice(0, replicas - staying.length)
-    .sort((one, other) => onlineFirst(one, other) || one.leaders - other.leaders);
+    .sort((one, other) => fittestFirst(one, other) || one.leaders - other.leaders);
   const online = chosen.filter(({ isOnline }) => isOnline);
   const hasQuorum = 2 * online.length > replicas;
   return (hasQuorum ? chosen : online).map(({ peer }) => peer);
 }
 
-function onlineFirst(one: Candidate, other: Candidate): number {
-  return Number(other.isOnline) - Number(one.isOnline);
+function fittestFirst(one: Candidate, other: Candidate): number {
+  return (
+    Number(other.isOnline) - Number(one.isOnline) || (one.handicap ?? 0) - (other.handicap ?? 0)
+  );
 }
 
 /** Servers advertise their tags in lower case. */

@@ -36,7 +36,9 @@ export class ReplicaReads implements ReadGate {
   #isServing = false;
   /** A read timed out. The replica leaves direct gets to the others until it has caught up with a read index. */
   #isSuspended = false;
-  #isLeaving = false;
+  #isRemoved = false;
+  /** This follower would make gets wait for its disk, which is much slower than the leader's. */
+  #isYielding = false;
   #leaderSeenMillis = 0;
   #confirmed: Confirmed | null = null;
   #failedDownloads = 0;
@@ -76,6 +78,7 @@ export class ReplicaReads implements ReadGate {
     const now = this.#now;
     if (group?.isServed) {
       this.#leaderSeenMillis = now;
+      this.#reviewDisk(group);
       this.#isServing ||= !this.#isLeaving && group.hasCaughtUp && group.isUpToDate;
     }
     if (this.#isSuspended) {
@@ -100,6 +103,7 @@ export class ReplicaReads implements ReadGate {
   lead(group: ReplicaGroup | null): void {
     this.#queue.group = group;
     this.#isServing = true;
+    this.#isYielding = false;
     this.#isSuspended = false;
     this.checkVerified();
     this.#stream.direct.advertise(true);
@@ -113,8 +117,22 @@ export class ReplicaReads implements ReadGate {
 
   /** A removed follower gets no read index any more, so it leaves its gets to the other replicas beforehand. */
   setLeaving(isLeaving: boolean): void {
-    if (isLeaving !== this.#isLeaving) {
-      this.#isLeaving = isLeaving;
+    if (isLeaving !== this.#isRemoved) {
+      this.#isRemoved = isLeaving;
+      this.#stopIfLeaving();
+    }
+  }
+
+  get #isLeaving(): boolean {
+    return this.#isRemoved || this.#isYielding;
+  }
+
+  /** A mirror cannot pass its waiting gets on, so it continues to serve them. */
+  #reviewDisk({ paths, id, leader }: ReplicaGroup): void {
+    const isYielding =
+      paths.hasUnfitDisk(id) && !paths.hasUnfitDisk(leader) && this.#stream.config.mirror === null;
+    if (isYielding !== this.#isYielding) {
+      this.#isYielding = isYielding;
       this.#stopIfLeaving();
     }
   }

@@ -55,6 +55,7 @@ export class WriteCaching implements StateCaching {
     return !(
       isConfiguration(entry) ||
       isErasure(entry) ||
+      Boolean(this.#replica.stream.store.tier?.archive) ||
       isOfTier(entry) ||
       entry[1] === entryKind.origins
     );

@@ -35,9 +35,14 @@ export interface WatchedSync {
   dueMillis: number;
 }
 
+interface DiskProgressDeps {
+  readonly clock: Pick<Clock, "monotonicMillis">;
+  readonly timers: Pick<Timers, "after">;
+}
+
 export class DiskProgress implements DiskStatus {
-  readonly #clock: Clock;
-  readonly #timers: Timers;
+  readonly #clock: DiskProgressDeps["clock"];
+  readonly #timers: DiskProgressDeps["timers"];
   #running = 0;
   #runningBytes = 0;
   /** The polled time advances by at most one period for each call of the timer, so a long turn adds little to it. */
@@ -55,7 +60,7 @@ export class DiskProgress implements DiskStatus {
   #lastMillis = 0;
   readonly #peak = { period: 0, current: 0, previous: 0 };
 
-  constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Timers }) {
+  constructor({ clock, timers }: DiskProgressDeps) {
     this.#clock = clock;
     this.#timers = timers;
   }

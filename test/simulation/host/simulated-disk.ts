@@ -64,6 +64,8 @@ export class SimulatedDisk implements Disk {
   /** Set after a power loss or process kill. This instance then serves no more operations. */
   #isDead = false;
   #used = 0;
+  /** The completions that a hung device withholds, or null while it works. */
+  #withheld: (() => void)[] | null = null;
 
   constructor(options: SimulatedDiskOptions, root: SimulatedDirectory = new SimulatedDirectory()) {
     this.#root = root;
@@ -84,6 +86,20 @@ export class SimulatedDisk implements Disk {
   killProcess(timers: Timers): SimulatedDisk {
     this.#interrupt();
     return this.#succeededBy(this.#root, timers);
+  }
+
+  /** No background sync or direct write completes until `resume`. */
+  hang(): void {
+    this.#withheld ??= [];
+  }
+
+  /** Ends a hang and any extra delay. */
+  resume(): void {
+    for (const complete of this.#withheld ?? []) {
+      this.#timers.after(0, complete);
+    }
+    this.#withheld = null;
+    this.extraSyncMillis = 0;
   }
 
   /** From now on, the first read of each page needs the device, which takes this long. */
@@ -387,7 +403,7 @@ export class SimulatedDisk implements Disk {
     // Most writes take similar times, so that the writer overlaps them. Some are slow, and later ones overtake them.
     const spread = Math.ceil(this.maxSyncMillis * (this.#random.isOne(8) ? 0.6 : 0.2));
     const millis = Math.floor(0.4 * this.maxSyncMillis) + this.#random.below(spread);
-    this.#timers.after(this.extraSyncMillis + millis, () => {
+    this.#complete(millis, () => {
       if (!this.#isDead) {
         const code = writeCode ?? this.fault("sync", path);
         this.overwriting.splice(this.overwriting.indexOf(file), 1);
@@ -398,6 +414,12 @@ export class SimulatedDisk implements Disk {
   }
 
   // --- internals
+
+  #complete(millis: number, complete: () => void): void {
+    this.#timers.after(this.extraSyncMillis + millis, () =>
+      this.#withheld === null ? complete() : this.#withheld.push(complete),
+    );
+  }
 
   #interrupt(): void {
     for (const file of this.overwriting.splice(0)) {
@@ -417,7 +439,7 @@ export class SimulatedDisk implements Disk {
   /** Completes a sync after a random delay, unless power is lost first. */
   #later(path: string, onDone: OnSynced, work: () => void, onFailed?: () => void): void {
     this.#alive(path);
-    this.#timers.after(this.extraSyncMillis + this.#random.below(this.maxSyncMillis), () => {
+    this.#complete(this.#random.below(this.maxSyncMillis), () => {
       if (this.#isDead) {
         return;
       }

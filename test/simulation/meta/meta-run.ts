@@ -7,6 +7,7 @@ import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta-group
 import { type Candidate, choosePeers } from "../../../src/jetstream/meta-group/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
+import { drawPartialFailure } from "../host/partial-failure.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "../replication/key-value-state.ts";
@@ -157,8 +158,9 @@ export class MetaRun {
       server.begin();
     } else if (this.#random.isOne(3)) {
       const other = this.#random.pick(this.#servers);
-      this.#simulation.network.cut(server.address, other.address);
-      this.#simulation.time.after(4000, () => this.#simulation.network.healAll());
+      const failure = drawPartialFailure(this.#simulation, server.address, other.address);
+      this.#note(failure.description);
+      this.#simulation.time.after(6000, failure.repair);
     } else {
       const hasPower = this.#random.isOne(2);
       this.#note(`${server.address} ${hasPower ? "is killed" : "loses its power"}`);

@@ -5,6 +5,7 @@
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
+import { drawPartialFailure } from "../host/partial-failure.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 import { silenceMillis, Workloads } from "./run-workloads.ts";
 
@@ -210,7 +211,14 @@ export class MqttRun {
   #fault({ servers }: MqttWorld): () => void {
     const { random, network, time } = servers.simulation;
     const at = random.below(3);
-    const kind = random.pick(["kill", "losePower", "blackout", "partition", "stall"] as const);
+    const kind = random.pick([
+      "kill",
+      "losePower",
+      "blackout",
+      "partition",
+      "stall",
+      "partial",
+    ] as const);
     const others = [0, 1, 2].filter((other) => other !== at);
     const stopped = kind === "blackout" ? [at, ...others] : [at];
     this.history.push(`${Math.round(time.monotonicMillis())} ${kind} ${at}`);
@@ -219,6 +227,11 @@ export class MqttRun {
         action(one);
       }
     };
+    if (kind === "partial") {
+      const failure = drawPartialFailure(servers.simulation, ip(at), ip(random.pick(others)));
+      this.history.push(failure.description);
+      return failure.repair;
+    }
     if (kind === "stall") {
       const machine = servers.simulation.machine(ip(at));
       machine.freeze();

@@ -65,6 +65,7 @@ export class RaftLine {
     const windowBytes = (id: MemberId): number => (isNear(id) ? Number.POSITIVE_INFINITY : bytes);
     return {
       distanceTicks,
+      handicapOf: () => 0,
       windowBytes,
       delayTicks: (id) =>
         distanceTicks(id) + (this.#waitMillis(self, id) + this.#waitMillis(id, self)) / tickMillis,

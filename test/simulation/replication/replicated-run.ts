@@ -3,6 +3,7 @@
 
 import { ServerError } from "../../../src/base/server-error.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
+import { drawPartialFailure } from "../host/partial-failure.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { PlayedGroup } from "./played-group.ts";
@@ -116,7 +117,7 @@ export class ReplicatedRun {
       return;
     }
     const server = this.#random.pick(this.#servers);
-    const kind = this.#random.below(12);
+    const kind = this.#random.below(14);
     if (server.running === null) {
       return;
     }
@@ -140,6 +141,11 @@ export class ReplicatedRun {
       this.#simulation.time.after(this.#random.below(6000), () => server.running?.pause.end());
     } else if (kind < 11) {
       this.#failDisk(server);
+    } else if (kind < 13) {
+      const other = this.#random.pick(this.#servers);
+      const failure = drawPartialFailure(this.#simulation, server.address, other.address);
+      this.#note(failure.description);
+      this.#simulation.time.after(this.#random.below(9000), failure.repair);
     } else {
       server.machine.wallOffsetMillis += this.#random.below(200_000) - 100_000;
     }
@@ -240,6 +246,7 @@ export class ReplicatedRun {
     for (const server of this.#servers) {
       const { disk } = server.machine;
       disk.fault = () => null;
+      disk.resume();
       disk.capacity = Number.MAX_SAFE_INTEGER;
       server.running?.pause.end();
       if (server.running === null) {

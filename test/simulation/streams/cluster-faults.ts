@@ -3,8 +3,10 @@
 
 import { spyOn } from "bun:test";
 import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
+import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
 import { damageFile, damageRemovals } from "./file-damage.ts";
 import { localReplicas } from "./replica-comparison.ts";
+import { termsOf } from "./server-health.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 import { type Load, success, type Workload } from "./workload.ts";
 
@@ -27,6 +29,11 @@ const duringTransfer = [
 
 /** A server without a meta leader starts its unreplicated streams, or gives up on them, well within this time. */
 const aloneMillis = 6000;
+
+/** Within this time, the cluster has routed around a partial failure. */
+const rerouteMillis = 10_000;
+/** A publish that waits for no slow disk takes less than this. */
+const fastPublishMillis = 150;
 
 export type FaultName = Exclude<
   keyof ClusterFaults,
@@ -272,6 +279,74 @@ export class ClusterFaults {
     const victim = this.#below(3) === 0 ? this.#anyServer() : lagging;
     await this.#end(victim);
     await this.#start(victim);
+  }
+
+  // --- partial failures
+
+  /** The failure may end at any step of the reaction to it, also with a crash of that server or another. */
+  async partialFailure(): Promise<void> {
+    const at = await this.#likelyLeader();
+    const { repair } = this.#failPartially(at);
+    this.#load.burst(2000);
+    await this.#pause(this.#below(2) === 0 ? 2500 : 7000);
+    await this.#run(500);
+    this.note("repair");
+    repair();
+    if (this.#below(2) === 0) {
+      const victim = this.#below(3) === 0 ? this.#anyServer() : at;
+      await this.#end(victim);
+      await this.#start(victim);
+    }
+  }
+
+  /** For three nearby servers. While the failure lasts, the clients of all servers must be served quickly, and the leaders must settle. */
+  async lastingPartialFailure(): Promise<void> {
+    const cluster = this.#cluster;
+    await this.untilHealthy();
+    await cluster.ask(
+      0,
+      "$JS.API.STREAM.CREATE.WITNESS",
+      { name: "WITNESS", num_replicas: 3 },
+      success,
+    );
+    const at = await this.#likelyLeader();
+    await this.#fixLeader("WITNESS", at);
+    await cluster.pause(500);
+    const { repair } = this.#failPartially(at);
+    this.#load.burst(1500);
+    for (let waited = 0; waited < rerouteMillis; waited += 250) {
+      cluster.client(at).publish("WITNESS", "");
+      await cluster.pause(250);
+    }
+    const intact = (at + 2) % 3;
+    const terms = await termsOf(cluster, intact);
+    for (let count = 0; count < 9; count++) {
+      const reply = await cluster.client(count % 3).request("WITNESS", "", "", fastPublishMillis);
+      if (reply?.body.includes('"seq"') !== true || success(reply) === null) {
+        throw new Error(`the client of ${count % 3} is not served by the healthy majority`);
+      }
+      await cluster.pause(500);
+    }
+    if ((await termsOf(cluster, intact)) !== terms) {
+      throw new Error("the leaders do not settle");
+    }
+    await cluster.ask(intact, "$JS.API.STREAM.DELETE.WITNESS", "", success);
+    await this.#run(500);
+    this.note("repair");
+    repair();
+  }
+
+  #failPartially(at: number): PartialFailure {
+    const cluster = this.#cluster;
+    const other = cluster.machine((at + 1) % this.#load.size);
+    const failure = drawPartialFailure(
+      cluster.simulation,
+      cluster.machine(at).address,
+      other.address,
+    );
+    this.note(failure.description);
+    this.#load.mayDelayMessages ||= failure.isPartition;
+    return failure;
   }
 
   // --- disks

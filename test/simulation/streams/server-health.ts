@@ -43,3 +43,15 @@ export async function untilHealthy(
     }
   }
 }
+
+/** The terms of the meta group and of all stream groups on this server. They change with every election. */
+export async function termsOf(cluster: StreamCluster, at: number): Promise<string> {
+  const subject = `$SYS.REQ.SERVER.${cluster.server(at)?.id}.RAFTZ`;
+  const terms: string[] = [];
+  for (const account of ["$SYS", "$G"]) {
+    const take = ({ body }: { body: string }): string | null =>
+      body.match(/"term":\s*\d+/g)?.join() ?? null;
+    terms.push(await cluster.ask(cluster.administrator(at), subject, { account }, take));
+  }
+  return terms.join();
+}

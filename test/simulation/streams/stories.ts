@@ -42,6 +42,7 @@ const cycle: readonly AnyStory[] = [
   "caching",
   "caching-orders",
   "cache-loss",
+  "partial",
 ];
 
 export function storyOf(seed: number): AnyStory {

@@ -17,6 +17,8 @@ import { Load, type Workload } from "./workload.ts";
 /** With two clusters, the first has a quorum of the servers. */
 const regions = ["east", "east", "east", "west", "west"];
 const crossingMillis = 40;
+/** In any story, one of this many runs ends with a slow disk, a hung disk or a partial partition. */
+const partialFailureOneIn = 8;
 const busyPauseMillis = 10;
 const relaxedSyncMillis = 120_000;
 const routine = /^(Error trying to connect|Plaintext passwords|JetStream API request)/;
@@ -51,6 +53,7 @@ export type Story =
   | "caching-orders"
   | "churn"
   | "stalls"
+  | "partial"
   | "balancing"
   | "keys"
   | "keys-standalone"
@@ -134,6 +137,13 @@ export const plots: Readonly<Record<Story, Plot>> = {
     faultCount: 2,
     layout: "three",
   },
+  partial: {
+    workloads: [LogWorkload, QueueWorkload, BucketWorkload, KeyOrderWorkload],
+    faults: ["partialFailure"],
+    faultCount: 2,
+    layout: "three",
+    hasUnreplicated: true,
+  },
   balancing: {
     workloads: [LogWorkload, QueueWorkload, BucketWorkload],
     faults: ["automaticTransfer"],
@@ -190,6 +200,7 @@ export class ClusterRun {
   readonly #workload: Workload;
   readonly #faults: ClusterFaults;
   readonly #story: Story;
+  readonly #endsWithPartialFailure: boolean;
   readonly #line: DrawnLine | null;
 
   constructor(seed: number, story: Story, plot: Plot = plots[story]) {
@@ -210,6 +221,8 @@ export class ClusterRun {
       this.#cluster = new StreamCluster(seed, [0, 1, 2], jetStream);
     }
     this.#story = story;
+    this.#endsWithPartialFailure =
+      story === "partial" || (layout !== "one" && seed % partialFailureOneIn === 0);
     this.#line = this.#layLine(seed);
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
     if (plot.cachesWrites && (seed % 7) % 2 === 0) {
@@ -293,6 +306,10 @@ export class ClusterRun {
       if (this.#plot.cachesWrites) {
         await this.#faults.untilHealthy();
       }
+    }
+    if (this.#endsWithPartialFailure) {
+      const isLocal = layout === "three" && this.#line === null;
+      await (isLocal ? this.#faults.lastingPartialFailure() : this.#faults.partialFailure());
     }
     this.#load.end();
     if (isSmall) {

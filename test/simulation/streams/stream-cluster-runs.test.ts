@@ -14,6 +14,7 @@ test.each([
   ["faults of a work queue's servers", "queues", 4],
   ["faults of a bucket's servers", "buckets", 2],
   ["resets, frozen servers and restarts", "stalls", 3],
+  ["slow disks, hung disks and partial partitions", "partial", 3],
   ["faults during an automatic leadership transfer", "balancing", 1],
   ["stream churn and meta leader changes", "churn", 2],
   ["membership changes", "orders", 2],

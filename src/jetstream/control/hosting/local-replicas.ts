@@ -228,7 +228,7 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** The first initial member whose server is up campaigns, unless an election with a live candidate is under way. */
+  /** The first of the fittest initial members campaigns, unless an election with a live candidate is under way. */
   #electFirstLeader(group: ReplicaGroup, members: readonly ReplicaId[], attempts: number): void {
     const { replicator } = this.#deps.service();
     if (attempts === 0 || group.leader.length > 0 || replicator.group(group.name) !== group) {
@@ -237,6 +237,7 @@ export class LocalReplicas implements ReplicaHost {
     const live = members.filter(
       (id) => id === group.id || !replicator.silenceOf(peerOf(id)).isSilent,
     );
+    live.sort((one, other) => group.paths.handicapOf(one) - group.paths.handicapOf(other));
     if (live[0] === group.id && !live.includes(group.vote)) {
       group.withNode((node) => node.campaign());
     }

@@ -1,0 +1,125 @@
+// Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
+// over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
+
+import type { Clock } from "../../ports/clock.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { LocalReplica } from "../assets/local-replica.ts";
+import type { ClusterService } from "../meta-group/cluster-service.ts";
+
+/** The interval between passes while handovers are running, and otherwise. */
+const busyPassMillis = 50;
+const idlePassMillis = 500;
+const maxHandoversPerPass = 64;
+/** A leader resigns once committed entries have waited this long for its stalled disk during a handover. */
+const maxBlockedMillis = 500;
+/** A handover that has failed, or whose leadership has come back, is repeated after this long. The time doubles unless the disk is stalled. */
+const minRetryMillis = 2500;
+const maxRetryMillis = 300_000;
+
+interface Attempt {
+  readonly sinceMillis: number;
+  readonly retryMillis: number;
+  /** When no committed entry was last seen to wait for the disk. */
+  unblockedMillis: number;
+}
+
+export interface UnfitLeaderDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly service: Pick<ClusterService, "meta" | "replicator">;
+  readonly replicas: () => Iterable<LocalReplica>;
+  readonly transfer: (replica: LocalReplica, to: ReplicaId) => boolean;
+}
+
+export class UnfitLeader implements Disposable {
+  readonly #deps: UnfitLeaderDeps;
+  #attempts: WeakMap<ReplicaGroup, Attempt> = new WeakMap();
+  #timer: Disposable | null = null;
+  #handoversLeft = 0;
+
+  constructor(deps: UnfitLeaderDeps) {
+    this.#deps = deps;
+    deps.service.replicator.fitness.onChanged = (): void => this.#schedule(0);
+  }
+
+  [Symbol.dispose](): void {
+    this.#deps.service.replicator.fitness.onChanged = (): void => undefined;
+    this.#timer?.[Symbol.dispose]();
+  }
+
+  #schedule(millis: number): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = this.#deps.timers.after(millis, () => this.#pass());
+  }
+
+  #pass(): void {
+    const { service, replicas, transfer } = this.#deps;
+    const { fitness, peer } = service.replicator;
+    const meta = service.meta.group;
+    this.#handoversLeft = maxHandoversPerPass;
+    let isBusy = meta !== null && this.#leave(meta, (to) => meta.transferLeadership(to));
+    for (const replica of replicas()) {
+      const { group } = replica.replicated;
+      if (group?.isLeading && this.#leave(group, (to) => transfer(replica, to))) {
+        isBusy = true;
+      }
+    }
+    if (fitness.handicapOf(peer) > 0) {
+      this.#schedule(isBusy ? busyPassMillis : idlePassMillis);
+    } else {
+      this.#attempts = new WeakMap();
+    }
+  }
+
+  /** Returns whether this server still has to give up the group's leadership. */
+  #leave(group: ReplicaGroup, begin: (to: ReplicaId) => boolean): boolean {
+    const { fitness, peer } = this.#deps.service.replicator;
+    const now = this.#deps.clock.monotonicMillis();
+    const to = successorOf(group);
+    setBypass(group, to !== null && fitness.diskOf(peer) !== "ok");
+    if (to === null) {
+      return false;
+    }
+    const isStalled = fitness.diskOf(peer) === "stalled";
+    const last = this.#attempts.get(group);
+    if (
+      last === undefined ||
+      now - last.sinceMillis >= (isStalled ? minRetryMillis : last.retryMillis)
+    ) {
+      if (this.#handoversLeft-- > 0) {
+        const retryMillis = last ? Math.min(2 * last.retryMillis, maxRetryMillis) : minRetryMillis;
+        this.#attempts.set(group, { sinceMillis: now, retryMillis, unblockedMillis: now });
+        begin(to);
+      }
+    } else if (!isStalled || group.applied === group.committed || group.hasUnapplied) {
+      last.unblockedMillis = now;
+    } else if (now - last.unblockedMillis >= maxBlockedMillis) {
+      group.withNode((node) => node.resign(to));
+    }
+    return true;
+  }
+}
+
+function setBypass(group: ReplicaGroup, bypassesDisk: boolean): void {
+  const { followers } = group;
+  if (followers !== null && followers.bypassesDisk !== bypassesDisk) {
+    followers.bypassesDisk = bypassesDisk;
+    group.wantFlush();
+  }
+}
+
+/** The voter that would be a better leader. Leaving a bad disk helps only if better ones form a quorum. */
+function successorOf(group: ReplicaGroup): ReplicaId | null {
+  const { paths, members, followers } = group;
+  const own = paths.handicapOf(group.id);
+  const better = members.voters.filter(
+    (id) => group.canTransferLeadership(id) && paths.handicapOf(id) < own,
+  );
+  const needed = paths.missesServers(group.id) ? 1 : group.quorum;
+  const best = followers?.transfereeOf();
+  return best !== undefined && better.length >= needed && followers?.stalledTicksOf(best) === 0
+    ? best
+    : null;
+}
