@@ -71,6 +71,10 @@ export class OutgoingSnapshot {
     return before === 0 ? 0 : 1 - (remaining[0] ?? 0) / before;
   }
 
+  awaitsDisk(onLoaded: () => void): boolean {
+    return this.#source.awaitsDisk?.(onLoaded) === true;
+  }
+
   hasNext(path: PeerPath): boolean {
     const maxInFlight = this.isPipelined
       ? minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis)

@@ -17,6 +17,8 @@ export interface CommittedEntry {
 export interface SnapshotSource {
   /** Replaces the current position in the log, for a source that continues an earlier snapshot. */
   readonly snapshotPoint?: SnapshotPoint;
+  /** Returns true if `next` would wait for the disk. The data is then loaded, and `onLoaded` follows. */
+  awaitsDisk?(onLoaded: () => void): boolean;
   /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
   /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */

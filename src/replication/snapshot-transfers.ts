@@ -203,6 +203,14 @@ export class SnapshotTransfers {
     caching === undefined ? post() : caching.whenStored(post);
   }
 
+  #awaitsDisk(snapshot: OutgoingSnapshot, group: ReplicaGroup): boolean {
+    let isWaiting = true;
+    group.guard(() => {
+      isWaiting = snapshot.awaitsDisk(() => this.wake());
+    });
+    return isWaiting;
+  }
+
   #sendChunks(): void {
     let left = maxChunksPerTurn;
     // A transfer that has sent a chunk moves to the end of the map, where this loop reaches it again.
@@ -211,7 +219,7 @@ export class SnapshotTransfers {
       if (group.error !== null) {
         snapshot.close();
       }
-      if (!snapshot.hasNext(group.paths.to(to))) {
+      if (!snapshot.hasNext(group.paths.to(to)) || this.#awaitsDisk(snapshot, group)) {
         continue;
       }
       if (left-- === 0) {

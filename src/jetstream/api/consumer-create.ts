@@ -1,5 +1,6 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
+import type { Gradual } from "../../base/gradual.ts";
 import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
@@ -11,6 +12,8 @@ import {
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
 import { keyOrderOf, orderKey } from "../consumer/config/key-order-config.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
+import { isTimeCold } from "../store/message-reads.ts";
+import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
@@ -69,12 +72,14 @@ function create(call: ApiCall, named: RequestSubject): void {
   call.isRepeatable = true;
   if (call.context.catalog.awaitsConsumerLimits(stream)) {
     call.decline();
-  } else if (request.config.deliverPolicy === "last") {
-    // The store remembers the result of this search, so the consumer then finds its start at once.
-    const { store, scans, visibleSequence } = stream.access;
-    const filter = new SubjectFilter(filtersOf(request.config));
+  } else if (
+    request.config.deliverPolicy === "last" ||
+    isTimeCold(stream.access.store, request.config.optStartTimeNanos, new MessageView("background"))
+  ) {
+    // The store remembers the result of this search or its records, so the consumer then finds its start at once.
+    const { scans } = stream.access;
     const { consumerSet } = stream;
-    scans.request(store.search.seekPrevious(filter, visibleSequence), (found) => {
+    scans.request(seekStart(stream.access, request.config), (found) => {
       // The consumer set is replaced when the leader changes.
       const isCurrent = stream.consumerSet === consumerSet;
       const error = isCurrent ? apiErrors.streamGeneral(unreadableNow) : apiErrors.clusterNotAvail;
@@ -84,6 +89,18 @@ function create(call: ApiCall, named: RequestSubject): void {
     });
   } else {
     createOn(call, stream, named, request);
+  }
+}
+
+function* seekStart(
+  { store, visibleSequence }: ApiStream["access"],
+  config: ConsumerRequest["config"],
+): Gradual<void> {
+  if (config.deliverPolicy === "last") {
+    yield* store.search.seekPrevious(new SubjectFilter(filtersOf(config)), visibleSequence);
+  }
+  while (isTimeCold(store, config.optStartTimeNanos, store.search.stepView)) {
+    yield;
   }
 }
 

@@ -71,6 +71,13 @@ export function getMessage(call: ApiCall): void {
 }
 
 function replyWithMessage(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
+  const reply = (): void => searchAndReply(call, stream, wanted);
+  if (stream.access.waitingGets?.awaitsTime("api", wanted.start_time, reply) !== true) {
+    reply();
+  }
+}
+
+function searchAndReply(call: ApiCall, stream: ApiStream, wanted: GetRequest): void {
   const { store, scans, visibleSequence } = stream.access;
   const from = needsSearch(wanted) ? startOf(store, wanted) : "unavailable";
   if (from === "unavailable") {

@@ -2,7 +2,6 @@
 // computed once, in the background if that takes long, and then kept exact by adjusting it as messages are stored, removed and
 // delivered.
 
-import { required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { countBelow } from "../../base/lists.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -18,7 +17,7 @@ import {
   readMessage,
   readNext,
 } from "../store/message-reads.ts";
-import { MessageView } from "../store/message-view.ts";
+import type { MessageView } from "../store/message-view.ts";
 import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -177,20 +176,24 @@ export class Cursor implements Backlog {
     this.#isAhead = false;
     this.#resume = this.#resume >= this.#next ? this.#resume : 0;
     this.#lasts = this.#resume > 0 ? new SequenceSet() : null;
-    this.#counting = stream.scans.run(this.#count(), (rest) => {
-      const wasCounting = this.isCounting;
-      this.#counting = null;
-      this.#isUncounted = rest === "unavailable" || awaitsFirst;
-      this.#hasFailed = wasCounting && this.#isUncounted;
-      if (rest !== "unavailable") {
-        this.#basis = rest + (this.#lasts?.size ?? 0) - stream.storedFor(this.#listener);
-        this.#isAhead = this.#next > stream.store.state.lastSequence + 1;
-      }
-      this.#notifyCounted(false);
-      if (wasCounting) {
-        this.onScanned?.();
-      }
-    });
+    this.#counting = stream.scans.run(
+      this.#count(),
+      (rest) => {
+        const wasCounting = this.isCounting;
+        this.#counting = null;
+        this.#isUncounted = rest === "unavailable" || awaitsFirst;
+        this.#hasFailed = wasCounting && this.#isUncounted;
+        if (rest !== "unavailable") {
+          this.#basis = rest + (this.#lasts?.size ?? 0) - stream.storedFor(this.#listener);
+          this.#isAhead = this.#next > stream.store.state.lastSequence + 1;
+        }
+        this.#notifyCounted(false);
+        if (wasCounting) {
+          this.onScanned?.();
+        }
+      },
+      true,
+    );
   }
 
   reachesBelow(sequence: number): boolean {
@@ -357,32 +360,26 @@ export class Cursor implements Backlog {
 
   /** Moves to the next match, or past the visible messages if none of them matches. */
   #seek(from: number): void {
-    const { store } = this.#stream;
-    // A search without an end might never catch up with the publishers. `earliestFor` covers their messages.
-    const upTo = store.state.lastSequence;
-    const view = new MessageView(store.integrity === undefined ? "blocking" : "ahead");
-    this.#continueSeek(store.search.seekNext(this.#listener.filter, from, upTo, view), view, upTo);
-  }
-
-  #continueSeek(search: Gradual<number>, view: MessageView, upTo: number): void {
     const stream = this.#stream;
     const { store, scans } = stream;
-    const scan = scans.run(untilCold(search, view), (found) => {
-      if (found === "cold") {
-        const resume = stream.guarded(() => this.#continueSeek(search, view, upTo));
-        this.#seeking = required(store.whenReadable(resume), "a cold read has no load");
-        return;
-      }
-      const wasSeeking = this.#seeking !== null;
-      const end = Math.min(upTo, stream.visibleSequence) + 1;
-      const next = found === "unavailable" ? 0 : Math.min(found, end);
-      this.#seeking = null;
-      this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
-      this.#next = this.#hasFailed ? this.#next : Math.max(this.#next, next);
-      if (wasSeeking) {
-        this.onScanned?.();
-      }
-    });
+    // A search without an end might never catch up with the publishers. `earliestFor` covers their messages.
+    const upTo = store.state.lastSequence;
+    const search = store.search.seekNext(this.#listener.filter, from, upTo);
+    const scan = scans.run(
+      search,
+      (found) => {
+        const wasSeeking = this.#seeking !== null;
+        const end = Math.min(upTo, stream.visibleSequence) + 1;
+        const next = found === "unavailable" ? 0 : Math.min(found, end);
+        this.#seeking = null;
+        this.#hasFailed = next === 0 || isAwaited(store, this.#next, next);
+        this.#next = this.#hasFailed ? this.#next : Math.max(this.#next, next);
+        if (wasSeeking) {
+          this.onScanned?.();
+        }
+      },
+      true,
+    );
     this.#seeking = scan ?? this.#seeking;
   }
 
@@ -464,16 +461,6 @@ export class Cursor implements Backlog {
     this.#next = Math.max(this.#next, this.#resume + 1);
     this.#resume = 0;
     return "absent";
-  }
-}
-
-/** Runs a search until it ends or has to wait for the disk. It can then be continued. */
-function* untilCold(search: Gradual<number>, view: MessageView): Gradual<number | "cold"> {
-  for (view.isCold = false; ; yield) {
-    const step = search.next();
-    if (step.done === true || view.isCold) {
-      return step.value ?? "cold";
-    }
   }
 }
 

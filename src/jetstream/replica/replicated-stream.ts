@@ -660,6 +660,7 @@ class ErasedMessages {
     }
     const pieces = writer.length === 0 ? [] : [writer.bytes.slice()];
     return {
+      awaitsDisk: (onLoaded) => snapshot.awaitsDisk?.(onLoaded) === true,
       next: () => pieces.pop() ?? snapshot.next(),
       get isBroken() {
         return snapshot.isBroken === true;

@@ -48,6 +48,7 @@ export class StreamSnapshot implements SnapshotSource {
   /** The ids of this range of sequences are sent before anything else. */
   #idsFrom = 0;
   #idsBelow: number;
+  #load: Disposable | null = null;
   readonly #readNext = (): boolean =>
     this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
     this.#view.sequence <= this.#last;
@@ -99,7 +100,23 @@ export class StreamSnapshot implements SnapshotSource {
     this.#head = [recordOf(recordKind.consumersIndex, [index, 0]), ...this.#head];
   }
 
+  /** After the first call, a piece ends before a cold message. */
+  awaitsDisk(onLoaded: () => void): boolean {
+    const { store } = this.#stream;
+    const view = this.#view;
+    view.coldMode = "ahead";
+    view.isCold = false;
+    const isRead = store.nextPresent(this.#next) > this.#receivedUpTo && this.#next <= this.#last;
+    if (isRead && this.#nextObject() === undefined) {
+      attemptRead(this.#readNext);
+    }
+    this.#load?.[Symbol.dispose]();
+    this.#load = view.isCold ? store.whenReadable(onLoaded) : null;
+    return this.#load !== null;
+  }
+
   next(): Uint8Array | null {
+    this.#view.isCold = false;
     this.#piece.clear();
     this.#add(this.#head);
     this.#head = [];
@@ -110,6 +127,9 @@ export class StreamSnapshot implements SnapshotSource {
         this.#addIds(this.#idsFrom, this.#idsBelow);
       } else if (object === undefined) {
         this.#addMessage();
+        if (this.#view.isCold) {
+          return this.#piece.bytes.slice();
+        }
       } else {
         this.#addObject(object);
         room = 0;
@@ -130,6 +150,7 @@ export class StreamSnapshot implements SnapshotSource {
   }
 
   close(): void {
+    this.#load?.[Symbol.dispose]();
     this.#consumers.return?.();
     this.#next = this.#last + 1;
     this.#idsFrom = this.#idsBelow;
@@ -228,6 +249,9 @@ export class StreamSnapshot implements SnapshotSource {
     const isReceived = present <= this.#receivedUpTo;
     // Lost messages do not hold the snapshot up: it lists them.
     const isFound = isReceived || attemptRead(this.#readNext);
+    if (view.isCold) {
+      return;
+    }
     if (isFound === "unavailable" || store.failure !== null) {
       this.isBroken = true;
       this.close();

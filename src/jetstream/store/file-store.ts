@@ -460,8 +460,8 @@ export class FileStore implements MessageStore {
     return isFound;
   }
 
-  sequenceAt(timeMicros: number, from = 0): number {
-    return sequenceAtTime(this, timeMicros, from);
+  sequenceAt(timeMicros: number, from = 0, view?: MessageView): number {
+    return sequenceAtTime(this, timeMicros, from, view);
   }
 
   surveyTimes(): boolean {
@@ -536,13 +536,15 @@ export class FileStore implements MessageStore {
     return this.#isTakenOver(sequence) && this.#describe(sequence, into);
   }
 
-  beginPass(from: number): RecordPass | null {
+  beginPass(from: number, view: MessageView): RecordPass | null {
     const { list } = this.#log;
     const borrow = (sequence: number): Block | null => {
       try {
-        return list.reader.heads.find(sequence) ? null : list.uncachedBlockOf(sequence, "borrowed");
+        return list.reader.heads.find(sequence)
+          ? null
+          : list.uncachedBlockOf(sequence, "borrowed", view.coldMode);
       } catch (failure) {
-        throw this.#readErrors.report(failure);
+        throw this.#unreadable(failure, sequence, view);
       }
     };
     return this.#tierOf(from) === null ? new RecordPass(borrow) : null;
@@ -579,15 +581,19 @@ export class FileStore implements MessageStore {
     try {
       return this.#log.list.blockOf(sequence, view.coldMode);
     } catch (failure) {
-      if (failure !== coldRead) {
-        this.#awaited = null;
-        throw this.#readErrors.report(failure);
-      }
-      this.#awaited = this.#deps.coldReads.awaited;
-      view.sequence = sequence;
-      view.isCold = true;
-      throw loading;
+      throw this.#unreadable(failure, sequence, view);
     }
+  }
+
+  #unreadable(failure: unknown, sequence: number, view: MessageView): UnreadableError {
+    if (failure !== coldRead) {
+      this.#awaited = null;
+      return this.#readErrors.report(failure);
+    }
+    this.#awaited = this.#deps.coldReads.awaited;
+    view.sequence = sequence;
+    view.isCold = true;
+    return loading;
   }
 
   #fill(sequence: number, into: MessageView): boolean {

@@ -37,10 +37,17 @@ const minKeptGap = 256;
 
 export class MatchCounter {
   readonly #onFound: OnFound;
+  readonly #isCold: (sequence: number) => boolean;
   readonly #source: MessageSource;
   readonly #running: RunningCounts;
 
-  constructor(source: MessageSource, running: RunningCounts, onFound: OnFound) {
+  constructor(
+    source: MessageSource,
+    running: RunningCounts,
+    onFound: OnFound,
+    isCold: (sequence: number) => boolean,
+  ) {
+    this.#isCold = isCold;
     this.#onFound = onFound;
     this.#source = source;
     this.#running = running;
@@ -183,7 +190,15 @@ export class MatchCounter {
       effort.cost += linkCost;
     };
     const messages = index.messagesOf(subject);
-    const isWhole = yield* followChain(this.#source, subject, last, count.from, messages, visit);
+    const isWhole = yield* followChain(
+      this.#source,
+      subject,
+      last,
+      count.from,
+      messages,
+      visit,
+      this.#isCold,
+    );
     count.chainSubject = "";
     return isWhole;
   }

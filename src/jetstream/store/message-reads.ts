@@ -1,10 +1,11 @@
 // Reads messages for clients and other replicas, which must never mistake a temporarily unreadable message for one that does not
 // exist. These functions do not throw, and also take lost messages into account.
 
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { MessageStore } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
+import { attemptRead, UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
 /**
  * "unavailable" means that the message is being loaded, that the disk returned an error, or that the result depends on a lost message which another replica may still
@@ -15,6 +16,8 @@ export type ReadResult = "found" | "absent" | "unavailable";
 const end: number = Number.MAX_SAFE_INTEGER;
 /** The number of listed messages whose downloads run together. */
 export const listedAtOnce = 32;
+/** The distance between the messages that show whether a range is cached. */
+const probedBytes = 128 * 1024;
 
 export function readMessage(store: MessageStore, sequence: number, into: MessageView): ReadResult {
   try {
@@ -143,6 +146,41 @@ export function readLastAt(
 function readKnownLast(store: MessageStore, last: number, into: MessageView): ReadResult {
   const isFound = last > 0 && store.read(last, into);
   return resultOf(store, isFound, isFound ? last : 0, end);
+}
+
+/**
+ * Shortens a range so that it ends soon after its first cold message, whose load begins. Applying a removal cannot pause, so it then
+ * waits for about one read. Returns a sequence after `from`, unless the range is empty.
+ */
+export function endOfCached(store: MessageStore, from: number, below: number): number {
+  const { bytes, messages } = store.state;
+  const stride = Math.ceil((probedBytes * messages) / Math.max(1, bytes));
+  if (
+    store.integrity === undefined ||
+    from < (store.tier?.firstLocalSequence ?? 0) ||
+    below - from <= stride
+  ) {
+    return below;
+  }
+  const view = new MessageView("ahead");
+  for (let at = store.nextPresent(from); at < below; at = store.nextPresent(at + stride)) {
+    describeMessage(store, at, view);
+    if (view.isCold) {
+      return Math.min(below, at + stride);
+    }
+  }
+  return below;
+}
+
+/** Whether a search for this time would wait for the disk. If so, the next record that it needs is being loaded. */
+export function isTimeCold(store: MessageStore, nanos: bigint | null, view: MessageView): boolean {
+  view.isCold = false;
+  if (nanos !== null && view.coldMode !== "blocking" && store.pins !== undefined) {
+    attemptRead(() =>
+      store.describe(store.sequenceAt(Number(nanos / bigNanosPerMicro), 0, view), view),
+    );
+  }
+  return view.isCold;
 }
 
 /** Whether a lost message from `from` up to `below` may still be restored. */

@@ -25,7 +25,7 @@ import {
 } from "./search-costs.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
-import { loading } from "./unreadable.ts";
+import { coldSequence } from "./unreadable.ts";
 
 const none: number = Number.POSITIVE_INFINITY;
 /** The number of messages that are scanned for one subject before its back links or the remote totals are used. */
@@ -45,6 +45,7 @@ interface LastMatch {
 
 export class MessageSearch implements IndexedStore, StoreSearch {
   cost = 0;
+  readonly stepView: MessageView = new MessageView();
   readonly #source: MessageSource;
   readonly #cached: MatchPositions = new MatchPositions();
   #cachedRestorations = 0;
@@ -72,29 +73,27 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#nearby(filter, from, none, view);
   }
 
-  seekNext(
-    filter: SubjectFilter,
-    from: number,
-    upTo: number = none,
-    view?: MessageView,
-  ): Gradual<number> {
+  seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
+    const view = this.stepView;
     return upTo === none
-      ? this.#seekToEnd(filter, from)
+      ? this.#seekToEnd(filter, from, view)
       : this.#seekBetween(filter, from, upTo, view);
   }
 
   /** A scan might never catch up with the publishers, so their matches are noted as they are stored. */
-  *#seekToEnd(filter: SubjectFilter, from: number): Gradual<number> {
+  *#seekToEnd(filter: SubjectFilter, from: number, view: MessageView): Gradual<number> {
     const { index } = this.#source;
     const end = index.state.lastSequence;
     const added = new SequenceSet();
     using _watch = this.watch(filter, (_subject, first, last, delta) =>
       delta > 0 ? added.addRange(first, last) : added.removeRange(first, last),
     );
-    const found = yield* this.#seekBetween(filter, from, end);
+    const found = yield* this.#seekBetween(filter, from, end, view);
     const later = added.nextPresent(Math.max(from, index.state.firstSequence));
     // The watch does not report a message that is lost.
-    return found !== none || later < 0 ? found : yield* this.#seekBetween(filter, later, none);
+    return found !== none || later < 0
+      ? found
+      : yield* this.#seekBetween(filter, later, none, view);
   }
 
   watch(filter: SubjectFilter, onChanged: OnChanged): Disposable {
@@ -102,7 +101,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   get #running(): RunningCounts {
-    this.#runningCounts ??= new RunningCounts(this.#source);
+    this.#runningCounts ??= new RunningCounts(this.#source, this.stepView);
     return this.#runningCounts;
   }
 
@@ -140,7 +139,11 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     }
   }
 
-  *seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number> {
+  *seekPrevious(
+    filter: SubjectFilter,
+    upTo: number,
+    view: MessageView = this.stepView,
+  ): Gradual<number> {
     const { index } = this.#source;
     const end = Math.min(upTo, index.state.lastSequence);
     let { restorations } = index;
@@ -150,7 +153,11 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       if (restorations !== index.restorations) {
         [restorations, sequence, bounding] = [index.restorations, end, null];
       }
-      sequence = this.#scanBackwards(filter, sequence, cost, this.#view);
+      try {
+        sequence = this.#scanBackwards(filter, sequence, cost, view);
+      } catch (failure) {
+        sequence = -coldSequence(failure, view);
+      }
       if (sequence >= 0) {
         if (cost > firstStepCost) {
           this.#lastMatches.set(filter, { upTo: end, found: sequence, restorations });
@@ -215,8 +222,11 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   }
 
   count(filter: SubjectFilter, from: number): Gradual<number> {
-    this.#counter ??= new MatchCounter(this.#source, this.#running, ({ key }, start, sequences) =>
-      this.#positions.learn(key, start, sequences),
+    this.#counter ??= new MatchCounter(
+      this.#source,
+      this.#running,
+      ({ key }, start, sequences) => this.#positions.learn(key, start, sequences),
+      this.#coldTest(this.stepView),
     );
     return this.#counter.count(filter, from);
   }
@@ -263,7 +273,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     if (nearby >= 0) {
       return nearby > 0 || absent(into);
     }
-    const found = atOnce(this.seekPrevious(filter, upTo));
+    const found = atOnce(this.seekPrevious(filter, upTo, this.#view));
     return found === 0 ? absent(into) : this.#source.describePresent(found, into);
   }
 
@@ -377,10 +387,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     try {
       return this.#scanForwards(filter, from, upTo, maxCost, into);
     } catch (failure) {
-      if (failure !== loading) {
-        throw failure;
-      }
-      return -into.sequence;
+      return -coldSequence(failure, into);
     }
   }
 

@@ -29,7 +29,7 @@ export interface MessageSource extends ChainSource {
   /** Fills the view with a present message's metadata. Returns false if it is damaged, which removes it from the index. */
   describePresent(sequence: number, into: MessageView): boolean;
   /** For one step of a long scan. Returns null if the message at `from` is remote. */
-  beginPass?(from: number): RecordPass | null;
+  beginPass?(from: number, view: MessageView): RecordPass | null;
   /** Returns the subject's first message at or after `from` if links lead to it quickly, 0 if there is none, and otherwise -1. */
   nextLinked?(subject: string, from: number): number;
 }

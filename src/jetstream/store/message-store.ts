@@ -156,6 +156,11 @@ export interface StoreIndex {
  * result is right for the moment of the last step. All throw UnreadableError, and none downloads.
  */
 export interface StoreSearch {
+  /**
+   * The view that `seekNext`, `seekPrevious` and `count` read into. A caller may change its `coldMode` for one step, and must then use
+   * `whenReadable` if the step sets `isCold`.
+   */
+  readonly stepView: MessageView;
   /** Visits the last sequence of each matching subject at least once, unless it is stored after the first step. */
   eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void>;
   /**
@@ -173,8 +178,8 @@ export interface StoreSearch {
   readonly cost: number;
   /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */
   nextNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
-  /** Returns the first match from `from` to `upTo`, or Infinity. After a step that sets `view.isCold`, the caller must use `whenReadable`. */
-  seekNext(filter: SubjectFilter, from: number, upTo?: number, view?: MessageView): Gradual<number>;
+  /** Returns the first match from `from` to `upTo`, or Infinity. */
+  seekNext(filter: SubjectFilter, from: number, upTo?: number): Gradual<number>;
   /** Returns the last match at or before `upTo`, or 0. Repeating a long search with `previous` is then cheap. */
   seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number>;
   /** Counts the matching messages from `from` on. Counts that run at the same time share their scans. */
@@ -285,7 +290,7 @@ export interface MessageStore {
    * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or `lastSequence` + 1 if there is none.
    * Timestamps need not ascend, except among the messages that `surveyTimes` has yet to read.
    */
-  sequenceAt(timeMicros: number, from?: number): number;
+  sequenceAt(timeMicros: number, from?: number, view?: MessageView): number;
   /** Reads some timestamps of a store that an earlier release indexed. Returns true if more remain. Absent for a store in memory. */
   surveyTimes?(): boolean;
   /** Returns null if no message has the literal subject. */

@@ -9,10 +9,11 @@ import { KeptCounts, type OnChanged } from "./kept-counts.ts";
 import { maxPositions } from "./match-positions.ts";
 import type { IndexObserver } from "./message-index.ts";
 import type { MessageSource, RemoteSearch } from "./message-source.ts";
-import { MessageView } from "./message-view.ts";
+import type { MessageView } from "./message-view.ts";
 import type { TotalledRange } from "./range-totals.ts";
 import { maxStepCost, recordCost } from "./search-costs.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
+import { coldSequence } from "./unreadable.ts";
 
 /** Up to this many filters, a subject is compared with each of them. */
 const maxComparedFilters = 4;
@@ -86,11 +87,13 @@ export class RunningCounts implements IndexObserver {
   readonly #groups: Map<string, Group> = new Map();
   readonly #patterns: PatternTrie<Group> = new PatternTrie();
   readonly #matched: Map<string, readonly Group[]> = new Map();
-  readonly #view: MessageView = new MessageView();
+  readonly #view: MessageView;
   /** The pass moves towards the end of the store, and then returns to the lowest sequence that a count still needs. */
   #position = 0;
 
-  constructor(source: MessageSource) {
+  /** A step of a scan ends early if a read into `view` is cold. */
+  constructor(source: MessageSource, view: MessageView) {
+    this.#view = view;
     this.#source = source;
   }
 
@@ -241,13 +244,17 @@ export class RunningCounts implements IndexObserver {
   #scanRecords(groups: readonly Group[], from: number, below: number): number {
     const source = this.#source;
     const view = this.#view;
-    const pass = below - from > maxStepCost ? source.beginPass?.(from) : null;
+    const pass = below - from > maxStepCost ? source.beginPass?.(from, view) : null;
     let sequence = from;
-    for (let cost = 0; sequence < below && cost < maxStepCost; cost += recordCost(view)) {
-      if (pass?.describe(sequence, view) || source.describePresent(sequence, view)) {
-        this.#countRecord(groups, view);
+    try {
+      for (let cost = 0; sequence < below && cost < maxStepCost; cost += recordCost(view)) {
+        if (pass?.describe(sequence, view) || source.describePresent(sequence, view)) {
+          this.#countRecord(groups, view);
+        }
+        sequence = source.index.nextPresent(sequence + 1);
       }
-      sequence = source.index.nextPresent(sequence + 1);
+    } catch (failure) {
+      return coldSequence(failure, view);
     }
     return Math.min(sequence, below);
   }

@@ -9,12 +9,18 @@ const maxSurveyedMessages = 8192;
 const maxSurveyedBytes = 8 * 1024 * 1024;
 
 /** See `MessageStore.sequenceAt`. */
-export function sequenceAtTime(source: MessageSource, timeMicros: number, from: number): number {
+export function sequenceAtTime(
+  source: MessageSource,
+  timeMicros: number,
+  from: number,
+  view: MessageView = new MessageView(),
+): number {
   const { state, times } = source.index;
   surveyTimes(source);
   const start = Math.max(from, state.firstSequence);
   for (const span of times.candidates(timeMicros, start, state.lastSequence + 1)) {
-    const found = firstIn(source, span, timeMicros);
+    // A search starts again after a cold read, which a linear one cannot afford.
+    const found = firstIn(source, span, timeMicros, span.isMixed ? new MessageView() : view);
     if (found < span.below) {
       return found;
     }
@@ -48,9 +54,13 @@ export function surveyTimes(source: MessageSource): boolean {
 }
 
 /** Returns a sequence of at least `below` if the span has no such message. */
-function firstIn(source: MessageSource, span: SearchedSpan, timeMicros: number): number {
+function firstIn(
+  source: MessageSource,
+  span: SearchedSpan,
+  timeMicros: number,
+  view: MessageView,
+): number {
   const { index } = source;
-  const view = new MessageView();
   let low = span.from;
   let high = span.below;
   while (low < high) {

@@ -17,6 +17,14 @@ export class UnreadableError extends ServerError {
 /** Thrown while a message is being loaded from disk. It is created once, because a stack trace costs more than a read. */
 export const loading: UnreadableError = new UnreadableError("the message is being read from disk");
 
+/** For a `catch` clause. Returns the sequence that is being loaded for the view, and throws any other exception again. */
+export function coldSequence(failure: unknown, view: { readonly sequence: number }): number {
+  if (failure !== loading) {
+    throw failure;
+  }
+  return view.sequence;
+}
+
 /** For a `catch` clause around store reads. Any exception other than UnreadableError is thrown again. */
 export function unavailableOrRethrow(failure: unknown): "unavailable" {
   if (failure instanceof UnreadableError) {

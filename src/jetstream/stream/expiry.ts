@@ -8,6 +8,7 @@ import { goDuration } from "../../formats/go-time.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { RetryTimer } from "../retry-timer.ts";
+import { endOfCached } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { endOfRange } from "../store/search-costs.ts";
@@ -238,7 +239,7 @@ export class Expiry {
       this.#expireHeld(held.sequences);
     }
     if (this.#maxAgeMicros > 0) {
-      this.#expireAges(now, maxChecked, Math.max(maxUncheckedRemovals, 2 * stored));
+      this.#expireAges(now, maxChecked, 2 * stored);
     }
     if (view.config.allowMessageTtl) {
       for (const sequence of this.#ttls.expired(now, maxChecked + held.size)) {
@@ -337,14 +338,14 @@ export class Expiry {
       : next;
   }
 
-  #expireAges(now: number, maxChecked: number, maxUnchecked: number): void {
+  #expireAges(now: number, maxChecked: number, minUnchecked: number): void {
     const { ages, view, held } = this.#deps;
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const isGuarded = held.hasGuards || held.size > 0;
     if (!this.#mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
-      this.#clearBelow(ages.firstSince(before), maxUnchecked);
+      this.#clearBelow(ages.firstSince(before), minUnchecked);
       return;
     }
     // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
@@ -359,7 +360,7 @@ export class Expiry {
     }
   }
 
-  #clearBelow(below: number, max: number): void {
+  #clearBelow(below: number, min: number): void {
     const { store, commit } = this.#deps;
     const { firstSequence, lastSequence } = store.state;
     if (lastSequence === 0) {
@@ -368,7 +369,8 @@ export class Expiry {
     if (below > lastSequence) {
       commit({ kind: "purge", filter: "", below, isFew: false }, this.#onRemoved);
     } else if (below > firstSequence) {
-      const some = endOfRange(store, firstSequence, max, below);
+      const end = endOfRange(store, firstSequence, Math.max(min, maxUncheckedRemovals), below);
+      const some = endOfCached(store, firstSequence + min, end);
       commit({ kind: "purge", filter: "", below: some, isFew: false }, this.#onRemoved);
     }
   }

@@ -5,7 +5,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
-import { describeMessage } from "../store/message-reads.ts";
+import { describeMessage, endOfCached } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { averageRecordCost, endOfRange, maxStepCost } from "../store/search-costs.ts";
@@ -208,7 +208,13 @@ class WidePurge {
         Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0),
         limit,
       );
-      const { below, messages } = cutBehind(store, wanted, from, maxRemovalsPerStep, end);
+      const { below, messages } = cutBehind(
+        store,
+        wanted,
+        from,
+        maxRemovalsPerStep,
+        endOfCached(store, from, end),
+      );
       this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
         const sum = this.removed;

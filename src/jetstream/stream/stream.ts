@@ -123,7 +123,7 @@ export class Stream implements StreamCore {
   ) {
     const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
     const longWork = this.#guardedWork(deps.longWork);
-    this.scans = new Scans(longWork);
+    this.scans = new Scans(longWork, store);
     this.account = deps.location.account;
     this.name = deps.location.stream;
     this.createdNanos = deps.createdNanos;

@@ -7,6 +7,7 @@ import { maxOf } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Sealer } from "../crypto/sealing.ts";
+import { coldRead } from "../segment/cold-reads.ts";
 import { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { SegmentRewriter } from "../segment/segment-rewriter.ts";
@@ -213,7 +214,7 @@ export class LogCompaction {
     }
   }
 
-  /** Runs a step. On a disk error, the compaction is abandoned and the old segments stay. A bug fails the log. */
+  /** Runs a step, which is repeated after a cold read. On a disk error, the compaction is abandoned and the old segments stay. A bug fails the log. */
   #attempt(work: () => void): void {
     try {
       const failure = failureOf(work);
@@ -221,7 +222,11 @@ export class LogCompaction {
         this.#abandon(failure);
       }
     } catch (error) {
-      this.#log.failAfter(error);
+      if (error === coldRead) {
+        this.#deps.coldReads.awaited?.waiters.add(() => this.#schedule(pauseMillis));
+      } else {
+        this.#log.failAfter(error);
+      }
     }
   }
 
@@ -236,6 +241,11 @@ export class LogCompaction {
   }
 
   #step(): void {
+    const { queue } = this.#deps.disk;
+    if (queue?.isStalled === true) {
+      queue.whenWritten(() => this.#schedule(pauseMillis));
+      return;
+    }
     this.#work ??= this.#begin();
     const work = this.#work;
     if (work === null) {
@@ -436,7 +446,7 @@ export class LogCompaction {
       return false;
     }
     const { list } = this.#log;
-    if (work.entry >= list.reader.table(segment).count) {
+    if (work.entry >= list.reader.table(segment, "background").count) {
       if (this.#copyRestored(work, segment, list.sequenceAfter(segment))) {
         this.#copyKnownRemovals(work, segment);
         work.segment++;
@@ -448,7 +458,7 @@ export class LogCompaction {
       work.entry++;
       return true;
     }
-    const { bytes, view, used, isDamaged } = list.reader.borrowed(segment, work.entry);
+    const { bytes, view, used, isDamaged } = list.reader.borrowed(segment, work.entry, "ahead");
     if (isDamaged && !segment.isRepaired) {
       this.#refuse(segment);
       return true;

@@ -104,14 +104,18 @@ export class SegmentList {
   }
 
   /** Like `blockOf`, but does not add the block to the cache. `read` names the reader's method. Throws DiskError. */
-  uncachedBlockOf(sequence: number, read: "uncached" | "borrowed" = "uncached"): Block | null {
+  uncachedBlockOf(
+    sequence: number,
+    read: "uncached" | "borrowed" = "uncached",
+    mode: ColdMode = "blocking",
+  ): Block | null {
     const segment = this.segmentOf(sequence);
     if (segment === null) {
       return null;
     }
     const restored = restoredBlock(segment, sequence);
-    const entry = restored === null ? this.reader.table(segment).find(sequence) : -1;
-    return entry < 0 ? restored : this.reader[read](segment, entry);
+    const entry = restored === null ? this.reader.table(segment, mode).find(sequence) : -1;
+    return entry < 0 ? restored : this.reader[read](segment, entry, mode);
   }
 
   /** The first sequence of the segment after this one; Infinity for the last segment. */

@@ -95,14 +95,14 @@ export class SegmentReader {
   }
 
   /** Like `block`, but does not add the block to the cache. */
-  uncached(segment: Segment, entry: number): Block {
-    return segment.blocks.get(entry) ?? this.#load(segment, entry, null);
+  uncached(segment: Segment, entry: number, mode: ColdMode = "blocking"): Block {
+    return segment.blocks.get(entry) ?? this.#load(segment, entry, null, mode);
   }
 
   /** Like `uncached`, but the block is valid only until the next read of any log. */
-  borrowed(segment: Segment, entry: number): Block {
+  borrowed(segment: Segment, entry: number, mode: ColdMode = "blocking"): Block {
     const { scratch } = this.#deps.cache.buffers;
-    return segment.blocks.get(entry) ?? this.#load(segment, entry, null, "blocking", scratch);
+    return segment.blocks.get(entry) ?? this.#load(segment, entry, null, mode, scratch);
   }
 
   /** Reads the block from the file even if it is cached. Throws DiskError. */

@@ -52,7 +52,8 @@ export class SimulatedClient {
   #next = 0;
   #connections = 0;
   #isOver = false;
-  #isCorked = false;
+  /** The text that `inOneWrite` has collected. */
+  #corked: string | null = null;
   readonly errors: string[] = [];
 
   constructor(name: string, deps: TestClientDeps) {
@@ -117,10 +118,11 @@ export class SimulatedClient {
 
   /** Sends everything that `act` subscribes to and publishes in one write. */
   inOneWrite(act: () => void): void {
-    this.#isCorked = true;
+    this.#corked = "";
     act();
-    this.#isCorked = false;
-    this.#flush();
+    const text = this.#corked;
+    this.#corked = null;
+    this.#send(text);
   }
 
   /** Publishes all messages in one write, like a client that does not wait for replies. */
@@ -260,7 +262,9 @@ export class SimulatedClient {
   }
 
   #send(text: string): void {
-    if (this.#socket !== null) {
+    if (this.#corked !== null) {
+      this.#corked += text;
+    } else if (this.#socket !== null) {
       const bytes = Buffer.from(text, "latin1");
       const all = new Uint8Array(this.#unsent.length + bytes.length);
       all.set(this.#unsent);
@@ -272,7 +276,7 @@ export class SimulatedClient {
 
   #flush(): void {
     const { length } = this.#unsent;
-    if (length > 0 && this.#socket !== null && !this.#isCorked) {
+    if (length > 0 && this.#socket !== null) {
       const taken = this.#socket.write(this.#unsent, 0, length);
       this.#unsent = this.#unsent.subarray(Math.max(0, taken));
     }

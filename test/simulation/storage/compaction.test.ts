@@ -1,6 +1,7 @@
 // Checks that compaction comes to an end, keeps the tombstones that are needed, and leaves nothing behind.
 
 import { expect, spyOn, test } from "bun:test";
+import { endOfCached } from "../../../src/jetstream/store/message-reads.ts";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
@@ -67,6 +68,31 @@ class Stage {
     return renames.mock.calls.filter(([from]) => from.endsWith(".log.tmp")).length;
   }
 }
+
+async function coldStage(): Promise<Stage> {
+  const first = new Stage(500_000);
+  await first.append(120, 5000);
+  await first.append(1, 10);
+  return new Stage(500_000, first.disk.files());
+}
+
+test("compaction loads cold blocks in the background", async () => {
+  const stage = await coldStage();
+  for (let sequence = 30; sequence < 110; sequence++) {
+    stage.store.remove(sequence, false);
+  }
+  const cache = stage.disk.dropPageCache(10);
+  expect(await stage.rewritesIn(10_000)).toBe(1);
+  expect([cache.loads > 0, cache.blockingReads]).toEqual([true, 0]);
+});
+
+test("a step of a removal ends soon after the first cold message", async () => {
+  const [warm, cold] = [await coldStage(), await coldStage()];
+  const cache = cold.disk.dropPageCache(10);
+  expect(endOfCached(warm.store, 10, 120)).toBe(120);
+  expect(endOfCached(cold.store, 10, 120)).toBeWithin(11, 40);
+  expect(cache.blockingReads).toBe(0);
+});
 
 test("the temporary file is removed when the segment is emptied during its compaction", async () => {
   const stage = new Stage(10_000);

@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedPageCache } from "../host/simulated-page-cache.ts";
 import { untilHealthy } from "./server-health.ts";
-import { createStream, succeeded } from "./stored-files.ts";
+import { createStream, lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 const messages = 600;
@@ -165,6 +165,67 @@ test.each(["s.rare.x", "s.rare.*"])("a consumer searches for %s without blocking
     expect(stream.total("blockingReads")).toBe(0);
   }),
 );
+
+describe("searches do not block", () => {
+  async function timeOf(stream: ColdStream, seq: number): Promise<string> {
+    const found = await stream.cluster.ask(0, "$JS.API.STREAM.MSG.GET.S", { seq }, succeeded);
+    return JSON.parse(found).message.time;
+  }
+
+  test("by time, and gets keep their order", () =>
+    play({}, async (stream) => {
+      const requests: Request[] = [
+        [direct, { start_time: await timeOf(stream, 40) }],
+        [direct, { start_time: await timeOf(stream, 170), batch: 2 }],
+        bySequence(40),
+      ];
+      expect(await stream.send(requests, 5)).toEqual([40, 170, 171, -204, 40]);
+      const get = { start_time: await timeOf(stream, 333) };
+      expect(await stream.send([["$JS.API.STREAM.MSG.GET.S", get]])).toEqual([333]);
+      const config = { deliver_policy: "by_start_time", opt_start_time: await timeOf(stream, 555) };
+      expect(await stream.consume(config, 47)).toEqual([...range(46, 555), -404]);
+      expect(stream.total("blockingReads")).toBe(0);
+    }));
+
+  test("by subject, forwards and backwards", () =>
+    play({}, async (stream) => {
+      expect(await stream.send([[direct, { seq: 120, next_by_subj: "s.rare.*" }]])).toEqual([200]);
+      expect(await stream.send([[direct, { last_by_subj: "*.444" }]])).toEqual([444]);
+      expect(stream.total("blockingReads")).toBe(0);
+    }));
+
+  test("for a count from the middle", () =>
+    play({}, async (stream) => {
+      const config = {
+        filter_subject: "s.rare.*",
+        deliver_policy: "by_start_sequence",
+        opt_start_seq: 250,
+      };
+      const request = { stream_name: "S", config: { name: "C", ...config } };
+      const created = await stream.cluster.ask(
+        0,
+        "$JS.API.CONSUMER.CREATE.S.C",
+        request,
+        succeeded,
+      );
+      expect([JSON.parse(created).num_pending, stream.total("blockingReads")]).toEqual([4, 0]);
+    }));
+});
+
+test("a replica that has lost its disk catches up without blocking the leader", () =>
+  play({ num_replicas: 3 }, async (stream) => {
+    const { cluster } = stream;
+    await lead(cluster, 0, "S");
+    const leader = cluster.machine(0).disk.dropPageCache(10);
+    cluster.wipe(2);
+    cluster.start(2);
+    await untilHealthy(cluster);
+    expect(leader.loadedBytes).toBeGreaterThan(2_000_000);
+    expect(leader.blockingReads).toBe(0);
+    await lead(cluster, 2, "S");
+    const info = await cluster.ask(2, "$JS.API.STREAM.INFO.S", "", succeeded);
+    expect(JSON.parse(info).state.messages).toBe(messages);
+  }));
 
 test("a consumer of the last messages loads several at once", () =>
   play({}, async (stream) => {

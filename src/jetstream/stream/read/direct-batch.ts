@@ -8,6 +8,7 @@ import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import {
   findNearby,
   isAwaited,
+  isTimeCold,
   type ReadResult,
   readListed,
   readNext,
@@ -205,6 +206,18 @@ function* afterOtherGets(response: BatchResponse, upcoming: BlockedRead["upcomin
   }
 }
 
+/** Loads the records that a search for this time reads. */
+function* loadingTime(
+  { message }: BatchResponse,
+  store: MessageStore,
+  nanos: bigint | null,
+): Steps {
+  const repeat = (): ReadResult => (isTimeCold(store, nanos, message) ? "unavailable" : "found");
+  if (repeat() === "unavailable") {
+    yield { repeat, upcoming: () => [] };
+  }
+}
+
 /** Sends the messages and statuses of both kinds of batch. */
 class BatchSender {
   sent = 0;
@@ -261,6 +274,7 @@ function* sendBatch(
   const { sender, message } = response;
   const { next_by_subj: subject, batch } = request;
   const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
+  yield* loadingTime(response, store, request.start_time);
   const start = startOf(store, request);
   let next = start === "unavailable" ? 1 : Math.max(1, start);
   const matching = yield* scanned(store.search.count(filter, next));
@@ -346,6 +360,7 @@ function* sendLastOfEach(
   request: DirectGetRequest,
 ): Steps {
   const { sender, message } = response;
+  yield* loadingTime(response, store, request.up_to_time);
   // The search could pass a lost message just before it is restored.
   const ceiling = isAwaited(store, 0)
     ? "unavailable"

@@ -238,7 +238,7 @@ export class DirectGet {
       return;
     }
     if (lastOf !== null && passing.bodyLength === 0) {
-      this.#serveOne(passing, lastOf);
+      this.#serveOne(passing, passing.origin, lastOf);
       return;
     }
     const { log } = this.#stream;
@@ -248,9 +248,18 @@ export class DirectGet {
       this.#refuse(passing, request);
     } else if (isBatch(request)) {
       serveMany(this.#responder, passing, passing.origin, request);
-    } else {
-      this.#serveOne(passing, request);
+    } else if (request.start_time === null || !this.#awaitsTime(passing, request)) {
+      this.#serveOne(passing, passing.origin, request);
     }
+  }
+
+  #awaitsTime(passing: DirectRequest, request: DirectGetRequest): boolean {
+    const [kept, { origin }] = [keptReply(passing), passing];
+    return this.#stream.waitingGets.awaitsTime(origin, request.start_time, () =>
+      needsSearch(request)
+        ? this.#serveOne(kept, origin, request)
+        : this.#serveOrDownload(kept, request),
+    );
   }
 
   /** Sends a status after the responses to the connection's earlier gets. */
@@ -262,9 +271,8 @@ export class DirectGet {
   }
 
   /** `wanted` is a request for one message, or the subject whose last message is wanted. */
-  #serveOne(to: DirectRequest, wanted: DirectGetRequest | string): void {
+  #serveOne(to: ReplyTo, origin: GetOrigin, wanted: DirectGetRequest | string): void {
     const { store, scans } = this.#stream;
-    const { origin } = to;
     const isSubject = typeof wanted === "string";
     const get = isSubject ? { last_by_subj: wanted, next_by_subj: "" } : wanted;
     const from = isSubject || !needsSearch(get) ? 0 : startOf(store, wanted);

@@ -3,7 +3,7 @@
 import type { Gradual } from "../../../base/gradual.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import { isAwaited } from "../../store/message-reads.ts";
+import { findNearby, isAwaited } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
@@ -67,14 +67,19 @@ export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter
   return filter.isAll || index.countAtOnce(filter, 0) === state.messages;
 }
 
+/** Like `nextNearby`, but returns 0 at a cold record if the scan may wait for it. */
+function nextCached(store: MessageStore, filter: SubjectFilter, from: number): number {
+  const found = findNearby(store, filter, from, store.search.stepView);
+  return found === "unavailable" ? 0 : found;
+}
+
 /** Returns the sequence from which to read the next match. Throws UnreadableError. */
 export function* locateNext(
   store: MessageStore,
   filter: SubjectFilter,
   from: number,
 ): Gradual<number> {
-  const found =
-    store.search.nextNearby(filter, from) || (yield* store.search.seekNext(filter, from));
+  const found = nextCached(store, filter, from) || (yield* store.search.seekNext(filter, from));
   const next = Math.max(from, Math.min(found, store.state.lastSequence + 1));
   if (isAwaited(store, from, next)) {
     throw new UnreadableError("a lost message is being restored");

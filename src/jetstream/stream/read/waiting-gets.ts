@@ -6,7 +6,7 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Backlog } from "../../../broker/subscriber.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { AccountClient } from "../../client/account-client.ts";
-import { readMessage } from "../../store/message-reads.ts";
+import { isTimeCold, readMessage } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 
@@ -93,6 +93,23 @@ export class WaitingGets {
     };
     store.pins?.pin(sequence);
     this.add(origin, { sequence, attempt });
+  }
+
+  /** Returns false if a search for this time needs no load. Otherwise `respond` is called in its turn, after those loads. */
+  awaitsTime(origin: GetOrigin, nanos: bigint | null, respond: () => void): boolean {
+    const { store } = this.#stream;
+    const attempt = (mayWait: boolean): boolean => {
+      const isReady = !(mayWait && isTimeCold(store, nanos, probe));
+      if (isReady) {
+        respond();
+      }
+      return isReady;
+    };
+    const isCold = isTimeCold(store, nanos, probe);
+    if (isCold) {
+      this.add(origin, { sequence: 0, attempt });
+    }
+    return isCold;
   }
 
   add(origin: GetOrigin, get: WaitingGet): void {

@@ -59,7 +59,7 @@ class Source implements MessageSource {
   /** Returns the number of records that the count has read. */
   expectExact(from: number, betweenSteps?: () => void): number {
     this.reads = 0;
-    const count = new MatchCounter(this, new RunningCounts(this), () => undefined).count(
+    const count = new MatchCounter(this, new RunningCounts(this, new MessageView()), () => undefined, () => false).count(
       filter,
       from,
     );
