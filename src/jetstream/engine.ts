@@ -592,16 +592,28 @@ export class Engine {
       // The stream has logged the exception.
       return;
     }
-    const { log, serverName, serverId } = this.#deps;
-    log.error(
+    const advice = this.#isFullAfter(reason)
+      ? ""
+      : ": fix the disk, then restart the server to accept messages again";
+    this.#deps.log.error(
       consumer === ""
-        ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}: fix the disk, then restart the server to accept messages again`
+        ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}${advice}`
         : `JetStream consumer '${account} > ${stream} > ${consumer}' can no longer persist its state: storage failed: ${reason}`,
     );
-    // A quota or a separate volume may be full for some streams only, which does not disable JetStream.
-    if (isOutOfSpace(reason) && !this.#isStopped && this.#deps.isStorageFull()) {
+    this.checkSpace(reason, stream);
+  }
+
+  /** A quota or a separate volume may be full for some streams only, which does not disable JetStream. */
+  #isFullAfter(reason: string): boolean {
+    return isOutOfSpace(reason) && this.#deps.isStorageFull();
+  }
+
+  /** Disables JetStream if this storage failure was caused by a full disk. */
+  checkSpace(reason: string, stream = ""): void {
+    const { log, serverName, serverId } = this.#deps;
+    if (!this.#isStopped && this.#isFullAfter(reason)) {
       log.error(
-        "JetStream out of File resources, will be DISABLED: free disk space, then restart the server",
+        "JetStream out of File resources, will be DISABLED: it restarts when the disk has space again",
       );
       this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
       this.#deps.onOutOfStorage();

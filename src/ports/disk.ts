@@ -71,8 +71,8 @@ export interface DiskQueue {
   readonly failure: DiskError | null;
   /** Calls back when the operating system has the changes that are queued now. */
   whenWritten(onDone: OnSynced): void;
-  /** Until this is called, changes block. */
-  start(): void;
+  /** Until this is called, changes block. `onFailed` is called in a turn after a queued change has failed. */
+  start(onFailed?: (failure: DiskError) => void): void;
   /** Waits for the queued changes. Later ones block. */
   close(): void;
 }

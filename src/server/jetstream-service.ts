@@ -58,6 +58,7 @@ import {
   sealingOf,
 } from "./jetstream-stores.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
+import { SpaceWatch } from "./space-watch.ts";
 
 const slowUploadMillis = 2000;
 
@@ -135,9 +136,17 @@ export class JetStreamService implements Service {
   /** A private store directory, created when another server holds the default one. It is removed when JetStream stops. */
   #ownDirectory: string | null = null;
   #startNanos = 0n;
+  readonly #spaceWatch: SpaceWatch;
+  /** Set once the server is shutting down. */
+  #isLeaving = false;
+  /** The default storage limit before a full disk. Computed again, it could be below the streams' size. */
+  #formerMaxStore = 0;
+  /** Releases what the last start has opened, if that start fails. */
+  #undoStart: (() => Promise<void>) | null = null;
 
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
+    this.#spaceWatch = new SpaceWatch(deps.host, () => this.#diskSpace());
     this.#progress = new DiskProgress(deps.host);
     this.#disk = deps.host.disk;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
@@ -175,6 +184,8 @@ export class JetStreamService implements Service {
       return null;
     }
     const { clock, log, disk } = this.#deps.host;
+    this.#spaceWatch.cancel();
+    this.#undoStart = null;
     this.#disk = disk.withQueue?.() ?? disk;
     const began = clock.monotonicMillis();
     this.#startNanos = clock.wallNanos();
@@ -183,9 +194,10 @@ export class JetStreamService implements Service {
     this.#endStart = resolve;
     let isReady = false;
     const engine = this.#makeEngine();
+    this.#undoStart = (): Promise<void> => engine.stop();
     const onReady = (): void => {
       isReady = true;
-      this.#disk.queue?.start();
+      this.#disk.queue?.start(({ message }) => engine.checkSpace(message));
       const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
       log.notice(`Took ${took} to start JetStream`);
       resolve();
@@ -241,6 +253,7 @@ export class JetStreamService implements Service {
 
   /** A clustered engine keeps running after it has handed over, so that the clients' last requests get their replies. */
   leave(): Pending {
+    this.#isLeaving = true;
     const engine = this.#engine;
     const isRunning =
       engine?.cluster && this.#stopping === null && !this.#clusterImport?.holdsRequests;
@@ -256,6 +269,8 @@ export class JetStreamService implements Service {
   }
 
   stop(): Pending {
+    this.#isLeaving = true;
+    this.#spaceWatch.cancel();
     return this.#engine === null ? null : this.#stop();
   }
 
@@ -288,6 +303,7 @@ export class JetStreamService implements Service {
     this.#disk.queue?.close();
     this.#bucket?.[Symbol.dispose]();
     this.#bucket = null;
+    this.#undoStart = null;
     this.#engine = null;
     this.#stopping = null;
     this.#removeOwnDirectory();
@@ -303,6 +319,46 @@ export class JetStreamService implements Service {
     if (failure !== null) {
       log.warn(`JetStream: ${failure.message}`);
     }
+  }
+
+  // --- a full disk
+
+  /** No failed write or sync is retried. The restart recovers the files as after a crash, and rewrites what may be unsynced. */
+  #stopUntilSpace(): void {
+    // A private directory is deleted when JetStream stops.
+    if (this.#stopping === null && this.#ownDirectory === null) {
+      this.#formerMaxStore = this.#engine?.settings.maxStore ?? 0;
+      this.#awaitSpace();
+    }
+    void this.#follow(this.#stop());
+  }
+
+  #awaitSpace(): void {
+    if (!this.#isLeaving) {
+      this.#spaceWatch.wait(
+        () => this.#stopping === null && !this.#isLeaving,
+        () => this.#resume(),
+      );
+    }
+  }
+
+  #resume(): void {
+    const { host, options, onChanged } = this.#deps;
+    if (!options().jetStream.isEnabled) {
+      return;
+    }
+    host.log.notice("Restarting JetStream, because its disk has space again");
+    const failure = failureOf(() => void this.#follow(this.start() ?? Promise.resolve()));
+    if (failure !== null) {
+      host.log.error(`${failure.message}: trying again`);
+      this.#bucket?.[Symbol.dispose]();
+      this.#bucket = null;
+      this.#stopping = this.#follow(this.#undoStart?.() ?? Promise.resolve()).then(() => {
+        this.#stopping = null;
+      });
+      this.#awaitSpace();
+    }
+    onChanged();
   }
 
   // --- configuration reload
@@ -388,7 +444,11 @@ export class JetStreamService implements Service {
         ...host,
         settings,
         tieredStorage,
-        openStores: (wake) => this.#openStores(wake, tieredStorage),
+        openStores: (wake) => {
+          const stores = this.#openStores(wake, tieredStorage);
+          this.#undoStart = (): Promise<void> => stores.close();
+          return stores;
+        },
         serverName,
         serverId,
         version: serverVersion,
@@ -403,7 +463,7 @@ export class JetStreamService implements Service {
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),
         fetchAccount: this.#deps.fetchAccount,
-        onOutOfStorage: () => this.#follow(this.#stop()),
+        onOutOfStorage: () => this.#stopUntilSpace(),
         isStorageFull: () => this.#isStorageFull(),
         diskSpace: () => this.#diskSpace(),
       });
@@ -502,7 +562,8 @@ export class JetStreamService implements Service {
     }
     const settings = engineSettingsOf(
       all,
-      maxStoreOf(all.jetStream, directory.path, host),
+      all.jetStream.maxStore ??
+        Math.max(this.#formerMaxStore, maxStoreOf(all.jetStream, directory.path, host)),
       this.#deps.broker.memory,
     );
     this.#announce(settings, all);

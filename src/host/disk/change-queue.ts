@@ -48,6 +48,7 @@ export class ChangeQueue implements DiskQueue {
   #call: SystemCall | null = null;
   #poll: ReturnType<typeof setInterval> | undefined;
   #state: "new" | "started" | "closed" = "new";
+  #onFailed: ((failure: DiskError) => void) | undefined;
   #runningSyncs = 0;
   #blockedMillis = Number.NEGATIVE_INFINITY;
   #syncedMillis = Number.NEGATIVE_INFINITY;
@@ -107,7 +108,8 @@ export class ChangeQueue implements DiskQueue {
     }
   }
 
-  start(): void {
+  start(onFailed?: (failure: DiskError) => void): void {
+    this.#onFailed = onFailed;
     this.#state = this.#state === "new" ? "started" : this.#state;
   }
 
@@ -234,7 +236,9 @@ export class ChangeQueue implements DiskQueue {
         return false;
       }
     } catch (failure) {
-      this.failure = diskErrorOf(failure);
+      const cause = diskErrorOf(failure);
+      this.failure = cause;
+      setImmediate(exitingOnError, () => this.#onFailed?.(cause));
     }
     this.#changes.shift();
     this.#bytes -= first.bytes;

@@ -103,13 +103,16 @@ class FileStores implements Stores {
     const { disk, directory, timers, log } = options;
     this.#options = options;
     this.#deps = makeStorage(options);
+    // If opening fails, the process may try again.
+    using onFailure = new DisposableStack();
+    onFailure.defer(() => this.#deps.files.closeAll());
     if (!disk.syncsReachDisk) {
       const what = "acknowledged messages may be lost in a power failure";
       log.warn(`JetStream: on this system a sync may only reach the drive's cache: ${what}`);
     }
     this.#deps.directories.settleNow(directory);
     const lock = disk.lock(`${directory}/${lockName}`);
-    this.#lock = lock;
+    this.#lock = onFailure.use(lock);
     if (!lock.isExclusive) {
       options.log.warn(
         `JetStream: the file system of ${directory} does not support locks: make sure that no other server uses this directory`,
@@ -120,6 +123,7 @@ class FileStores implements Stores {
     this.#deps.group.redo = this.#redo;
     const { scrubRate = 0 } = options;
     this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, directory, scrubRate) : null;
+    onFailure.defer(() => this.#scrubber?.close());
     this.#removal = new DirectoryRemoval(disk, timers);
     this.#small = new SmallFiles(this.#deps, directory, (path) => {
       const at = path.lastIndexOf("/");
@@ -130,6 +134,7 @@ class FileStores implements Stores {
     this.archiveDeletions.recover((location) => this.#keepIfDescribed(location));
     this.#releaseTimer =
       options.pages && releaseIdleBlocks(this.#deps, options.pages, idleBlockMillis);
+    onFailure.move();
   }
 
   get status(): StoresStatus {
@@ -294,6 +299,7 @@ class FileStores implements Stores {
   }
 
   syncFound(onDone: () => void): void {
+    this.#deps.assets.awaitsRecovery = false;
     this.#deps.rewriting.settle(this.#options.directory, onDone);
   }
 

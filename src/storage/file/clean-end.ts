@@ -21,6 +21,7 @@ export function checkCleanShutdown(
   } else if (disk.list(directory).some((entry) => entry !== lockName)) {
     disk.syncVolumeNow(directory);
     assets.mayBeUnsynced = true;
+    assets.awaitsRecovery = true;
   }
 }
 
@@ -32,6 +33,8 @@ export class OpenAssets {
    * True if data on disk may exist only in the page cache, because a sync may have failed and later syncs would not report that.
    */
   mayBeUnsynced = false;
+  /** True after an unclean shutdown until recovery has rewritten that data. A shutdown before then is not clean either. */
+  awaitsRecovery = false;
 
   opened(): void {
     this.#count++;
@@ -44,7 +47,7 @@ export class OpenAssets {
   }
 
   get haveEndedCleanly(): boolean {
-    return this.#count === 0 && this.#isClean;
+    return this.#count === 0 && this.#isClean && !this.awaitsRecovery;
   }
 }
 

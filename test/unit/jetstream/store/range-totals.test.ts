@@ -59,10 +59,12 @@ class Source implements MessageSource {
   /** Returns the number of records that the count has read. */
   expectExact(from: number, betweenSteps?: () => void): number {
     this.reads = 0;
-    const count = new MatchCounter(this, new RunningCounts(this, new MessageView()), () => undefined, () => false).count(
-      filter,
-      from,
-    );
+    const count = new MatchCounter(
+      this,
+      new RunningCounts(this, new MessageView()),
+      () => undefined,
+      () => false,
+    ).count(filter, from);
     let step = count.next();
     for (; step.done !== true; step = count.next()) {
       betweenSteps?.();

@@ -1,0 +1,54 @@
+// Waits until a full volume has space again, so that JetStream can be restarted on it.
+
+import type { DiskSpace } from "../jetstream/disk-headroom.ts";
+import type { Host } from "../ports/host.ts";
+
+/** JetStream restarts after a full disk when this much is free, or `minFreeShare` of a small volume. */
+const minResumeBytes = 16 * 1024 * 1024;
+const minFreeShare = 1 / 10;
+const checkMillis = 1000;
+/** The first check is delayed twice as long each time that the disk is full again within `stableMillis`, up to this limit. */
+const maxResumeDelayMillis = 30_000;
+const stableMillis = 60_000;
+
+export class SpaceWatch {
+  readonly #host: Pick<Host, "clock" | "timers">;
+  readonly #space: DiskSpace;
+  #timer: Disposable | null = null;
+  #delayMillis = checkMillis;
+  #resumedMillis = Number.NEGATIVE_INFINITY;
+
+  constructor(host: Pick<Host, "clock" | "timers">, space: DiskSpace) {
+    this.#host = host;
+    this.#space = space;
+  }
+
+  /** Calls `resume` once, when there is space and `isReady` returns true. */
+  wait(isReady: () => boolean, resume: () => void): void {
+    const { clock, timers } = this.#host;
+    const check = (): void => {
+      if (isReady() && this.#hasSpace()) {
+        this.#resumedMillis = clock.monotonicMillis();
+        resume();
+      } else {
+        this.#timer = timers.after(checkMillis, check);
+      }
+    };
+    const wasStable = clock.monotonicMillis() - this.#resumedMillis >= stableMillis;
+    this.#delayMillis = wasStable
+      ? checkMillis
+      : Math.min(2 * this.#delayMillis, maxResumeDelayMillis);
+    this.cancel();
+    this.#timer = timers.after(this.#delayMillis, check);
+  }
+
+  cancel(): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = null;
+  }
+
+  #hasSpace(): boolean {
+    const space = this.#space();
+    return space !== null && space.free >= Math.min(minResumeBytes, space.total * minFreeShare);
+  }
+}

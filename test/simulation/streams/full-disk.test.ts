@@ -1,0 +1,157 @@
+// A disk fills up and later gets space again. JetStream must resume without a restart, and keep every acknowledged message.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { untilHealthy } from "./server-health.ts";
+import { createStream, lead, succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const roomyBytes = 2 ** 40;
+
+/** Remembers the acknowledged messages of the streams. */
+class Ledger {
+  readonly #cluster: StreamCluster;
+  readonly #streams: readonly string[];
+  readonly #stored: { stream: string; seq: number; body: string }[] = [];
+  #count = 0;
+
+  constructor(cluster: StreamCluster, streams: readonly string[]) {
+    this.#cluster = cluster;
+    this.#streams = streams;
+  }
+
+  /** Returns whether all were acknowledged. */
+  async publish(rounds: number): Promise<boolean> {
+    const wanted = this.#stored.length + rounds * this.#streams.length;
+    for (let round = 0; round < rounds; round++) {
+      for (const stream of this.#streams) {
+        const body = `${this.#count++}`.padEnd(3000, "x");
+        const reply = await this.#cluster.client(0).request(stream.toLowerCase(), body, "", 500);
+        if (reply !== null && succeeded(reply) !== null) {
+          this.#stored.push({ stream, seq: JSON.parse(reply.body).seq, body });
+        }
+      }
+    }
+    return this.#stored.length === wanted;
+  }
+
+  /** Checks that publishing works, and that nothing is missing after a power failure. */
+  async verify(): Promise<void> {
+    const cluster = this.#cluster;
+    await untilHealthy(cluster);
+    expect(await this.publish(2)).toBe(true);
+    for (const at of cluster.alive) {
+      cluster.losePower(at);
+      cluster.start(at);
+    }
+    await untilHealthy(cluster);
+    for (const { stream, seq, body } of this.#stored) {
+      const reply = await cluster.ask(0, `$JS.API.STREAM.MSG.GET.${stream}`, { seq }, succeeded);
+      expect(atob(JSON.parse(reply).message.data)).toBe(body);
+    }
+  }
+}
+
+function fill(cluster: StreamCluster, at: number, leftBytes: number): void {
+  const { disk } = cluster.machine(at);
+  disk.capacity = disk.capacity - disk.space().free + leftBytes;
+}
+
+function free(cluster: StreamCluster, at: number): void {
+  Object.assign(cluster.machine(at).disk, { capacity: roomyBytes, fault: () => null });
+}
+
+const stopsOf = (cluster: StreamCluster, at: number): number =>
+  cluster.complaintsOf(at).filter((line) => line.includes("will be DISABLED")).length;
+
+async function standalone(
+  seed: number,
+  story: (cluster: StreamCluster, ledger: Ledger) => Promise<void>,
+): Promise<void> {
+  const cluster = StreamCluster.standalone(seed);
+  await cluster.play(async () => {
+    const ledger = new Ledger(cluster, ["S"]);
+    await createStream(cluster, "S", {});
+    expect(await ledger.publish(3)).toBe(true);
+    await story(cluster, ledger);
+  });
+}
+
+test("a standalone server resumes each time that its disk has space again", () =>
+  standalone(1, async (cluster, ledger) => {
+    for (const stops of [1, 2]) {
+      fill(cluster, 0, 4000);
+      expect(await ledger.publish(3)).toBe(false);
+      fill(cluster, 0, 0);
+      await cluster.pause(20_000);
+      expect(stopsOf(cluster, 0)).toBe(stops);
+      free(cluster, 0);
+      await cluster.pause(1500);
+      expect(await ledger.publish(1)).toBe(true);
+    }
+    await ledger.verify();
+  }));
+
+test.each(seeds(6))(
+  "data whose sync failed is written again, even after failed restarts, seed %d",
+  (seed) =>
+    standalone(seed, async (cluster, ledger) => {
+      const { disk } = cluster.machine(0);
+      fill(cluster, 0, 1_000_000);
+      // Failing all syncs also fails the restarts, at their first step or at a later one.
+      const failing = ["", ".log", "/jetstream"][seed % 3] ?? "";
+      disk.fault = (action, path) =>
+        action === "sync" && (path.endsWith(failing) || path.endsWith(".log")) ? "ENOSPC" : null;
+      expect(await ledger.publish(2)).toBe(false);
+      await cluster.pause(5000);
+      free(cluster, 0);
+      await cluster.pause(10_000);
+      await ledger.verify();
+      expect(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded)).not.toContain('"lost"');
+    }),
+);
+
+test("JetStream stays off if a reload has disabled it meanwhile", () =>
+  standalone(1, async (cluster, ledger) => {
+    fill(cluster, 0, 0);
+    await ledger.publish(1);
+    cluster.reload(0, { jetStream: { ...cluster.options(0).jetStream, isEnabled: false } });
+    free(cluster, 0);
+    await cluster.pause(5000);
+    expect(await ledger.publish(1)).toBe(false);
+  }));
+
+test.each([
+  ["the leader's disk", [0], false],
+  ["all disks", [0, 1, 2], false],
+  ["a disk on which the first restart fails", [0], true],
+])("a cluster resumes after %s had no space", async (_name, full, failsOnce) => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const ledger = new Ledger(cluster, ["A", "B", "C", "S"]);
+    for (const name of ["A", "B", "C", "S"]) {
+      await createStream(cluster, name, { num_replicas: name === "S" ? 3 : 1 });
+    }
+    await lead(cluster, 0, "S");
+    expect(await ledger.publish(2)).toBe(true);
+    for (const at of full) {
+      fill(cluster, at, 0);
+    }
+    expect(await ledger.publish(3)).toBe(false);
+    await cluster.pause(10_000);
+    for (const at of full) {
+      expect(stopsOf(cluster, at)).toBeGreaterThan(0);
+      free(cluster, at);
+    }
+    if (failsOnce) {
+      cluster.machine(0).disk.fault = (action, path) =>
+        action === "write" && path.includes("-cluster/") ? "ENOSPC" : null;
+      await cluster.pause(3000);
+      expect(cluster.complaintsOf(0).join()).toContain("Can't start JetStream");
+      free(cluster, 0);
+    }
+    await cluster.pause(10_000);
+    await lead(cluster, 0, "S");
+    await ledger.verify();
+  });
+});
