@@ -184,6 +184,12 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.fabric.hasListener(this.account, subject, queue);
   }
 
+  /** Lists the subscribed subjects that begin with this text, including those of other servers. It reads all of the account's. */
+  subjectsWith(prefix: string): readonly string[] {
+    const all = this.#delivery.fabric.subscriptionsIn(this.account, Number.POSITIVE_INFINITY);
+    return Array.from(all, ({ subject }) => subject).filter((one) => one.startsWith(prefix));
+  }
+
   /** Reports changes in the account's interest at the end of each turn. */
   watchInterest(onChange: OnInterestChange): Disposable {
     return this.#delivery.interests.watch(this.account, onChange);

@@ -69,6 +69,15 @@ export class SystemTransport implements PeerTransport, Disposable {
         listener.frame(peer, message.body);
       }
     };
+    // When JetStream restarts on a running server, its peers' interest has arrived before.
+    for (const subject of this.#client.subjectsWith(prefix)) {
+      const peer = subject.slice(prefix.length) as PeerId;
+      this.#timers.endOfTurn(() => {
+        if (peer !== self && !this.#resources.disposed) {
+          this.#updateReachability(peer, listener);
+        }
+      });
+    }
     this.#resources.use(this.#client.subscribe(this.#self, { deliver }));
     this.#resources.use(
       this.#client.watchInterest(({ subject, isIncomplete }) => {

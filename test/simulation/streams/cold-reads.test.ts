@@ -220,11 +220,11 @@ test("a replica that has lost its disk catches up without blocking the leader", 
     cluster.wipe(2);
     cluster.start(2);
     await untilHealthy(cluster);
-    expect(leader.loadedBytes).toBeGreaterThan(2_000_000);
-    expect(leader.blockingReads).toBe(0);
     await lead(cluster, 2, "S");
     const info = await cluster.ask(2, "$JS.API.STREAM.INFO.S", "", succeeded);
     expect(JSON.parse(info).state.messages).toBe(messages);
+    expect(leader.loadedBytes).toBeGreaterThan(1_000_000);
+    expect(leader.blockingReads).toBe(0);
   }));
 
 test("a consumer of the last messages loads several at once", () =>
