@@ -61,7 +61,7 @@ export function* checkDiskSpace({ free, total }: DiskSpace, isStopped: boolean):
       subject: "disk",
       problem: `the disk of the store is ${percent}% full, with ${friendlyBytes(free)} of ${friendlyBytes(total)} free: ${effect}`,
       advice: isStopped
-        ? "free some space on the volume or enlarge it; if JetStream has not resumed a minute later, restart the server"
+        ? "free some space on the volume or enlarge it; JetStream then resumes by itself"
         : "free some space on the volume or enlarge it, or set limits on the largest streams (max_age, max_bytes)",
     };
   }

@@ -82,7 +82,11 @@ class ColdStream {
 }
 
 async function play(config: object, story: (stream: ColdStream) => Promise<void>): Promise<void> {
-  const cluster = "num_replicas" in config ? new StreamCluster(1) : StreamCluster.standalone(1);
+  // The simulated page cache does not know the prefetches of the scrubber, and would count its reads as blocking.
+  const cluster =
+    "num_replicas" in config
+      ? new StreamCluster(1, [0, 1, 2], { scrubRate: 0 })
+      : StreamCluster.standalone(1);
   await cluster.play(async () => {
     await createStream(cluster, "S", { subjects: ["s.>"], allow_direct: true, ...config });
     for (const sequence of range(messages)) {
@@ -223,7 +227,7 @@ test("a replica that has lost its disk catches up without blocking the leader", 
     await lead(cluster, 2, "S");
     const info = await cluster.ask(2, "$JS.API.STREAM.INFO.S", "", succeeded);
     expect(JSON.parse(info).state.messages).toBe(messages);
-    expect(leader.loadedBytes).toBeGreaterThan(1_000_000);
+    expect(leader.loadedBytes).toBeGreaterThan(2_000_000);
     expect(leader.blockingReads).toBe(0);
   }));
 

@@ -26,12 +26,7 @@ test("a volume that is almost full, and then full", async () => {
   }
   disk.space = () => ({ free, total });
   disk.fault = () => null;
-  await world.run(60_000);
-  if (world.at(0).jetStream.engine === null) {
-    world.kill(0);
-    world.start(0);
-    await world.run(5000);
-  }
+  await world.run(10_000);
   await world.expectHealthy();
 });
 

@@ -3,6 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import { OpenAssets } from "../../../src/storage/file/clean-end.ts";
 import { RecoveryProgress } from "../../../src/storage/recovery-progress.ts";
 import { createStream, filesOf, lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -211,9 +212,15 @@ test.each([1, 3])(
           resolve(cluster.stop(0).then(() => wasListed));
         }
       });
+      using opened = spyOn(OpenAssets.prototype, "opened");
+      using closed = spyOn(OpenAssets.prototype, "closed");
       cluster.start(0);
       expect(await stopped).toBe(false);
-      expect(filesOf(cluster, 0, /jetstream\/\.clean$/).size).toBe(1);
+      const ownOf = ({ contexts }: { contexts: unknown[] }): number =>
+        contexts.filter((one) => one === opened.mock.contexts[0]).length;
+      expect(ownOf(closed.mock)).toBe(ownOf(opened.mock));
+      // Unreplicated streams that the recovery did not reach may still have unsynced data.
+      expect(filesOf(cluster, 0, /jetstream\/\.clean$/).size).toBe(replicas === 1 ? 0 : 1);
       cluster.start(0);
       await cluster.pause(5000);
       slow[Symbol.dispose]();
