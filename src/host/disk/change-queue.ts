@@ -15,8 +15,10 @@ const maxQueuedChanges = 16_384;
 const maxQueuedBytes = 64 * 1024 * 1024;
 /** The interval at which a stalled call is checked, and the time that one turn spends on the queue afterwards. */
 const [pollMillis, catchUpMillis] = [1, 4];
-/** A completed sync shows for this long that the device responds. */
-const responsiveMillis = 2;
+/** A completed sync shows for this long that the device responds. It exceeds the pause between the syncs of a sequential publisher's replicas. */
+const responsiveMillis = 10;
+/** A lone client's sync blocks in any stall, and not only during a commit, so it needs more recent evidence. */
+const justSyncedMillis = 2;
 /** After a call has blocked, none skips the thread for this long. */
 const distrustMillis = 1000;
 
@@ -71,11 +73,11 @@ export class ChangeQueue implements DiskQueue {
    * running, and the device has just responded.
    */
   get isResponsive(): boolean {
-    return !this.isStarted || (this.isQuiet && this.hasJustSynced);
+    return !this.isStarted || (this.isQuiet && this.#now() - this.#syncedMillis < responsiveMillis);
   }
 
   get hasJustSynced(): boolean {
-    return this.#now() - this.#syncedMillis < responsiveMillis;
+    return this.#now() - this.#syncedMillis < justSyncedMillis;
   }
 
   /** True if no sync is running, and no call has blocked recently. */

@@ -63,7 +63,7 @@ class HeldCalls implements CallRunner {
   }
 }
 
-/** Its clock runs so fast that no call skips the runner. */
+/** Its clock runs so fast that only the first calls after a sync skip the runner. */
 function queuedDisk(runner: CallRunner): QueuedDisk {
   let readings = 0;
   const queue = new ChangeQueue(runner, () => 2 * readings++);
