@@ -105,6 +105,17 @@ export class OpenLimit {
     return free !== null;
   }
 
+  /** Occupies a free descriptor, if there is one, until the first call of the returned function. */
+  reserve(): () => void {
+    let descriptor = openPlaceholder();
+    return (): void => {
+      if (descriptor !== null) {
+        closeSync(descriptor);
+        descriptor = null;
+      }
+    };
+  }
+
   #evictOne(): boolean {
     return this.#waiters.values().some((giveUp) => giveUp()) || this.releaseKept();
   }

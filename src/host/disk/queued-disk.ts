@@ -113,10 +113,12 @@ export class QueuedDisk implements Disk {
   }
 
   openFile(path: string, access: FileAccess): DiskFile {
-    this.queue.waitWhile(() => !this.#limit.hasFree());
     this.queue.throwIfFailed();
     if (access === "create") {
       return this.#create(path, fileMode);
+    }
+    if (this.queue.isStalled && !this.#limit.hasFree()) {
+      this.#drain();
     }
     const file = this.#names.at(path, (stored) =>
       this.#limit.within(() => this.#fileOf(stored, access)),
@@ -134,24 +136,42 @@ export class QueuedDisk implements Disk {
 
   #create(path: string, mode: number): DiskFile {
     const kind = this.#checkTarget("open", path, "file");
-    // A stalled creation cannot make other files give up a descriptor, so one is freed first.
-    this.#limit.within(() => undefined);
+    // A late EMFILE would fail all streams. Without a free descriptor the creation therefore blocks, and a queued one reserves its own.
+    const isAtLimit = !this.#limit.hasFree();
+    if (isAtLimit) {
+      this.#drain();
+      this.#limit.within(() => undefined);
+      // Closing the file that gave up its descriptor may have stalled.
+      this.#drain();
+    }
+    const release = this.queue.isStalled ? this.#limit.reserve() : (): void => undefined;
     const content = this.#contentAt(path);
     const opened: Opened = { file: null, handles: 0 };
     const file = this.#handle(path, opened, content);
     content.created = opened;
     content.edits.push({ position: 0, bytes: null });
     try {
-      const isHere = kind === "missing" && this.queue.isResponsive;
-      this.#names.change({ path, kind: "file" }, this.#open(path, mode, opened, content), isHere);
+      const isHere = isAtLimit || (kind === "missing" && this.queue.isResponsive);
+      const steps = this.#open(path, mode, opened, content, release);
+      this.#names.change({ path, kind: "file" }, steps, isHere);
     } catch (failure) {
       file[Symbol.dispose]();
       throw failure;
+    } finally {
+      // After a failure, the steps do not run.
+      this.queue.inOrder(release);
     }
     return file;
   }
 
-  *#open(path: string, mode: number, opened: Opened, content: FileContent): Steps {
+  *#open(
+    path: string,
+    mode: number,
+    opened: Opened,
+    content: FileContent,
+    release: () => void,
+  ): Steps {
+    release();
     const flags = openFlags.create | closeOnExec;
     let result = yield ["openat", workingDirectory, cText(path), flags | noAccessTime, mode];
     // Only its owner may open a file without access times.
@@ -284,9 +304,13 @@ export class QueuedDisk implements Disk {
 
   // --- operations that wait for the queue
 
-  get #settled(): Disk {
+  #drain(): void {
     this.queue.waitWhile(() => true);
     this.queue.throwIfFailed();
+  }
+
+  get #settled(): Disk {
+    this.#drain();
     return this.#disk;
   }
 

@@ -6,7 +6,7 @@ import { basename, dirname } from "node:path";
 import { DiskError } from "../../base/server-error.ts";
 import type { SystemCall } from "./call-thread.ts";
 import type { ChangeQueue, Steps } from "./change-queue.ts";
-import { attempt } from "./disk-failure.ts";
+import { attempt, diskFailure } from "./disk-failure.ts";
 
 /** The creations, renames and removals that wait for a stalled disk. Beyond it, the event loop waits too. */
 const maxQueuedNames = 1024;
@@ -14,6 +14,8 @@ const maxQueuedNames = 1024;
 const maxListings = 256;
 /** An older listing is read again before the next change, because an operator may have added files. */
 const listingMillis = 10_000;
+/** NAME_MAX. */
+const longestName = 255;
 /** AT_FDCWD and O_CLOEXEC. */
 export const workingDirectory = -100;
 export const closeOnExec = 0o2000000;
@@ -49,6 +51,9 @@ export class QueuedNames {
 
   /** Throws DiskError. */
   change(change: NameChange, steps: Steps, isHere: boolean): void {
+    if (Buffer.byteLength(basename(change.path)) > longestName) {
+      throw diskFailure("create", change.path, "ENAMETOOLONG");
+    }
     this.#queue.waitWhile(() => this.#changes.length >= maxQueuedNames);
     this.#queue.throwIfFailed();
     this.#changes.push(change);

@@ -1,7 +1,7 @@
 // Tests that the queued disk behaves like any other, wherever a stall begins and ends, and that stores confirm nothing during one.
 
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { required } from "../../../src/base/assert.ts";
@@ -64,11 +64,11 @@ class HeldCalls implements CallRunner {
 }
 
 /** Its clock runs so fast that only the first calls after a sync skip the runner. */
-function queuedDisk(runner: CallRunner): QueuedDisk {
+function queuedDisk(runner: CallRunner, limit = new OpenLimit()): QueuedDisk {
   let readings = 0;
   const queue = new ChangeQueue(runner, () => 2 * readings++);
   queue.start();
-  return new QueuedDisk(host.disk, queue, new OpenLimit(), new FileRemoval(1024));
+  return new QueuedDisk(host.disk, queue, limit, new FileRemoval(1024));
 }
 
 /** Makes random changes and reads. Returns their results, and the final contents of the directory. */
@@ -161,6 +161,49 @@ describe.skipIf(thread === null)("during a stall", () => {
     expect(await synced).toMatchObject({ code: "ENOSPC" });
     expect(host.disk.readText(path)).toBe("old");
     expect(() => file.read(new Uint8Array(3), 0, 3, 0)).toThrow("no space left");
+  });
+
+  test("a name that is too long is rejected at once, and fails no other change", () => {
+    const calls = new HeldCalls();
+    const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];
+    calls.isHeld = (): boolean => true;
+    expect(() => disk.makeDirectory(`${path}/${"é".repeat(128)}`)).toThrow("ENAMETOOLONG");
+    disk.makeDirectory(`${path}/${"x".repeat(255)}`);
+    calls.isHeld = (): boolean => false;
+    disk.queue.close();
+    expect([disk.queue.failure, readdirSync(path)]).toEqual([null, ["x".repeat(255)]]);
+  });
+
+  test.each([null, "mkdirat"] as const)(
+    "a queued creation occupies a descriptor (failing call: %p)",
+    (failing) => {
+      const calls = new HeldCalls();
+      const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];
+      const placeholders = (): number =>
+        readdirSync("/proc/self/fd").filter((name) =>
+          statSync(`/proc/self/fd/${name}`, { throwIfNoEntry: false })?.isCharacterDevice(),
+        ).length;
+      const before = placeholders();
+      calls.failing = failing;
+      calls.isHeld = (): boolean => true;
+      disk.makeDirectory(path);
+      for (const name of ["a", "b", "c"]) {
+        disk.writeText(`${path}/${name}`, name);
+      }
+      const during = placeholders();
+      calls.isHeld = (): boolean => false;
+      disk.queue.close();
+      expect([during, placeholders()]).toEqual([before + 3, before]);
+    },
+  );
+
+  test("without a free descriptor, a creation reports its error at once", () => {
+    const calls = new HeldCalls();
+    const disk = queuedDisk(calls, Object.assign(new OpenLimit(), { hasFree: () => false }));
+    calls.isHeld = (): boolean => true;
+    calls.failing = "openat";
+    expect(() => disk.openFile(`${newDirectory()}/new`, "create")).toThrow("no space left");
+    expect([disk.queue.isStalled, disk.queue.failure]).toEqual([false, null]);
   });
 
   test("the caller waits once the queue is full", () => {
