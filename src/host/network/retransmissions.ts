@@ -9,7 +9,7 @@ const tcpLevel = 6;
 /** TCP_NODELAY, TCP_INFO, TCP_USER_TIMEOUT, and TCP_RTO_MAX_MS of Linux 6.15. */
 const option = { noDelay: 1, info: 11, userTimeout: 18, maxTimeout: 44 } as const;
 /** Offsets in struct tcp_info. */
-const infoAt = { retransmits: 2, backoff: 4, timeout: 8, lastSent: 44, rtt: 68, variance: 72 };
+const infoAt = { retransmits: 2, backoff: 4, timeout: 8, lastSent: 44, lastAck: 56, rtt: 68, variance: 72 };
 const infoBytes = 76;
 const microsPerMilli = 1000;
 
@@ -29,7 +29,7 @@ export interface TcpOptions {
 
 interface Outage {
   readonly retransmits: number;
-  /** An estimate of the time since the first retransmission. */
+  /** An estimate of the time since the first retransmission. If it is too low, the moving deadline closes the connection. */
   readonly elapsedMillis: number;
   /** An interval that is long enough for the connection's round trip. */
   readonly intervalMillis: number;
@@ -112,13 +112,18 @@ export class Retransmissions {
       return null;
     }
     const millisAt = (offset: number): number => info.getUint32(offset, true) / microsPerMilli;
+    const backoff = info.getUint8(infoAt.backoff);
     // Each timeout was twice the one before, so those that have expired add up to almost the present one.
-    const expiredShare = Math.max(0, 1 - 2 ** (1 - info.getUint8(infoAt.backoff)));
+    const expiredShare = Math.max(0, 1 - 2 ** (1 - backoff));
+    // An ICMP "unreachable" undoes a doubling (RFC 6069), so the timeout no longer shows how long the outage has lasted.
+    const undone = Math.max(0, retransmits - backoff);
     const roundTripMillis = millisAt(infoAt.rtt) + 4 * millisAt(infoAt.variance);
     return {
       retransmits,
-      elapsedMillis:
-        millisAt(infoAt.timeout) * expiredShare + info.getUint32(infoAt.lastSent, true),
+      elapsedMillis: Math.max(
+        millisAt(infoAt.timeout) * (expiredShare + undone) + info.getUint32(infoAt.lastSent, true),
+        undone > 0 ? info.getUint32(infoAt.lastAck, true) : 0,
+      ),
       intervalMillis: Math.min(Math.max(shortestMillis, 2 * roundTripMillis), longestMillis),
     };
   }

@@ -9,7 +9,7 @@ beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
 /** The connection has just retransmitted, and its first timeout was 200 ms. */
-function hastened({ hasLimit = true, retransmits = 3, rttMillis = 1 }) {
+function hastened({ hasLimit = true, retransmits = 3, rttMillis = 1, undone = 0, lastAckMillis = 60_000 }) {
   const options = new Map([[userTimeout, 0], ...(hasLimit ? [[maxTimeout, 60_000] as const] : [])]);
   const state = { retransmits };
   new Retransmissions({
@@ -18,8 +18,9 @@ function hastened({ hasLimit = true, retransmits = 3, rttMillis = 1 }) {
       view.setUint32(0, options.get(name) ?? 0, true);
       if (name === info) {
         view.setUint8(2, state.retransmits);
-        view.setUint8(4, state.retransmits);
-        view.setUint32(8, 200_000 * 2 ** state.retransmits, true);
+        view.setUint8(4, state.retransmits - undone);
+        view.setUint32(8, 200_000 * 2 ** (state.retransmits - undone), true);
+        view.setUint32(56, lastAckMillis, true);
         view.setUint32(68, rttMillis * 1000, true);
       }
       return name === info || options.has(name);
@@ -57,4 +58,12 @@ test("an older kernel's deadline stays two seconds ahead of a long outage", () =
   expect(after(25_000)).toEqual([1200 + 30_000 + 2000]);
   state.retransmits = 0;
   expect(after(250)).toEqual([0]);
+});
+
+test.each([
+  ["the peer's packets still arrive", 15, 0],
+  ["several errors arrived together", 4, 3000],
+])("the deadline stays ahead if ICMP errors undid the back-off and %s", (_, count, lastAckMillis) => {
+  const { after } = hastened({ hasLimit: false, retransmits: count, undone: count, lastAckMillis });
+  expect(after(30_000)).toEqual([3000 + 30_000 + 2000]);
 });
