@@ -1,4 +1,4 @@
-// Tells tiered streams to reject messages shortly before the disk is full. A full disk stops JetStream until a restart, whereas with
+// Tells tiered streams to reject messages shortly before the disk is full. A full disk stops JetStream until space is freed, whereas with
 // some space left the streams can still commit their uploads, which frees the disk again.
 
 import type { Clock } from "../ports/clock.ts";

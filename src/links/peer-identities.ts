@@ -34,6 +34,8 @@ export interface PeerIdentitiesDeps {
   readonly broker: Pick<Broker, "connections" | "silentPeers">;
   /** Null unless clustered JetStream is running. */
   readonly registry: () => PeerRegistry | null;
+  /** This server's peer ID while its JetStream waits for disk space; otherwise null. */
+  readonly pausedPeer: () => string | null;
   /** Stops JetStream without deleting anything. */
   readonly withdraw: (reason: string) => void;
 }
@@ -52,6 +54,10 @@ interface Claim {
   /** Whether each link to a rival has answered its PING. A PONG proves that both processes ran at the same time. */
   readonly answers: WeakMap<MeshSession, boolean>;
   refusal: DuplicatePeer | null;
+}
+
+function conflictText(refused: string, holder: string): string {
+  return `server ${goQuote(refused)} uses a copy of the store of the running server ${goQuote(holder)}`;
 }
 
 export class PeerIdentities {
@@ -90,6 +96,11 @@ export class PeerIdentities {
   /** Returns false if the server is refused, or if it is too early to decide. The link is then closed, and redialled. */
   admits(link: MeshSession, info: LinkInfo): boolean {
     const registry = this.#deps.registry();
+    if (info.peer === this.#deps.pausedPeer()) {
+      // The store has moved off a full disk. A restart here would keep the links, so no server would check the ID again.
+      this.withdrawal = conflictText(this.#deps.serverName, info.serverName);
+      this.#deps.withdraw(this.withdrawal);
+    }
     if (registry === null || info.peer === "" || this.#isConnected(info.serverId)) {
       return true;
     }
@@ -171,7 +182,7 @@ export class PeerIdentities {
   /** Without a meta leader, the servers may disagree on the holder, so none of them makes a server stop. */
   #refuse(link: MeshSession, info: LinkInfo, holder: string): false {
     this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, holder };
-    const text = `server ${goQuote(info.serverName)} uses a copy of the store of the running server ${goQuote(holder)}`;
+    const text = conflictText(info.serverName, holder);
     const advertised = this.#deps.registry()?.isJoined ? conflictPrefix + text : text;
     link.reject(conflictPrefix + text, closedReason.protocolViolation, advertised);
     return false;

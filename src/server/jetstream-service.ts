@@ -124,9 +124,9 @@ export class JetStreamService implements Service {
   #endStart: () => void = () => undefined;
   #engine: Engine | null = null;
   #clusterImport: ClusterImport | null = null;
-  /** Set while the engine is stopping. */
   /** The upload before the handover was slow, so the shutdown does not wait for another. */
   #isBucketSlow = false;
+  /** Set while the engine is stopping. */
   #stopping: Promise<void> | null = null;
   /** The open bucket of `tiered_storage`. */
   #bucket: Disposable | null = null;
@@ -141,6 +141,7 @@ export class JetStreamService implements Service {
   #isLeaving = false;
   /** The default storage limit before a full disk. Computed again, it could be below the streams' size. */
   #formerMaxStore = 0;
+  #pausedPeer: string | null = null;
   /** Releases what the last start has opened, if that start fails. */
   #undoStart: (() => Promise<void>) | null = null;
 
@@ -163,6 +164,11 @@ export class JetStreamService implements Service {
   /** Null when JetStream is disabled. */
   get engine(): Engine | null {
     return this.#engine;
+  }
+
+  /** The peer ID with which JetStream will restart when its disk has space again; null if no such restart is pending. */
+  get pausedPeer(): string | null {
+    return this.#engine === null && !this.#isLeaving ? this.#pausedPeer : null;
   }
 
   /** Whether JetStream is clustered. */
@@ -213,6 +219,7 @@ export class JetStreamService implements Service {
       this.#engine = null;
       throw startFailure(failure);
     }
+    this.#pausedPeer = null;
     return isReady ? null : promise;
   }
 
@@ -328,6 +335,7 @@ export class JetStreamService implements Service {
     // A private directory is deleted when JetStream stops.
     if (this.#stopping === null && this.#ownDirectory === null) {
       this.#formerMaxStore = this.#engine?.settings.maxStore ?? 0;
+      this.#pausedPeer = this.#engine?.cluster?.identity.peer ?? null;
       this.#awaitSpace();
     }
     void this.#follow(this.#stop());

@@ -40,9 +40,10 @@ export function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdent
     clock: host.clock,
     broker,
     registry: () => jetStream.engine?.cluster ?? null,
+    pausedPeer: () => jetStream.pausedPeer,
     withdraw: (reason) => {
       host.log.error(
-        `JetStream being DISABLED, ${reason}: its files are kept; restart this server with an empty store_dir and a name of its own`,
+        `JetStream being DISABLED, ${reason}: its files are kept; if they are the newer ones, stop the other server and restart this one; otherwise restart this server with an empty store_dir and a name of its own`,
       );
       void jetStream.stop()?.then(() => {
         deps.identities.closeLinks();

@@ -8,7 +8,7 @@ import type { RosterEntry } from "./cluster-roster.ts";
 import type { Finding } from "./diagnostic.ts";
 
 export const copiedStoreAdvice =
-  "nothing was deleted; restart the server that has the copy with an empty store_dir and a name of its own";
+  "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise restart the refused server with an empty store_dir and a name of its own";
 
 export function serverDown({ name, lastSeenMillis }: RosterEntry): Finding {
   const seconds = Math.floor(lastSeenMillis / millisPerSecond);

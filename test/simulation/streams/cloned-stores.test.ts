@@ -112,3 +112,35 @@ test("an original that was replaced during a partition stops when it returns", a
   expect(world.at(0).jetStream.engine).toBeNull();
   expect(await world.get(3, "/healthz")).toContain('"ok"');
 });
+
+test("a server whose store has moved off its full disk does not resume", async () => {
+  const world = await copied();
+  const { disk } = world.simulation.machine(ip(0));
+  const { capacity } = disk;
+  disk.capacity -= disk.space().free;
+  await world.request(1, "JOBS", { text: "x".repeat(500_000) });
+  await world.run(2000);
+  expect(world.at(0).jetStream.engine).toBeNull();
+  world.start(3, memberConfig());
+  await world.run(5000);
+  disk.capacity = capacity;
+  await expectOneStream(world);
+  expect(await world.get(0, "/healthz")).toContain("uses a copy of the store");
+});
+
+test("an original that an outdated copy has displaced returns as the doctor advises", async () => {
+  const world = await copied();
+  await world.request(1, "JOBS");
+  world.kill(0);
+  world.start(3, memberConfig());
+  await world.run(5000);
+  world.start(0);
+  await world.run(3000);
+  expect(await world.adviceFor(0, /^duplicate_peer/)).toContain("stop the other one and restart");
+  world.kill(3);
+  world.kill(0);
+  world.start(0);
+  await world.run(6000);
+  expect(await world.request(1, "JOBS")).toMatchObject({ seq: 3 });
+  await world.expectHealthy();
+});
