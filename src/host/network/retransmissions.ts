@@ -9,7 +9,15 @@ const tcpLevel = 6;
 /** TCP_NODELAY, TCP_INFO, TCP_USER_TIMEOUT, and TCP_RTO_MAX_MS of Linux 6.15. */
 const option = { noDelay: 1, info: 11, userTimeout: 18, maxTimeout: 44 } as const;
 /** Offsets in struct tcp_info. */
-const infoAt = { retransmits: 2, backoff: 4, timeout: 8, lastSent: 44, lastAck: 56, rtt: 68, variance: 72 };
+const infoAt = {
+  retransmits: 2,
+  backoff: 4,
+  timeout: 8,
+  lastSent: 44,
+  lastAck: 56,
+  rtt: 68,
+  variance: 72,
+};
 const infoBytes = 76;
 const microsPerMilli = 1000;
 

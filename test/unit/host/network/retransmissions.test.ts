@@ -9,7 +9,13 @@ beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
 /** The connection has just retransmitted, and its first timeout was 200 ms. */
-function hastened({ hasLimit = true, retransmits = 3, rttMillis = 1, undone = 0, lastAckMillis = 60_000 }) {
+function hastened({
+  hasLimit = true,
+  retransmits = 3,
+  rttMillis = 1,
+  undone = 0,
+  lastAckMillis = 60_000,
+}) {
   const options = new Map([[userTimeout, 0], ...(hasLimit ? [[maxTimeout, 60_000] as const] : [])]);
   const state = { retransmits };
   new Retransmissions({
@@ -63,7 +69,15 @@ test("an older kernel's deadline stays two seconds ahead of a long outage", () =
 test.each([
   ["the peer's packets still arrive", 15, 0],
   ["several errors arrived together", 4, 3000],
-])("the deadline stays ahead if ICMP errors undid the back-off and %s", (_, count, lastAckMillis) => {
-  const { after } = hastened({ hasLimit: false, retransmits: count, undone: count, lastAckMillis });
-  expect(after(30_000)).toEqual([3000 + 30_000 + 2000]);
-});
+])(
+  "the deadline stays ahead if ICMP errors undid the back-off and %s",
+  (_, count, lastAckMillis) => {
+    const { after } = hastened({
+      hasLimit: false,
+      retransmits: count,
+      undone: count,
+      lastAckMillis,
+    });
+    expect(after(30_000)).toEqual([3000 + 30_000 + 2000]);
+  },
+);
