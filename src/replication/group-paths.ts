@@ -66,6 +66,10 @@ export class GroupPaths implements Paths {
     return this.#owner.fitness.diskOf(peerOf(id)) !== "ok";
   }
 
+  hasStalledDisk(id: MemberId): boolean {
+    return this.#owner.fitness.diskOf(peerOf(id)) === "stalled";
+  }
+
   /** Whether a partial partition cuts the member's server off from others. */
   missesServers(id: MemberId): boolean {
     return (this.#owner.fitness.of(peerOf(id))?.unreached ?? 0) > 0;

@@ -50,7 +50,9 @@ export class SnapshotTransfers {
 
   want(group: ReplicaGroup, from: MemberId): void {
     const isBusy = this.#incoming.has(group) || this.#installing.has(group);
-    if (!isBusy && this.#incoming.size < maxTransfers(group, from)) {
+    // On a stalled disk, the chunks would fill the queue of file changes, which then blocks the event loop.
+    const isStalled = group.paths.hasStalledDisk(group.id);
+    if (!(isBusy || isStalled) && this.#incoming.size < maxTransfers(group, from)) {
       const owner = this.#owner;
       const snapshot = new IncomingSnapshot({
         address: { group: group.name, from: group.id, to: from },

@@ -1,6 +1,7 @@
 // Checks that a cluster routes around a server with a bad disk or a partial partition, and that nothing moves without such a cause.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { SnapshotTransfers } from "../../../src/replication/snapshot-transfers.ts";
 import type { Application } from "./application.ts";
 import { clientsAt, leaderOf, prepare, runDuring, storedBodies } from "./maintained-stream.ts";
 import { healthOf, termsOf, untilHealthy } from "./server-health.ts";
@@ -125,6 +126,24 @@ test("a leader resigns if its hung disk blocks the handover", () =>
     void cluster.client(0).request("$JS.API.STREAM.MSG.DELETE.S", '{"seq":1}');
     await cluster.pause(2500);
     expect(await timed(cluster, 0, "s.a", "a")).toBeLessThan(100);
+  }));
+
+test("a follower fetches a snapshot only after its hung disk has recovered", () =>
+  play(async (cluster, leader) => {
+    using wanted = spyOn(SnapshotTransfers.prototype, "want");
+    using received = spyOn(SnapshotTransfers.prototype, "receive");
+    const { disk } = cluster.machine((leader + 1) % 3);
+    disk.hang();
+    for (let sent = 0; sent < 150 && wanted.mock.calls.length < 2; sent++) {
+      await timed(cluster, leader, "s.a", "a".repeat(500_000));
+      await cluster.pause(300);
+    }
+    expect(wanted.mock.calls.length).toBeGreaterThan(0);
+    expect(received.mock.calls.length).toBe(0);
+    disk.resume();
+    await cluster.pause(3000);
+    await untilHealthy(cluster);
+    expect(received.mock.calls.length).toBeGreaterThan(0);
   }));
 
 test("disks that hang one after another are each routed around", () =>
