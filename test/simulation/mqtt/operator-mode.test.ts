@@ -35,8 +35,10 @@ describe.each([4, 5] as const)("with protocol level %d", (level) => {
     const wire = new Wire(world.outside, at);
     const will = { topic: "state", payload: "gone" };
     wire.send(connectPacket(id, { level, isPersistent: true, user: "any", password, will }));
+    const packets: string[] = [];
+    await world.servers.millisUntil(() => packets.push(...wire.take()) > 0, 2000);
     await world.run(1000);
-    const [connack = "", ...rest] = wire.take();
+    const [connack = "", ...rest] = [...packets, ...wire.take()];
     return { wire, result: connack.slice(2, 4), rest };
   }
 
