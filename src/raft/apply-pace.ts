@@ -2,7 +2,7 @@
 // all at once, and is applied in steps until the time is up. Unlike in apply-slices.ts, the state is complete after each step.
 
 import type { TimeSlice } from "../base/scheduler.ts";
-import { endOfSlice } from "./apply-slices.ts";
+import { type EntryCosts, endOfSlice } from "./apply-slices.ts";
 import type { RaftLog } from "./log.ts";
 
 /** A step ends with the entry that reaches either limit. */
@@ -17,12 +17,18 @@ export class ApplyPace {
   postponed = 0;
   readonly #time: Pick<TimeSlice, "open" | "isSpent">;
   readonly #onPaused: (resume: () => void) => void;
+  readonly #costs: EntryCosts | undefined;
   #isPaused = false;
   /** Set by a step that has left entries, until `continues` is called. */
   #isUnfinished = false;
 
   /** `onPaused` must call `resume` in a later turn, and then take the member's actions. */
-  constructor(time: Pick<TimeSlice, "open" | "isSpent">, onPaused: (resume: () => void) => void) {
+  constructor(
+    time: Pick<TimeSlice, "open" | "isSpent">,
+    onPaused: (resume: () => void) => void,
+    costs?: EntryCosts,
+  ) {
+    this.#costs = costs;
     this.#time = time;
     this.#onPaused = onPaused;
   }
@@ -31,7 +37,7 @@ export class ApplyPace {
   take(log: RaftLog, applied: number, end: number): number {
     const index = this.#isPaused
       ? applied
-      : endOfSlice(log, applied, end, maxStepEntries, maxStepBytes);
+      : endOfSlice(log, applied, end, maxStepEntries, maxStepBytes, this.#costs);
     this.postponed = end - index;
     this.#isUnfinished = index < end && !this.#isPaused;
     if (this.#isUnfinished) {

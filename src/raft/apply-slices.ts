@@ -1,35 +1,44 @@
 // Divides the committed backlog of a member that is catching up into slices, so that applying it does not make one turn long.
 
+import { noBytes } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 
 /** A slice ends with the entry that reaches either limit. */
 export const maxSliceEntries = 512;
 export const maxSliceBytes: number = 256 * 1024;
 
-/** The index of the first entry after `start` that reaches either limit, or `end` if that comes first. */
+export interface EntryCosts {
+  isCostly?(entry: Uint8Array): boolean;
+}
+
+/** The index of the first entry after `start` that is costly or reaches either limit, or `end` if that comes first. */
 export function endOfSlice(
   log: RaftLog,
   start: number,
   end: number,
   maxEntries: number,
   maxBytes: number,
+  costs?: EntryCosts,
 ): number {
   const last = Math.min(end, start + maxEntries);
   let index = start;
   for (let bytes = 0; index < last && bytes < maxBytes; ) {
-    bytes += log.at(++index)?.bytes.length ?? 0;
+    const entry = log.at(++index)?.bytes ?? noBytes;
+    bytes += costs?.isCostly?.(entry) === true ? maxBytes : entry.length;
   }
   return index;
 }
 
 export class ApplySlices {
   readonly #onPaused: (resume: () => void) => void;
+  readonly #costs: EntryCosts | undefined;
   #isPaused = false;
   /** The end of the backlog when the last slice was taken. */
   #backlogEnd = 0;
 
   /** `onPaused` must call `resume` in a later turn, and then take the member's actions. */
-  constructor(onPaused: (resume: () => void) => void) {
+  constructor(onPaused: (resume: () => void) => void, costs?: EntryCosts) {
+    this.#costs = costs;
     this.#onPaused = onPaused;
   }
 
@@ -45,7 +54,7 @@ export class ApplySlices {
     }
     // Live entries extend the slice, so that the backlog shrinks at any publish rate.
     const start = applied + (hasCaughtUp ? Math.max(0, end - this.#backlogEnd) : 0);
-    const index = endOfSlice(log, start, end, maxSliceEntries, maxSliceBytes);
+    const index = endOfSlice(log, start, end, maxSliceEntries, maxSliceBytes, this.#costs);
     this.#backlogEnd = end;
     if (index < end) {
       this.#pause();

@@ -24,6 +24,11 @@ export function isVoter({ voters, leaving }: Members, id: MemberId): boolean {
   return voters.includes(id) || leaving.includes(id);
 }
 
+/** Whether the member is a learner, or a new voter during joint consensus. It cannot replace a failed voter yet. */
+export function isJoining({ leaving, learners }: Members, id: MemberId): boolean {
+  return learners.includes(id) || (leaving.length > 0 && !leaving.includes(id));
+}
+
 /** Returns all voters and learners, without duplicates. */
 export function allOf({ voters, leaving, learners }: Members): readonly MemberId[] {
   return [...new Set([...voters, ...leaving, ...learners])];

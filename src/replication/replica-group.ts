@@ -11,7 +11,7 @@ import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
-import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts";
+import { allOf, isJoining, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Action, Send } from "../raft/outbox.ts";
 import { RaftNode } from "../raft/raft-node.ts";
@@ -124,8 +124,8 @@ export class ReplicaGroup {
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.snapshotPoint.index : 0;
     const onPaused = (resume: () => void): void => owner.nextTurn(() => this.withNode(resume));
-    this.#slices = state.appliesInSlices ? new ApplySlices(onPaused) : null;
-    this.#pace = state.appliesInSlices ? new ApplyPace(owner.slice, onPaused) : null;
+    this.#slices = state.appliesInSlices ? new ApplySlices(onPaused, state) : null;
+    this.#pace = state.appliesInSlices ? new ApplyPace(owner.slice, onPaused, state) : null;
     this.#node = this.#createNode(saved, this.#stateIndex);
   }
 
@@ -392,6 +392,13 @@ export class ReplicaGroup {
   /** Whether a member keeps up with the leader. Only the leader knows of members that do not. */
   isCurrent(id: MemberId): boolean {
     return this.#node.followers?.isCurrent(id) ?? true;
+  }
+
+  isJoining(id: MemberId): boolean {
+    return (
+      isJoining(this.members, id) ||
+      (this.isLeading && isJoining(this.log.membersAt(this.committed), id))
+    );
   }
 
   /** Whether every reachable follower has applied the log up to `index`. Only meaningful on the leader. */

@@ -85,6 +85,8 @@ export interface ReplicatedState {
   release?(entries: readonly CommittedEntry[]): void;
   /** True if reads on followers wait for the commit index without requesting it, so that a busy leader must not delay it. */
   readonly needsCommitAtOnce?: boolean;
+  /** True for a small entry that takes long to apply. */
+  isCostly?(entry: Uint8Array): boolean;
   /** The protocol level that a server needs to apply this entry. */
   levelOf?(entry: Uint8Array): number;
   /** Why the state can apply no more entries, if the cause is not a malformed entry. The replica halts when this is set. */

@@ -312,8 +312,8 @@ export class ClusterView implements ClusterStatus {
   #memberOf(group: ReplicaGroup, id: ReplicaId): object {
     const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
     const isHere = id === group.id;
-    // A learner does not count towards the quorum yet, so it is not reported as current.
-    const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
+    // Operators stop a server once the others are current, so a replica that cannot replace it yet is not reported as current.
+    const isPending = group.isJoining(id) && !this.#isObserver(group, id);
     const lag = isHere ? 0 : (group.followers?.lagOf(id) ?? 0);
     // The heartbeats of its server say nothing about a replica that takes no data.
     const stalledMillis = group.stalledMillisOf(id);

@@ -54,6 +54,10 @@ export function isConfiguration(entry: Uint8Array): boolean {
   return entry[1] === entryKind.configure && entry[0] === entryVersion;
 }
 
+export function isPurgeStep(entry: Uint8Array): boolean {
+  return entry[1] === entryKind.clear && entry[0] === entryVersion;
+}
+
 export function isErasure(entry: Uint8Array): boolean {
   return (
     entry[1] === entryKind.remove &&

@@ -26,7 +26,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
-import { changesLevel, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
+import { changesLevel, isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
 import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
@@ -254,6 +254,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   get needsCommitAtOnce(): boolean {
     return readModeOf(this.stream.config) === "stale";
+  }
+
+  isCostly(entry: Uint8Array): boolean {
+    return isPurgeStep(entry);
   }
 
   levelOf(entry: Uint8Array): number {

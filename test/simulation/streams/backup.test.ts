@@ -111,6 +111,8 @@ test("an invalid backup leaves nothing behind and frees the stream name", async 
     expect(await restore(cluster, 1, { request, chunks: broken })).toContain('"error"');
     const names = await cluster.ask(2, "$JS.API.STREAM.NAMES", "", success);
     expect(JSON.parse(names).streams).toBeNull();
+    // Directories are removed in the background.
+    await cluster.pause(1000);
     for (const at of [0, 1, 2]) {
       const { disk } = cluster.simulation.machine(`10.0.0.${at + 1}`);
       const directory = "/data/jetstream/$G/streams";

@@ -9,6 +9,7 @@ import { RaftNode } from "../../../src/raft/raft-node.ts";
 
 const [self, peer] = ["self" as MemberId, "peer" as MemberId];
 const slice = maxSliceEntries;
+const costlySize = 2;
 
 function entriesAfter(index: number, length: number, size = 1): Entry[] {
   const bytes = new Uint8Array(size);
@@ -30,7 +31,9 @@ class Member {
       log.append(entry);
     }
     const saved = { state: { term: 1, vote: noMember, lostTerm: 0 }, log };
-    const slices = new ApplySlices((resume) => this.#resumes.push(resume));
+    const slices = new ApplySlices((resume) => this.#resumes.push(resume), {
+      isCostly: ({ length }) => length === costlySize,
+    });
     this.node = new RaftNode(self, saved, { below: () => 0 }, 0, undefined, slices);
   }
 
@@ -89,4 +92,11 @@ test("a new leader accepts reads and proposals only after its last slice", () =>
   expect([node.isLeading, node.read(), node.refusal === null]).toEqual([true, null, false]);
   expect([member.turn(), node.refusal]).toEqual([1, null]);
   expect(node.read()).toBeNumber();
+});
+
+test("a costly entry ends its slice, however small it is", () => {
+  const entries = [...entriesAfter(0, 5), ...entriesAfter(5, 2, costlySize), ...entriesAfter(7, 3)];
+  const member = new Member([self, peer], entries);
+  member.receive(0);
+  expect([member.turn(), member.turn(), member.turn()]).toEqual([6, 1, 3]);
 });
