@@ -2,16 +2,15 @@
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { filesOfTier, matchesAny, sampleFiles, slowFiles } from "../support/tiers.ts";
+import { dirname, join } from "node:path";
+import { filesOfTier, sampleFiles, slowFiles } from "../support/tiers.ts";
 import { filesBelow, root } from "./source-files.ts";
 
 const full: readonly string[] = filesOfTier("full");
 const fast: readonly string[] = filesOfTier("fast");
 
 test("the lists of the tiers name only files that exist", () => {
-  const isStale = (pattern: string): boolean => !full.some((path) => matchesAny([pattern], path));
-  expect([...slowFiles, ...sampleFiles].filter(isStale)).toEqual([]);
+  expect([...slowFiles, ...sampleFiles].filter((path) => !full.includes(path))).toEqual([]);
 });
 
 test("the fast tier and the rest add up to the full tier, and only scaled files run in both", () => {
@@ -23,15 +22,16 @@ test("the fast tier and the rest add up to the full tier, and only scaled files 
   expect(rest).not.toContain("test/architecture/layers.test.ts");
 });
 
-test("the fast tier has tests of every module and of every kind of simulation", () => {
+test("the fast tier has tests of every module", () => {
   const texts = fast.map((path) => readFileSync(join(root, path), "utf8"));
   const modules = new Set(filesBelow("src", ".ts").map(({ path }) => path.split("/")[1]));
   expect(
     [...modules].filter((name) => !texts.some((text) => text.includes(`/src/${name}`))),
   ).toEqual([]);
-  const kindsOf = (paths: readonly string[]): Set<string | undefined> =>
-    new Set(
-      paths.filter((path) => path.startsWith("test/simulation/")).map((path) => path.split("/")[2]),
-    );
-  expect(kindsOf(fast)).toEqual(kindsOf(full));
+});
+
+test("the fast tier has a file from every directory of unit tests and simulations", () => {
+  const directoriesOf = (paths: readonly string[]): Set<string> =>
+    new Set(paths.filter((path) => /^test\/(?:unit|simulation)\//.test(path)).map(dirname));
+  expect([...directoriesOf(full).difference(directoriesOf(fast))]).toEqual([]);
 });

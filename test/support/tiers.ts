@@ -1,5 +1,5 @@
 // Assigns the test files to tiers. The full tier has every file. The fast tier has a sample of the directories that run real
-// processes or whole simulated clusters, and every other file that is not listed here as slow.
+// processes or simulations, and every other file that is not listed here as slow.
 
 import { readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -10,70 +10,80 @@ export type Tier = "fast" | "full" | "rest";
 /** The share of the seeds and rounds that the fast tier runs. */
 export const fastScale = 0.05;
 
-/** Files that need more than about three seconds of CPU in the fast tier. */
+/** Files that need more than about two seconds of CPU in the fast tier. */
 export const slowFiles: readonly string[] = [
   "test/architecture/examples.test.ts",
   "test/architecture/regular-expressions.test.ts",
   "test/contract/admission/admission.test.ts",
+  "test/contract/admission/links.test.ts",
   "test/contract/admission/oidc.test.ts",
+  "test/contract/fabric/advertised-interest.test.ts",
+  "test/contract/fabric/large-messages.test.ts",
+  "test/contract/fabric/outbox.test.ts",
   "test/contract/fabric/scale.test.ts",
+  "test/contract/message-store/memory-store.test.ts",
+  "test/contract/message-store/tiered-store.test.ts",
+  "test/fuzz/delivery.test.ts",
+  "test/fuzz/nats-store.test.ts",
   "test/fuzz/readers.test.ts",
-  "test/unit/**/bun-memory.test.ts",
-  "test/unit/**/consumer/batches.test.ts",
-  "test/unit/**/consumer/bounds.test.ts",
-  "test/unit/**/program-probes.test.ts",
+  "test/fuzz/trade.test.ts",
+  "test/unit/broker/connection/outbox-budget.test.ts",
+  "test/unit/broker/connection/slow-consumer.test.ts",
+  "test/unit/broker/memory-manager.test.ts",
+  "test/unit/broker/rate/rate-limiter.test.ts",
   "test/unit/cli/main.test.ts",
-  "test/unit/**/simulated-probes.test.ts",
-  "test/unit/**/slow-consumer.test.ts",
-  "test/simulation/tier/accounting.test.ts",
-  "test/simulation/api/confined-user.test.ts",
-  "test/simulation/api/across-links.test.ts",
-  "test/simulation/api/restart-oracle.test.ts",
-  "test/simulation/cluster/drain.test.ts",
-  "test/simulation/cluster/link-move.test.ts",
-  "test/simulation/cluster/linked-restarts.test.ts",
-  "test/simulation/cluster/mesh-healing.test.ts",
-  "test/simulation/leafnodes/extension.test.ts",
-  "test/simulation/leafnodes/flapping-mirror.test.ts",
-  "test/simulation/lines/busy-links.test.ts",
-  "test/simulation/lines/mirrors.test.ts",
-  "test/simulation/mqtt/acknowledgements.test.ts",
-  "test/simulation/mqtt/partitions.test.ts",
-  "test/simulation/mqtt/presence.test.ts",
-  "test/simulation/mqtt/queues.test.ts",
-  "test/simulation/mqtt/storage.test.ts",
-  "test/simulation/mqtt/version-3.test.ts",
-  "test/simulation/storage/compaction.test.ts",
-  "test/simulation/storage/damage.test.ts",
-  "test/simulation/storage/overlapping-writes.test.ts",
-  "test/simulation/storage/segment-damage.test.ts",
-  "test/simulation/tier/replicas.test.ts",
-  "test/simulation/tier/uploads.test.ts",
-  "test/simulation/tier/tier-runs.test.ts",
-  "test/simulation/tier/bucket-upkeep.test.ts",
-  "test/simulation/tier/restore.test.ts",
-  "test/simulation/tier/disaster-recovery.test.ts",
-  "test/simulation/tier/key-rotation.test.ts",
-  "test/simulation/tier/procedures.test.ts",
-  "test/simulation/storage/tier.test.ts",
-  "test/simulation/storage/tier-subjects.test.ts",
-  "test/simulation/storage/tier-property.test.ts",
-  "test/simulation/topology/across-links.test.ts",
+  "test/unit/config/key-effects/program-probes.test.ts",
+  "test/unit/config/key-effects/simulated-probes.test.ts",
+  "test/unit/host/bun-memory.test.ts",
+  "test/unit/jetstream/api/streams.test.ts",
+  "test/unit/jetstream/consumer/batches.test.ts",
+  "test/unit/jetstream/consumer/bounds.test.ts",
+  "test/unit/jetstream/consumer/changing-backlog.test.ts",
+  "test/unit/jetstream/consumer/order/key-order.test.ts",
+  "test/unit/jetstream/replica/work-per-turn.test.ts",
+  "test/unit/jetstream/store/gradual-searches.test.ts",
+  "test/unit/jetstream/store/range-totals.test.ts",
+  "test/unit/jetstream/store/tier/remote-reader.test.ts",
+  "test/unit/jetstream/stream/gradual-changes.test.ts",
+  "test/unit/jetstream/stream/publish/admission.test.ts",
+  "test/unit/jetstream/stream/publish/duplicate-window.test.ts",
+  "test/unit/links/link-listener.test.ts",
+  "test/unit/links/route/routes.test.ts",
+  "test/unit/subjects/pattern-trie.test.ts",
+  "test/unit/subjects/subject-tree.test.ts",
+  "test/unit/wasm/s2-chunks.test.ts",
 ];
 
-/** The fast tier's sample of the directories in which nearly every file is slow. Its real servers reserve no ports. */
+/** The fast tier's sample of the directories in which most files are slow. Its real servers reserve no ports. */
 export const sampleFiles: readonly string[] = [
   "test/acceptance/core.test.ts",
   "test/acceptance/jetstream-kv.test.ts",
   "test/acceptance/jetstream-streams.test.ts",
   "test/faults/malformed-input.test.ts",
+  "test/simulation/api/imported-writes.test.ts",
+  "test/simulation/cluster/access.test.ts",
+  "test/simulation/cluster/monitoring.test.ts",
+  "test/simulation/cluster/silent-peers.test.ts",
+  "test/simulation/host/simulation.test.ts",
+  "test/simulation/jetstream/dead-letters.test.ts",
+  "test/simulation/leafnodes/leafnode-runs.test.ts",
+  "test/simulation/lines/backups.test.ts",
+  "test/simulation/meta/meta-runs.test.ts",
+  "test/simulation/mqtt/fast-path.test.ts",
+  "test/simulation/mqtt/users.test.ts",
+  "test/simulation/raft/raft-runs.test.ts",
+  "test/simulation/raft/scenarios.test.ts",
+  "test/simulation/replication/replicated-runs.test.ts",
+  "test/simulation/replication/replicator.test.ts",
+  "test/simulation/storage/disk-faults.test.ts",
+  "test/simulation/storage/invariants.test.ts",
+  "test/simulation/storage/journal.test.ts",
+  "test/simulation/storage/redo-log.test.ts",
   "test/simulation/streams/as-with-one-replica.test.ts",
-  "test/simulation/streams/features.test.ts",
-  "test/simulation/streams/key-order.test.ts",
-  "test/simulation/streams/release-stores.test.ts",
   "test/simulation/streams/stream-cluster.test.ts",
-  "test/simulation/streams/stream-cluster-runs.test.ts",
-  "test/simulation/tier/reads.test.ts",
+  "test/simulation/tier/content-search.test.ts",
+  "test/simulation/tier/release-archives.test.ts",
+  "test/simulation/topology/topology-runs.test.ts",
 ];
 
 const root: string = resolve(import.meta.dir, "..", "..");
@@ -88,13 +98,9 @@ export function usesRealProcesses(path: string): boolean {
   return /^test\/(?:acceptance|compare|faults|manual)\//.test(path);
 }
 
-export function matchesAny(patterns: readonly string[], path: string): boolean {
-  return patterns.some((pattern) => new Bun.Glob(pattern).match(path));
-}
-
 function isFast(path: string): boolean {
-  const isSampled = usesRealProcesses(path) || path.startsWith("test/simulation/streams/");
-  return isSampled ? matchesAny(sampleFiles, path) : !matchesAny(slowFiles, path);
+  const isSampled = usesRealProcesses(path) || path.startsWith("test/simulation/");
+  return isSampled ? sampleFiles.includes(path) : !slowFiles.includes(path);
 }
 
 const knownImports = new Map<string, readonly string[]>();
