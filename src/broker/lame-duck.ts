@@ -1,6 +1,7 @@
 // Implements lame duck mode: tells clients to reconnect elsewhere, waits for the grace period, then closes the remaining
 // connections gradually over the configured duration.
 
+import { Timer } from "../base/timer.ts";
 import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -24,7 +25,7 @@ export interface LameDuckDeps {
 
 export class LameDuck implements Disposable {
   readonly #deps: LameDuckDeps;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(deps: LameDuckDeps) {
     this.#deps = deps;
@@ -38,7 +39,7 @@ export class LameDuck implements Disposable {
       return;
     }
     broker.sendInfoToAll(true);
-    this.#timer = timers.after(graceMillis, () => {
+    this.#timer.start(timers, graceMillis, () => {
       log.notice("Closing existing clients");
       const clients = [...broker.connections.clients];
       this.#closeNext(clients, 0, clients.length);
@@ -46,8 +47,7 @@ export class LameDuck implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
   }
 
   // Timers have millisecond resolution, so clients are closed in batches when there is less than a millisecond for each.
@@ -66,6 +66,6 @@ export class LameDuck implements Disposable {
     }
     const half = Math.max(Math.floor(pause / 2), 1);
     const wait = half + random.below(half);
-    this.#timer = timers.after(wait, () => this.#closeNext(clients, next, total));
+    this.#timer.start(timers, wait, () => this.#closeNext(clients, next, total));
   }
 }

@@ -6,6 +6,7 @@
 
 import type { Gradual } from "../base/gradual.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
+import { Timer } from "../base/timer.ts";
 import type { Host } from "../ports/host.ts";
 import type { OutboxMemory } from "../wasm/fabric.ts";
 
@@ -65,7 +66,7 @@ export class MemoryManager implements Disposable {
   /** Returning a gigabyte to the operating system takes hundreds of milliseconds. A new release replaces an unfinished one. */
   #releasing: Gradual<void> | null = null;
   #readyBlocks = 0;
-  #preparing: Disposable | null = null;
+  readonly #preparing = new Timer();
   readonly #startBytes: number;
   /** The time of the last full collection, on the monotonic clock. */
   #collectedMillis: number;
@@ -113,9 +114,9 @@ export class MemoryManager implements Disposable {
     );
     this.#readyBlocks = Math.floor(wanted / this.#outboxMemory.blockBytes);
     if (!this.#prepare()) {
-      this.#preparing ??= this.#host.timers.every(stepMillis, () => {
+      this.#preparing.repeat(this.#host.timers, stepMillis, () => {
         if (this.#prepare()) {
-          this.#rest();
+          this.#preparing.stop();
         }
       });
     }
@@ -130,11 +131,6 @@ export class MemoryManager implements Disposable {
       this.#smallest += length;
       this.#smallestYoung += length;
     });
-  }
-
-  #rest(): void {
-    this.#preparing?.[Symbol.dispose]();
-    this.#preparing = null;
   }
 
   #watchGrowth(): void {
@@ -180,7 +176,7 @@ export class MemoryManager implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#rest();
+    this.#preparing.stop();
     this.#releasing = null;
     this.#timers.dispose();
   }

@@ -1,6 +1,7 @@
 // Measures the process's memory for the budget, more often the closer it is to the limit, and frees what it can while memory is tight.
 
 import type { MemoryBudget, MemoryStatus } from "../base/memory-budget.ts";
+import { Timer } from "../base/timer.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import type { Host } from "../ports/host.ts";
 
@@ -22,7 +23,7 @@ export class MemoryWatch implements Disposable {
   readonly #host: WatchHost;
   readonly #budget: MemoryBudget;
   readonly #reported: Disposable;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #socketBytes = 0;
   /** The lowest use since the last collection. */
   #lowBytes = 0;
@@ -38,7 +39,7 @@ export class MemoryWatch implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#reported[Symbol.dispose]();
   }
 
@@ -70,10 +71,8 @@ export class MemoryWatch implements Disposable {
       );
     }
     const millis = Math.floor((budget.limitBytes - usedBytes) / maxGrowthRate);
-    this.#timer = this.#host.timers.after(
-      Math.max(minIntervalMillis, Math.min(millis, maxIntervalMillis)),
-      () => this.#check(),
-    );
+    const waitMillis = Math.max(minIntervalMillis, Math.min(millis, maxIntervalMillis));
+    this.#timer.start(this.#host.timers, waitMillis, () => this.#check());
   }
 
   #measure(): number {

@@ -1,5 +1,6 @@
 // Retries a failed action with exponential backoff, up to a maximum delay.
 
+import { Timer } from "../base/timer.ts";
 import type { Timers } from "../ports/timers.ts";
 
 const firstWaitMillis = 100;
@@ -7,7 +8,7 @@ const longestWaitMillis = 10_000;
 
 export class RetryTimer implements Disposable {
   readonly #timers: Timers;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #waitMillis = firstWaitMillis;
 
   constructor(timers: Timers) {
@@ -15,16 +16,13 @@ export class RetryTimer implements Disposable {
   }
 
   get isWaiting(): boolean {
-    return this.#timer !== null;
+    return this.#timer.isRunning;
   }
 
   /** Schedules a retry. Does nothing if one is already scheduled. */
   again(action: () => void): void {
-    if (this.#timer === null) {
-      this.#timer = this.#timers.after(this.#waitMillis, () => {
-        this.#timer = null;
-        action();
-      });
+    if (!this.#timer.isRunning) {
+      this.#timer.start(this.#timers, this.#waitMillis, action);
       this.#waitMillis = Math.min(this.#waitMillis * 2, longestWaitMillis);
     }
   }
@@ -36,7 +34,6 @@ export class RetryTimer implements Disposable {
 
   /** Cancels the scheduled retry. The timer can be used again afterwards. */
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
   }
 }

@@ -6,6 +6,7 @@ import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { AuthRefusal } from "../auth/auth-result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
+import { Timer } from "../base/timer.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
@@ -98,7 +99,7 @@ export class LeafnodeService {
   #lastUrls = "";
   #lastGroup = "";
   readonly #madeMillis: number;
-  #ticker: Disposable | null = null;
+  readonly #ticker = new Timer();
   /** Keyed by `remoteIdentity`. */
   readonly #hubs: Map<string, ConfiguredHub> = new Map();
 
@@ -256,7 +257,7 @@ export class LeafnodeService {
       this.#dial(remote);
     }
     if (listen !== null || remotes.length > 0) {
-      this.#ticker = timers.every(hubCheckMillis, () => this.#reportLostHubs());
+      this.#ticker.repeat(timers, hubCheckMillis, () => this.#reportLostHubs());
     }
   }
 
@@ -278,7 +279,7 @@ export class LeafnodeService {
 
   stop(): void {
     this.#listener.stop();
-    this.#ticker?.[Symbol.dispose]();
+    this.#ticker.stop();
     for (const hub of this.#hubs.values()) {
       hub[Symbol.dispose]();
     }

@@ -2,6 +2,7 @@
 // the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
 // interest. Servers further away thus see only a delay, and need not know about the move.
 
+import { Timer } from "../base/timer.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
 import { LinkBacklog, type MovingLink } from "./link-backlog.ts";
@@ -14,7 +15,7 @@ export class LinkMove implements Disposable {
   readonly #broker: Broker;
   readonly #timers: Timers;
   #pause: Disposable | null = null;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   readonly #keptInterest: Disposable[] = [];
   #backlog: LinkBacklog | undefined;
   #failedDials = 0;
@@ -40,7 +41,7 @@ export class LinkMove implements Disposable {
         if (link.keepsInterestInMove) {
           this.#keptInterest.push(this.#broker.closingSlots.keepInterest(link.connection.slot));
         }
-        this.#timer ??= this.#timers.after(maxMoveMillis, () => this[Symbol.dispose]());
+        this.#timer.ensure(this.#timers, maxMoveMillis, () => this[Symbol.dispose]());
         if (link.keepsMessagesInMove) {
           this.#backlog ??= new LinkBacklog(this.#broker, link, () => this[Symbol.dispose]());
         }
@@ -77,9 +78,8 @@ export class LinkMove implements Disposable {
     }
     this.#backlog?.end();
     this.#backlog = undefined;
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#pause?.[Symbol.dispose]();
-    this.#timer = null;
     this.#pause = null;
   }
 }

@@ -3,6 +3,7 @@
 import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import { NetworkError } from "../base/server-error.ts";
+import { Timer } from "../base/timer.ts";
 import type { LeafnodeProxy } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../formats/address.ts";
 import { parseOrigin } from "../formats/http-origin.ts";
@@ -49,7 +50,7 @@ class Tunnel implements SocketHandlers {
   readonly #socket: Socket;
   readonly #open: (socket: Socket) => SocketHandlers;
   readonly #fail: (error: NetworkError) => void;
-  #deadline: Disposable | null = null;
+  readonly #deadline = new Timer();
   /** The response so far, as byte text. */
   #text = "";
   #isOver = false;
@@ -67,7 +68,7 @@ class Tunnel implements SocketHandlers {
   }
 
   expireAfter(timers: Timers, millis: number): void {
-    this.#deadline = timers.after(millis, () =>
+    this.#deadline.start(timers, millis, () =>
       this.#giveUp("failed to read proxy response: i/o timeout"),
     );
   }
@@ -91,7 +92,7 @@ class Tunnel implements SocketHandlers {
       return;
     }
     this.#isOver = true;
-    this.#deadline?.[Symbol.dispose]();
+    this.#deadline.stop();
     const handlers = this.#open(this.#socket);
     this.#socket.redirect(handlers);
     const rest = chunk.slice(end + headEnd.length - chunkStart);
@@ -111,7 +112,7 @@ class Tunnel implements SocketHandlers {
   #giveUp(reason: string): void {
     if (!this.#isOver) {
       this.#isOver = true;
-      this.#deadline?.[Symbol.dispose]();
+      this.#deadline.stop();
       this.#socket.terminate();
       this.#fail(new NetworkError("EPROTO", reason));
     }

@@ -6,6 +6,7 @@ import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
 import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
 import { failureOf } from "../base/server-error.ts";
+import { Timer } from "../base/timer.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
@@ -95,7 +96,7 @@ export class Replicator {
   #failedTicks = 0;
   #isRewriteDue = false;
   readonly #ticker: Ticker;
-  #lingerTimer: Disposable | null = null;
+  readonly #lingerTimer = new Timer();
   #isStopped = false;
 
   /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
@@ -142,7 +143,7 @@ export class Replicator {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#ticker[Symbol.dispose]();
-    this.#lingerTimer?.[Symbol.dispose]();
+    this.#lingerTimer.close();
     this.#snapshots.close();
     for (const group of this.#groups.values()) {
       group.closeCache();
@@ -667,13 +668,12 @@ export class Replicator {
   }
 
   #watchLingering(): void {
-    if (this.#lingerTimer === null && this.#demand.lingering.size > 0 && !this.#isStopped) {
-      this.#lingerTimer = this.#options.storage.timers.after(lingerMillis, this.#expireLingering);
+    if (!this.#lingerTimer.isRunning && this.#demand.lingering.size > 0 && !this.#isStopped) {
+      this.#lingerTimer.start(this.#options.storage.timers, lingerMillis, this.#expireLingering);
     }
   }
 
   readonly #expireLingering = (): void => {
-    this.#lingerTimer = null;
     const nowMillis = this.monotonicMillis;
     for (const group of this.#demand.lingering) {
       if (group.linger.expire(nowMillis)) {

@@ -1,5 +1,6 @@
 // Waits until a full volume has space again, so that JetStream can be restarted on it.
 
+import { Timer } from "../base/timer.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import type { Host } from "../ports/host.ts";
 
@@ -14,7 +15,7 @@ const stableMillis = 60_000;
 export class SpaceWatch {
   readonly #host: Pick<Host, "clock" | "timers">;
   readonly #space: DiskSpace;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #delayMillis = checkMillis;
   #resumedMillis = Number.NEGATIVE_INFINITY;
 
@@ -31,20 +32,18 @@ export class SpaceWatch {
         this.#resumedMillis = clock.monotonicMillis();
         resume();
       } else {
-        this.#timer = timers.after(checkMillis, check);
+        this.#timer.start(timers, checkMillis, check);
       }
     };
     const wasStable = clock.monotonicMillis() - this.#resumedMillis >= stableMillis;
     this.#delayMillis = wasStable
       ? checkMillis
       : Math.min(2 * this.#delayMillis, maxResumeDelayMillis);
-    this.cancel();
-    this.#timer = timers.after(this.#delayMillis, check);
+    this.#timer.start(timers, this.#delayMillis, check);
   }
 
   cancel(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
   }
 
   #hasSpace(): boolean {

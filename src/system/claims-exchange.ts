@@ -2,6 +2,7 @@
 // system account requests that nats-server also sends and serves.
 
 import { equalBytes } from "../base/bytes.ts";
+import { Timer } from "../base/timer.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { ClaimsStore } from "./claims-requests.ts";
@@ -43,7 +44,7 @@ export class ClaimsExchange implements Disposable {
   #last = 0;
   /** The subscription that serves PACK requests (for all JWTs). */
   #responder: Disposable | null = null;
-  #soon: Disposable | null = null;
+  readonly #soon = new Timer();
 
   constructor(deps: ClaimsExchangeDeps) {
     const { channel, store, timers } = deps;
@@ -63,7 +64,7 @@ export class ClaimsExchange implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#soon?.[Symbol.dispose]();
+    this.#soon.stop();
     this.#responder?.[Symbol.dispose]();
     this.#resources.dispose();
     for (const { finish } of [...this.#lookups.values()]) {
@@ -100,8 +101,7 @@ export class ClaimsExchange implements Disposable {
   }
 
   #requestAfter(millis: number): void {
-    this.#soon?.[Symbol.dispose]();
-    this.#soon = this.#deps.timers.after(millis, () => {
+    this.#soon.start(this.#deps.timers, millis, () => {
       if (this.#requestAll() === 0 && millis < maxRetryMillis) {
         this.#requestAfter(2 * millis);
       }

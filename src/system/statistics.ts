@@ -1,5 +1,6 @@
 // Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
 
+import { Timer } from "../base/timer.ts";
 import type { ConnectionRecord, MessageCount } from "../broker/connection/connection-record.ts";
 import type { LinkCounts } from "../broker/connection/link-share.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
@@ -26,7 +27,7 @@ export class ServerStatistics implements Disposable {
   readonly #deps: StatisticsDeps;
   readonly #subject: string;
   #distance = firstMillis;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #lastMillis: number | null = null;
 
   constructor(deps: StatisticsDeps) {
@@ -40,8 +41,7 @@ export class ServerStatistics implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
   }
 
   /** A request without a reply subject triggers a broadcast. */
@@ -78,8 +78,7 @@ export class ServerStatistics implements Disposable {
   }
 
   #arm(millis: number): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#deps.timers.after(millis, () => this.#heartbeat());
+    this.#timer.start(this.#deps.timers, millis, () => this.#heartbeat());
   }
 
   #heartbeat(): void {

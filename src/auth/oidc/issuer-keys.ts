@@ -3,6 +3,7 @@
 
 import { plural } from "../../base/plural.ts";
 import type { Result } from "../../base/result.ts";
+import { Timer } from "../../base/timer.ts";
 import type { OidcKeySource } from "../../config/options/oidc-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";
@@ -58,7 +59,7 @@ export class IssuerKeys implements Disposable {
   #waitingLogins = 0;
   /** Each refresh on demand moves this monotonic time forward by one interval. */
   #demandPaidUntilMillis = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #isDisposed = false;
 
   constructor(source: OidcKeySource, deps: IssuerKeysDeps) {
@@ -121,7 +122,7 @@ export class IssuerKeys implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
   }
 
   /** Waits for the running refresh, at most until this monotonic time. */
@@ -190,8 +191,7 @@ export class IssuerKeys implements Disposable {
     this.#error = loaded.ok ? null : loaded.refusal;
     const retryMillis = Math.min(maxRetryMillis, 1000 * 2 ** this.#failures);
     this.#failures = loaded.ok ? 0 : this.#failures + 1;
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = timers.after(loaded.ok ? maxKeyAgeMillis : retryMillis, () => this.refresh());
+    this.#timer.start(timers, loaded.ok ? maxKeyAgeMillis : retryMillis, () => this.refresh());
   }
 
   /** Returns whether the keys differ from those in use. */

@@ -1,6 +1,7 @@
 // Holds publishers whose messages go to an internal subscriber that is falling behind, such as a stream that waits for its disk or
 // its replicas. The subscriber would otherwise reach its limit and reject them.
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Backlog } from "../subscriber.ts";
@@ -27,7 +28,7 @@ export class BacklogWaits {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #waits: Map<Backlog, Waits> = new Map();
-  #poll: Disposable | null = null;
+  readonly #poll = new Timer();
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
@@ -42,7 +43,7 @@ export class BacklogWaits {
     }
     waits.waiters.set(waiter, this.#clock.monotonicMillis() + maxWaitMillis);
     this.#waits.set(backlog, waits);
-    this.#poll ??= this.#timers.every(pollMillis, () => this.#releaseAll());
+    this.#poll.repeat(this.#timers, pollMillis, () => this.#releaseAll());
     return true;
   }
 
@@ -51,8 +52,7 @@ export class BacklogWaits {
       this.#release(backlog, waits);
     }
     if (this.#waits.size === 0) {
-      this.#poll?.[Symbol.dispose]();
-      this.#poll = null;
+      this.#poll.stop();
     }
   }
 

@@ -3,6 +3,7 @@
 // several turns if necessary.
 
 import type { JobQueue } from "../../base/scheduler.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
@@ -24,7 +25,7 @@ export class DeadlineWheel<Item extends WheelItem> {
   /** Expired buckets whose remaining items wait for a later turn. */
   #due: Set<Item>[] = [];
   #armedTick = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(
     clock: Pick<Clock, "monotonicMillis">,
@@ -68,22 +69,19 @@ export class DeadlineWheel<Item extends WheelItem> {
   }
 
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.#armedTick = 0;
     this.#buckets.clear();
     this.#due = [];
   }
 
   #arm(tick: number): void {
-    this.#timer?.[Symbol.dispose]();
     this.#armedTick = tick;
     const wait = Math.max(0, tick * this.#tickMillis - this.#clock.monotonicMillis());
-    this.#timer = this.#timers.after(Math.ceil(wait), () => this.#fire());
+    this.#timer.start(this.#timers, Math.ceil(wait), () => this.#fire());
   }
 
   #fire(): void {
-    this.#timer = null;
     this.#armedTick = 0;
     const nowTick = this.#nowTick();
     const isAtWork = this.#due.length > 0;

@@ -1,6 +1,7 @@
 // Closes sockets gracefully: it sends FIN first and closes fully a little later, so that a peer that is still writing reads the
 // final bytes instead of a reset. One timer serves all sockets.
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Socket } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -20,7 +21,7 @@ export class Lingering {
   readonly #sockets: Map<Socket, number> = new Map();
   /** The sockets that are reset rather than closed normally. */
   readonly #refused: WeakSet<Socket> = new WeakSet();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
@@ -55,8 +56,7 @@ export class Lingering {
 
   /** Closes all sockets immediately, at shutdown. */
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     const sockets = [...this.#sockets.keys()];
     this.#sockets.clear();
     for (const socket of sockets) {
@@ -70,10 +70,7 @@ export class Lingering {
   }
 
   #arm(): void {
-    this.#timer ??= this.#timers.after(lingerMillis, () => {
-      this.#timer = null;
-      this.#endDue();
-    });
+    this.#timer.ensure(this.#timers, lingerMillis, () => this.#endDue());
   }
 
   #endDue(): void {

@@ -4,6 +4,7 @@
 
 import { pushAll } from "../../base/lists.ts";
 import { MemoryBudget } from "../../base/memory-budget.ts";
+import { Timer } from "../../base/timer.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -160,7 +161,7 @@ export class SlowConsumers {
   #pauseBytes = 0;
   /** The bytes that all sockets have accepted. */
   #totalBytes = 0;
-  #probe: Disposable | null = null;
+  readonly #probe = new Timer();
   #ready: Waiter[] = [];
   #isReleasing = false;
 
@@ -274,7 +275,7 @@ export class SlowConsumers {
       waiters: { direct: [], indirect: [], forwarded: [] },
     };
     this.#blocked.add(receiver);
-    this.#probe ??= this.#timers.every(probeMillis, () => this.#probeAll());
+    this.#probe.repeat(this.#timers, probeMillis, () => this.#probeAll());
     return receiver.blockedState;
   }
 
@@ -342,8 +343,7 @@ export class SlowConsumers {
     this.#release(blockedState);
     if (this.#blocked.size === 0) {
       this.#setThresholds();
-      this.#probe?.[Symbol.dispose]();
-      this.#probe = null;
+      this.#probe.stop();
     }
   }
 
@@ -416,8 +416,7 @@ export class SlowConsumers {
   }
 
   stop(): void {
-    this.#probe?.[Symbol.dispose]();
-    this.#probe = null;
+    this.#probe.stop();
     this.#blocked.clear();
     this.#ready = [];
   }

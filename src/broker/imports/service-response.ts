@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { base62, newToken } from "../../base/ids.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
@@ -144,7 +145,7 @@ export class PendingResponses {
   readonly #closedSlots: Set<SlotIndex> = new Set();
   readonly #lost: LostListeners;
   #isScanWanted = false;
-  #scanTimer: Disposable | null = null;
+  readonly #scanTimer = new Timer();
   /** The queues whose timer is armed. */
   readonly #armed: Set<ResponseQueue> = new Set();
 
@@ -287,7 +288,7 @@ export class PendingResponses {
     this.#isScanWanted = true;
     const { timers } = this.#deps;
     if (this.#table.length > scanLimit) {
-      this.#scanTimer = timers.after(busyScanMillis, () => this.#scan());
+      this.#scanTimer.start(timers, busyScanMillis, () => this.#scan());
     } else {
       timers.endOfTurn(() => this.#scan());
     }
@@ -295,7 +296,6 @@ export class PendingResponses {
 
   #scan(): void {
     this.#isScanWanted = false;
-    this.#scanTimer = null;
     for (const response of this.#table) {
       if (response !== null && this.#mayBeUnwanted(response) && !this.#isWanted(response)) {
         this.drop(response, "interestLost");
@@ -325,8 +325,7 @@ export class PendingResponses {
       queue.timer = null;
     }
     this.#armed.clear();
-    this.#scanTimer?.[Symbol.dispose]();
-    this.#scanTimer = null;
+    this.#scanTimer.stop();
   }
 
   #arm(queue: ResponseQueue, millis: number): void {

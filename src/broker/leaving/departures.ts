@@ -2,6 +2,7 @@
 // getting the messages of queue groups, is then half-closed at a quiet moment, and is read until its peer closes it.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
@@ -52,7 +53,7 @@ export class Departures implements Disposable {
   readonly #deps: DeparturesDeps;
   readonly #inboxes: KeptInboxes;
   readonly #leaving: Map<number, Departure> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #isAdvancing = false;
 
   constructor(deps: DeparturesDeps) {
@@ -82,7 +83,7 @@ export class Departures implements Disposable {
       subscriptions: 0,
     };
     this.#leaving.set(connection.cid, departure);
-    this.#timer ??= timers.every(tickMillis, () => this.#tick());
+    this.#timer.repeat(timers, tickMillis, () => this.#tick());
   }
 
   #tick(): void {
@@ -106,8 +107,7 @@ export class Departures implements Disposable {
     this.#isAdvancing = false;
     this.#inboxes.expire(now);
     if (this.#leaving.size === 0 && this.#inboxes.isEmpty) {
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
+      this.#timer.stop();
     }
   }
 
@@ -214,8 +214,7 @@ export class Departures implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.#leaving.clear();
     this.#inboxes[Symbol.dispose]();
   }

@@ -2,6 +2,7 @@
 // the limits allow, and otherwise those that may overtake the waiting messages. See docs/decisions/0057-rate-limits-read-ahead.md.
 
 import type { Account } from "../../accounts/account.ts";
+import { Timer } from "../../base/timer.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import { freeChunk } from "../connection/chunk-memory.ts";
@@ -61,7 +62,7 @@ export class LimitedInput implements Decoder, LimitedClient {
   #isHolding = false;
   /** The input before this offset has had to wait. */
   #waitedOffset = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #timerMillis: number = never;
   #heartbeatMillis: number = never;
   #unreportedDrops = 0;
@@ -295,9 +296,8 @@ export class LimitedInput implements Decoder, LimitedClient {
     if (dueMillis >= this.#timerMillis) {
       return;
     }
-    this.#timer?.[Symbol.dispose]();
     this.#timerMillis = dueMillis;
-    this.#timer = this.#deps.timers.after(Math.max(1, Math.ceil(dueMillis - nowMillis)), () => {
+    this.#timer.start(this.#deps.timers, Math.max(1, Math.ceil(dueMillis - nowMillis)), () => {
       this.#timerMillis = never;
       this.#reportDrops(this.isDisconnected ? "Client Disconnected" : "Upload Abandoned");
       this.#continueLater();
@@ -355,7 +355,7 @@ export class LimitedInput implements Decoder, LimitedClient {
   close(reason: ClosedReason): void {
     this.#state = "closed";
     this.isFull = false;
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#unreportedDrops += this.#backlog.messages;
     this.#reportDrops(reason);
     this.#backlog.clear();

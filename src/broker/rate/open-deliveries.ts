@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextAt } from "../../base/byte-text.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
@@ -37,7 +38,7 @@ export class OpenDeliveries {
   readonly #open: Map<string, number> = new Map();
   /** The subjects whose turn has not come in the current round. */
   #round: string[] = [];
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #wasPaused = false;
 
   constructor(deps: OpenDeliveriesDeps, client: LimitedClient) {
@@ -59,12 +60,11 @@ export class OpenDeliveries {
   /** The server has stopped reading the socket. */
   onPaused(): void {
     this.#wasPaused = true;
-    this.#timer ??= this.#deps.timers.after(1, () => this.#extend());
+    this.#timer.ensure(this.#deps.timers, 1, () => this.#extend());
   }
 
   clear(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.#wasPaused = false;
     this.#open.clear();
   }
@@ -84,7 +84,9 @@ export class OpenDeliveries {
     const { account, connection, isFull, isDisconnected } = this.#client;
     const isUnread = (isFull || this.#wasPaused) && !isDisconnected;
     this.#wasPaused = false;
-    this.#timer = isUnread ? timers.after(progressMillis, () => this.#extend()) : null;
+    if (isUnread) {
+      this.#timer.start(timers, progressMillis, () => this.#extend());
+    }
     if (!isUnread || this.#round.length === 0) {
       this.#round = isUnread ? [...this.#open.keys()] : [];
     }

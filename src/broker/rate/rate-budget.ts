@@ -3,6 +3,7 @@
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
+import { Timer } from "../../base/timer.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { RateLimit, RateScope } from "../../config/options/rate-limit-options.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -101,7 +102,7 @@ export class RateBudget {
   #lastWaitMillis: number = Number.NEGATIVE_INFINITY;
   /** The virtual time at which the latest turn began. A connection saves up no credit from before it. */
   #virtualMillis = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #isServing = false;
 
   constructor(deps: RateBudgetDeps, scope: RateScope) {
@@ -270,13 +271,11 @@ export class RateBudget {
     if (this.#isServing) {
       return;
     }
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     const first = this.#queue[0];
     if (first !== undefined) {
       const millis = Math.max(Math.ceil(this.#millisUntil(first)), minThrottleMillis);
-      this.#timer = this.#deps.timers.after(millis, () => {
-        this.#timer = null;
+      this.#timer.start(this.#deps.timers, millis, () => {
         this.#isServing = true;
         this.#deps.publishing.begin("rate limit", () => this.#serve());
       });

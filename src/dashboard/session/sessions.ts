@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { Timer } from "../../base/timer.ts";
 import { ClientConnection, type ClientDeps, type Joined } from "../../client/client-connection.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -65,7 +66,7 @@ export class Sessions implements Disposable {
   /** The clients that may log in without a secret. */
   readonly #anonymous: WeakSet<ClientConnection> = new WeakSet();
   readonly #users: WeakMap<ClientConnection, Joined> = new WeakMap();
-  #forgetting: Disposable | null = null;
+  readonly #forgetting = new Timer();
 
   constructor(deps: SessionsDeps) {
     this.#deps = deps;
@@ -143,7 +144,7 @@ export class Sessions implements Disposable {
     for (const { client } of [...this.#begun.values(), ...this.#sessions.values()]) {
       client.close();
     }
-    this.#forgetting?.[Symbol.dispose]();
+    this.#forgetting.close();
   }
 
   #connect(address: string): ClientConnection {
@@ -216,9 +217,6 @@ export class Sessions implements Disposable {
 
   #noteFailure(address: string): void {
     this.#failures.set(address, (this.#failures.get(address) ?? 0) + 1);
-    this.#forgetting ??= this.#deps.timers.after(failureMillis, () => {
-      this.#forgetting = null;
-      this.#failures.clear();
-    });
+    this.#forgetting.ensure(this.#deps.timers, failureMillis, () => this.#failures.clear());
   }
 }

@@ -3,6 +3,7 @@
 
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
+import { Timer } from "../../base/timer.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -33,7 +34,7 @@ export class RestoreReceiver {
   readonly #deps: RestoreReceiverDeps;
   readonly #reader: BackupReader;
   #subscription: Disposable | null = null;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #bytes = 0;
   #checkedConsumers = 0;
 
@@ -134,12 +135,11 @@ export class RestoreReceiver {
   }
 
   #awaitMore(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = afterChunkTimeout(this.#deps, () => this.#fail("is stalled", ""));
+    afterChunkTimeout(this.#timer, this.#deps, () => this.#fail("is stalled", ""));
   }
 
   #stop(): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#subscription?.[Symbol.dispose]();
     this.#subscription = null;
   }

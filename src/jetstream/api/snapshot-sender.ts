@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { BackupWriter } from "../backup/backup-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -41,7 +42,7 @@ export class SnapshotSender {
   readonly #deps: SnapshotSenderDeps;
   readonly #maxInFlight: number;
   #acks: Disposable | null = null;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #download: Disposable | null = null;
   /** True while `#timer` limits the wait for the next chunk, and not for an acknowledgement. */
   #isChunkLate = false;
@@ -79,7 +80,7 @@ export class SnapshotSender {
       return;
     }
     const next = Math.min(checkMillis * 2, interestCheckMillis.max);
-    this.#timer = this.#deps.timers.after(checkMillis, () =>
+    this.#timer.start(this.#deps.timers, checkMillis, () =>
       this.#awaitInterest(leftMillis - checkMillis, next),
     );
   }
@@ -136,8 +137,7 @@ export class SnapshotSender {
     this.#isWaiting = true;
     if (!this.#isChunkLate) {
       this.#isChunkLate = true;
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = timers.after(downloadTimeoutMillis, fail);
+      this.#timer.start(timers, downloadTimeoutMillis, fail);
     }
   }
 
@@ -175,8 +175,7 @@ export class SnapshotSender {
   }
 
   #awaitAck(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = afterChunkTimeout(this.#deps, () =>
+    afterChunkTimeout(this.#timer, this.#deps, () =>
       this.#end("no flow response", statusHeaders.noFlow),
     );
   }
@@ -186,7 +185,7 @@ export class SnapshotSender {
       return;
     }
     this.#hasEnded = true;
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#acks?.[Symbol.dispose]();
     this.#download?.[Symbol.dispose]();
     const { accountClient, deliverSubject, onEnd } = this.#deps;

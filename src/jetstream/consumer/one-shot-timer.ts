@@ -1,5 +1,6 @@
 // Implements the timer that a consumer's components use for their deadlines. Starting it again replaces the pending call.
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
@@ -25,20 +26,19 @@ export class OneShotTimer {
   /** The time passed to `at`, or Infinity if no such call is pending. */
   due: number = Number.POSITIVE_INFINITY;
   readonly #deps: TimerDeps;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(deps: TimerDeps) {
     this.#deps = deps;
   }
 
   get isRunning(): boolean {
-    return this.#timer !== null;
+    return this.#timer.isRunning;
   }
 
   after(millis: number, action: () => void): void {
     this.stop();
-    this.#timer = this.#deps.timers.after(Math.max(minMillis, millis), () => {
-      this.#timer = null;
+    this.#timer.start(this.#deps.timers, Math.max(minMillis, millis), () => {
       this.due = Number.POSITIVE_INFINITY;
       const { fence, clock } = this.#deps;
       if (fence?.isClosed !== true) {
@@ -66,8 +66,7 @@ export class OneShotTimer {
   }
 
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.due = Number.POSITIVE_INFINITY;
   }
 }

@@ -2,6 +2,7 @@
 // result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
 // declines keeps nothing, so no request runs long after its client has received an error, and only an idempotent one can run twice.
 
+import { Timer } from "../../base/timer.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
@@ -88,8 +89,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   readonly #running: Set<Running> = new Set();
   /** The servers that have announced their stop while their subscription interest remains, with the time of that. */
   readonly #stopped: Map<PeerId, number> = new Map();
-  #retryTimer: Disposable | null = null;
-  #watchTimer: Disposable | null = null;
+  readonly #retryTimer = new Timer();
+  readonly #watchTimer = new Timer();
   #requests = 0;
   #requestBytes = 0;
   #lastAttempt = 0;
@@ -126,10 +127,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     for (const peer of this.#running.size === 0 ? this.#deps.linked() : []) {
       this.#post(peer, { stopped: this.#deps.self });
     }
-    const resources = [this.#subscription, this.#advertisement, this.#retryTimer, this.#watchTimer];
-    for (const resource of resources) {
-      resource?.[Symbol.dispose]();
-    }
+    this.#subscription[Symbol.dispose]();
+    this.#advertisement?.[Symbol.dispose]();
+    this.#retryTimer.close();
+    this.#watchTimer.close();
     const owned = [...this.#waiting.splice(0), ...this.#offered.values().map((one) => one.owned)];
     this.#offered.clear();
     for (const one of owned) {
@@ -157,8 +158,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   /** Leadership or assignments changed, so waiting requests may have a destination now. */
   retryNow(): void {
-    this.#retryTimer?.[Symbol.dispose]();
-    this.#retryTimer = null;
+    this.#retryTimer.stop();
     for (const owned of this.#waiting.splice(0)) {
       this.#attempt(owned);
     }
@@ -241,7 +241,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     } else {
       this.#waiting.push(owned);
       const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
-      this.#retryTimer ??= timers.after(Math.max(delay, this.#pauseMillis), () => this.retryNow());
+      this.#retryTimer.ensure(timers, Math.max(delay, this.#pauseMillis), () => this.retryNow());
     }
   }
 
@@ -350,11 +350,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   // --- failures
 
   #watch(): void {
-    if (this.#isDisposed) {
-      return;
-    }
-    this.#watchTimer ??= this.#deps.timers.after(Math.max(watchMillis, this.#pauseMillis), () => {
-      this.#watchTimer = null;
+    this.#watchTimer.ensure(this.#deps.timers, Math.max(watchMillis, this.#pauseMillis), () => {
       this.#checkOffers();
       this.#checkRunning();
       this.#checkStopped();

@@ -1,6 +1,7 @@
 // Pauses the API requests of a stream that is about to stop on this server, and waits for those that are running. A request that the stop
 // interrupted would have an unknown outcome. The owners of paused requests offer them again (cluster-dispatch.ts).
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { StreamLocation } from "../store/stores.ts";
@@ -25,7 +26,7 @@ export class RequestPauses {
   /** The number of running requests of each stream that has any. */
   readonly #running: Map<string, number> = new Map();
   readonly #pauses: Map<string, Pause> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
@@ -67,7 +68,7 @@ export class RequestPauses {
     const key = keyOf(stream);
     const pause = { isWanted, onDrained, sinceMillis: this.#clock.monotonicMillis() };
     this.#pauses.set(key, pause);
-    this.#timer ??= this.#timers.every(pollMillis, () => this.#poll());
+    this.#timer.repeat(this.#timers, pollMillis, () => this.#poll());
     this.#review(key, pause);
   }
 
@@ -76,8 +77,7 @@ export class RequestPauses {
       pause.isWanted() ? this.#review(key, pause) : this.#pauses.delete(key);
     }
     if (this.#pauses.size === 0) {
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
+      this.#timer.stop();
     }
   }
 

@@ -1,6 +1,7 @@
 // Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
 // over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -36,7 +37,7 @@ export interface UnfitLeaderDeps {
 export class UnfitLeader implements Disposable {
   readonly #deps: UnfitLeaderDeps;
   #attempts: WeakMap<ReplicaGroup, Attempt> = new WeakMap();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #handoversLeft = 0;
 
   constructor(deps: UnfitLeaderDeps) {
@@ -46,12 +47,11 @@ export class UnfitLeader implements Disposable {
 
   [Symbol.dispose](): void {
     this.#deps.service.replicator.fitness.onChanged = (): void => undefined;
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
   }
 
   #schedule(millis: number): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#deps.timers.after(millis, () => this.#pass());
+    this.#timer.start(this.#deps.timers, millis, () => this.#pass());
   }
 
   #pass(): void {

@@ -3,6 +3,7 @@
 
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { Timer } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -24,7 +25,7 @@ export class Failovers implements Disposable {
   readonly #deps: HoldingDeps;
   /** Oldest first. */
   #waiting: Failover[] = [];
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
@@ -33,7 +34,7 @@ export class Failovers implements Disposable {
   add(failover: Failover): void {
     if (!failover.isSettled() && failover.until > failover.from) {
       this.#waiting.push(failover);
-      this.#timer ??= this.#deps.timers.after(graceMillis, () => this.#run());
+      this.#timer.ensure(this.#deps.timers, graceMillis, () => this.#run());
     } else {
       failover.onDone();
     }
@@ -46,14 +47,16 @@ export class Failovers implements Disposable {
     const isDue = ({ noticedMillis }: Failover): boolean => now - noticedMillis >= graceMillis / 2;
     const due = this.#waiting.filter(isDue);
     this.#waiting = this.#waiting.filter((one) => !isDue(one));
-    this.#timer = this.#waiting.length === 0 ? null : timers.after(graceMillis, () => this.#run());
+    if (this.#waiting.length > 0) {
+      this.#timer.start(timers, graceMillis, () => this.#run());
+    }
     for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
       this.#deps.recover(account, (client) => makeUp(failovers, client));
     }
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.close();
     this.#waiting = [];
   }
 }

@@ -1,6 +1,7 @@
 // Keeps the open holds of this server, at most one for each stream and scope, with their shared memory limit and clock.
 
 import { assert } from "../../base/assert.ts";
+import { Timer } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -15,7 +16,7 @@ export class Holds implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #open: Map<string, StreamHold> = new Map();
   readonly #placeholders: Map<Disposable, string> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
@@ -45,7 +46,7 @@ export class Holds implements Disposable {
     this.subjects[scope] += stream.subjects.length + 1;
     this.#open.set(name, hold);
     earlier?.passTo(hold);
-    this.#timer ??= this.#deps.timers.every(tickMillis, () => this.#tick());
+    this.#timer.repeat(this.#deps.timers, tickMillis, () => this.#tick());
     return hold;
   }
 
@@ -55,8 +56,7 @@ export class Holds implements Disposable {
     }
     if (this.#open.size === 0) {
       assert(this.bytes === 0, "every held message belongs to an open hold");
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
+      this.#timer.stop();
     }
   }
 
@@ -91,7 +91,7 @@ export class Holds implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.close();
     this.dropAccount();
   }
 }

@@ -4,6 +4,7 @@
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
+import { Timer, TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
 import { graceMillis } from "./failovers.ts";
@@ -31,8 +32,8 @@ export class LostGets implements Disposable {
   #serverLostAt = 0;
   /** By account. */
   #losses: Map<string, Losses> = new Map();
-  #timer: Disposable | null = null;
-  readonly #watches: Set<Disposable> = new Set();
+  readonly #timer = new Timer();
+  readonly #watches = new TimerSet();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
@@ -54,10 +55,9 @@ export class LostGets implements Disposable {
     const losses: Losses = this.#losses.get(account) ?? new Map();
     losses.set(link, { from: losses.get(link)?.from ?? from, until });
     this.#losses.set(account, losses);
-    this.#timer ??= timers.after(graceMillis + maxRoundTripMillis(), () => {
+    this.#timer.ensure(timers, graceMillis + maxRoundTripMillis(), () => {
       const all = this.#losses;
       this.#losses = new Map();
-      this.#timer = null;
       for (const [name, ofAccount] of all) {
         this.#deps.recover(name, (client) => this.#makeUp(name, client, ofAccount));
       }
@@ -89,7 +89,7 @@ export class LostGets implements Disposable {
       }
     });
     if (waits < maxQuietWaits && clock.monotonicMillis() - answeredMillis < quietMillis) {
-      this.#after(quietMillis, () =>
+      this.#watches.add(this.#deps.timers, quietMillis, () =>
         this.#deps.recover(account, (current) => this.#makeUp(account, current, losses, waits + 1)),
       );
       return;
@@ -115,19 +115,11 @@ export class LostGets implements Disposable {
       return;
     }
     const from = client.logPosition;
-    this.#after(maxBatchPauseMillis + maxRoundTripMillis(), () => {
+    this.#watches.add(this.#deps.timers, maxBatchPauseMillis + maxRoundTripMillis(), () => {
       if (clientOf(account) === client) {
         this.#watch(account, endStalled(client, replies, from));
       }
     });
-  }
-
-  #after(millis: number, action: () => void): void {
-    const timer = this.#deps.timers.after(millis, () => {
-      this.#watches.delete(timer);
-      action();
-    });
-    this.#watches.add(timer);
   }
 
   /** The log has only the start of a long request. */
@@ -140,10 +132,8 @@ export class LostGets implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    for (const timer of this.#watches) {
-      timer[Symbol.dispose]();
-    }
+    this.#timer.close();
+    this.#watches.close();
   }
 }
 

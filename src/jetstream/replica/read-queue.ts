@@ -1,6 +1,7 @@
 // Holds reads until a Raft group has applied a read index (replication/read-index.ts) that was requested after they arrived. One
 // request is open at a time. It covers the reads that wait when it is sent, and later reads share the next one.
 
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReadIndex } from "../../replication/read-index.ts";
@@ -50,7 +51,7 @@ export class ReadQueue<Group extends ReadSource> {
   #waiting: WaitingRead[] = [];
   #waitingCount = 0;
   #waitingBytes = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   constructor(deps: ReadQueueDeps) {
     this.#deps = deps;
@@ -88,7 +89,9 @@ export class ReadQueue<Group extends ReadSource> {
     this.#waitingCount += size.count;
     this.#waitingBytes += size.byteLength;
     this.#waiting.push(read);
-    this.#timer ??= timers.every(retryMillis, () => this.#checkWaiting());
+    if (!this.#timer.isRunning) {
+      this.#timer.repeat(timers, retryMillis, () => this.#checkWaiting());
+    }
     if (!isUncovered(read)) {
       this.applied();
     } else if (!this.isRequesting) {
@@ -147,8 +150,7 @@ export class ReadQueue<Group extends ReadSource> {
     if (this.#waiting.some(isUncovered)) {
       this.requestIndex();
     } else if (this.#waiting.length === 0) {
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
+      this.#timer.stop();
     }
   }
 

@@ -9,6 +9,7 @@ import {
 } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import { ChunkedReader, type ChunkPosition } from "../../storage/file/chunked-file.ts";
 import { CheckpointWriter } from "../../storage/log/checkpoint-file.ts";
 import type { Checkpointed, CheckpointKeeper } from "../../storage/log/log-compaction.ts";
@@ -87,7 +88,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   /** The last sequence of the last checkpoint; 0 if there is no usable one. */
   #sequence: number;
   #pending: Pending | null = null;
-  #idleTimer: Disposable | null = null;
+  readonly #idleTimer = new Timer();
   /** Null if there is no usable checkpoint, or the last one could not be written. */
   #checkpointed: Checkpointed | null;
   #deferredTimer: Disposable | null = null;
@@ -233,7 +234,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
 
   /** Abandons a pending checkpoint and begins no other, before the log is settled for `close`. */
   stop(): void {
-    this.#idleTimer?.[Symbol.dispose]();
+    this.#idleTimer.close();
     this.#deferredTimer?.[Symbol.dispose]();
     this.#deferredTimer = null;
     this.#abandoning = this.#pending?.writer.abandon() ?? Promise.resolve();
@@ -286,7 +287,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   #watchIdle(): void {
     const isRequested = this.#bytes === Number.POSITIVE_INFINITY;
     if (
-      this.#idleTimer !== null ||
+      this.#idleTimer.isRunning ||
       this.#newMessages < minIdleMessages ||
       isRequested ||
       this.#abandoning !== null
@@ -294,8 +295,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
       return;
     }
     const { written } = this.#log;
-    this.#idleTimer = this.#context.deps.timers.after(idleMillis, () => {
-      this.#idleTimer = null;
+    this.#idleTimer.start(this.#context.deps.timers, idleMillis, () => {
       if (this.#log.written !== written) {
         this.#watchIdle();
       } else if (this.#log.failure === null && this.#bytes >= this.#weightedBytes * sizeTimes) {

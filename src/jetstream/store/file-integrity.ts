@@ -6,6 +6,7 @@ import { assert } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Block } from "../../storage/block/block.ts";
 import { backUnknown, messageLength, writeMessage } from "../../storage/log/record.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
@@ -74,7 +75,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   #isCheckpointStale: boolean;
   #waitUntilMillis = 0;
   #peeked: Block | null = null;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #scrubbing: Disposable | null = null;
   #isClosed = false;
 
@@ -119,7 +120,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   close(): void {
     this.#isClosed = true;
     this.#scrubbing?.[Symbol.dispose]();
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.close();
     this.save();
   }
 
@@ -452,12 +453,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   }
 
   #reviewAfter(millis: number): void {
-    if (this.#timer === null && !this.#isClosed) {
-      this.#timer = this.#context.deps.timers.after(millis, () => {
-        this.#timer = null;
-        this.#review();
-      });
-    }
+    this.#timer.ensure(this.#context.deps.timers, millis, () => this.#review());
   }
 
   #review(): void {

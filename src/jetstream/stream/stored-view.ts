@@ -2,6 +2,7 @@
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { timestampIn } from "../store/clock-shifts.ts";
@@ -40,7 +41,7 @@ export class StoredView implements RetentionView {
   readonly #timers: Timers;
   readonly #message: MessageView = new MessageView();
   readonly #key: TextBytes = new TextBytes();
-  #sweep: Disposable | null = null;
+  readonly #sweep = new Timer();
 
   constructor(
     { store, config, timers }: StoredViewDeps,
@@ -126,7 +127,7 @@ export class StoredView implements RetentionView {
   }
 
   async close(): Promise<void> {
-    this.#sweep?.[Symbol.dispose]();
+    this.#sweep.close();
     await this.gone?.close();
   }
 
@@ -151,13 +152,12 @@ export class StoredView implements RetentionView {
   }
 
   #sweepLater(): void {
-    if (this.#sweep === null && this.duplicates.size > 0) {
-      this.#sweep = this.#timers.after(idleSweepMillis, this.#sweepIdle.bind(this));
+    if (!this.#sweep.isRunning && this.duplicates.size > 0) {
+      this.#sweep.start(this.#timers, idleSweepMillis, this.#sweepIdle.bind(this));
     }
   }
 
   #sweepIdle(): void {
-    this.#sweep = null;
     // The margin is for a clock that is ahead of the leader's.
     this.#forget(this.#sinceMicros - idleSweepMillis * microsPerMilli);
     this.#sweepLater();

@@ -2,6 +2,7 @@
 // change of the mesh, `update` makes each target dial the connections that are missing.
 
 import type { NetworkError } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
@@ -272,7 +273,7 @@ class ConfiguredRoute implements Disposable {
   addresses: readonly DialUrl[];
   readonly #deps: ConfiguredRouteDeps;
   readonly #owner: ConfiguredRouteOwner;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #lookup: Disposable | null = null;
   #failures = 0;
 
@@ -297,7 +298,7 @@ class ConfiguredRoute implements Disposable {
     if (isAddress(this.url.host) || this.#lookup !== null) {
       return;
     }
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#lookup = this.#deps.resolver.resolve(
       this.url.host,
       (found) => this.#resolved(found),
@@ -330,11 +331,11 @@ class ConfiguredRoute implements Disposable {
   #resolveLater(): void {
     const millis = this.#owner.isConnected(this) ? settledResolveMillis : steadyRetryMillis;
     this.#lookup = null;
-    this.#timer = this.#deps.timers.after(millis, () => this.resolve());
+    this.#timer.start(this.#deps.timers, millis, () => this.resolve());
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#lookup?.[Symbol.dispose]();
   }
 }

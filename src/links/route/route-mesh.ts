@@ -4,6 +4,7 @@
 import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
+import { Timer } from "../../base/timer.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { ClusterOptions } from "../../config/options/cluster-options.ts";
@@ -87,8 +88,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   #missing: ReadonlyMap<string, AnnouncedServer> = new Map();
   /** The missing servers that have been passed to RouteDials. */
   #dialledMissing: ReadonlySet<string> = new Set();
-  #missingTimer: Disposable | null = null;
-  #stalledTimer: Disposable | null = null;
+  readonly #missingTimer = new Timer();
+  readonly #stalledTimer = new Timer();
   #isStopped = false;
 
   constructor(deps: MeshDeps) {
@@ -179,12 +180,12 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
     this.#dialledMissing = new Set([...this.#dialledMissing].filter((id) => this.#missing.has(id)));
     if (this.#missing.size > this.#dialledMissing.size) {
-      this.#missingTimer ??= timers.after(listedServerDelayMillis, () => this.#dialMissing());
+      this.#missingTimer.ensure(timers, listedServerDelayMillis, () => this.#dialMissing());
     }
     dials.update();
     const stalled = this.#undialled;
     if (stalled.length > 0) {
-      this.#stalledTimer ??= timers.after(stalledPoolMillis, () => this.#dialStalled(stalled));
+      this.#stalledTimer.ensure(timers, stalledPoolMillis, () => this.#dialStalled(stalled));
     }
   }
 
@@ -198,7 +199,6 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
 
   /** Older Midge versions may wait 30 s before they redial one of their connections, so this server completes the set. */
   #dialStalled(earlier: readonly RoutedServer[]): void {
-    this.#stalledTimer = null;
     for (const { id, info, address } of this.#undialled.filter((one) => earlier.includes(one))) {
       const url = parseLinkUrl(hostAndPort(address), 0);
       if (url !== null) {
@@ -213,7 +213,6 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   }
 
   #dialMissing(): void {
-    this.#missingTimer = null;
     for (const server of [...this.#missing.values()].filter(
       ({ serverId }) => !this.#dialledMissing.has(serverId),
     )) {
@@ -628,8 +627,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   /** Stops dialling. Open connections end with the broker. */
   [Symbol.dispose](): void {
     this.#isStopped = true;
-    this.#missingTimer?.[Symbol.dispose]();
-    this.#stalledTimer?.[Symbol.dispose]();
+    this.#missingTimer.close();
+    this.#stalledTimer.close();
     this.#deps.dials[Symbol.dispose]();
   }
 }

@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextBytes, byteTextOf, readableText } from "../../base/byte-text.ts";
+import { Timer } from "../../base/timer.ts";
 import type { PendingResponse } from "../../broker/imports/service-response.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -118,7 +119,7 @@ export class StreamAcks implements Disposable {
   readonly #pending: Map<string, PendingAck> = new Map();
   /** The response topics that the reply subjects have replaced, oldest first. */
   readonly #requests: Map<string, { readonly account: Account; readonly to: string }> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #count = 0;
 
   constructor(deps: MqttServerDeps) {
@@ -134,7 +135,7 @@ export class StreamAcks implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.close();
     for (const account of this.#accounts.keys()) {
       this.close(account);
     }
@@ -229,7 +230,7 @@ export class StreamAcks implements Disposable {
       this.#requests.delete(this.#requests.keys().next().value ?? "");
     }
     this.#pending.set(reply, pending);
-    this.#timer ??= timers.after(checkMillis, () => this.#check());
+    this.#timer.ensure(timers, checkMillis, this.#check);
     return pending;
   }
 
@@ -330,7 +331,7 @@ export class StreamAcks implements Disposable {
     }
   }
 
-  #check(): void {
+  readonly #check = (): void => {
     const { clock, timers } = this.#deps;
     const now = clock.monotonicMillis();
     for (const pending of this.#pending.values()) {
@@ -347,8 +348,10 @@ export class StreamAcks implements Disposable {
         }
       }
     }
-    this.#timer = this.#pending.size === 0 ? null : timers.after(checkMillis, () => this.#check());
-  }
+    if (this.#pending.size > 0) {
+      this.#timer.start(timers, checkMillis, this.#check);
+    }
+  };
 
   /** NATS subscribers receive a repeated message too, so it is sent only when the stream has a leader. */
   #probe(pending: PendingAck, subject: string, stream: CapturingStream): void {

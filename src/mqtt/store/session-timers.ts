@@ -1,6 +1,7 @@
 // Proposes the operations that time causes: delayed wills, session expiry, and detaching the sessions of servers that have stopped.
 // Every server proposes them, and the first entry takes effect.
 
+import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
 import type { LogReader } from "./log-reader.ts";
 import type { LogWriter } from "./log-writer.ts";
@@ -25,7 +26,7 @@ export class SessionTimers implements Disposable {
   readonly #deps: SessionTimersDeps;
   /** For each other server with attached sessions, the ticks since its last heartbeat. */
   #silence: Map<string, number> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #armedForMillis = Number.POSITIVE_INFINITY;
   #isScanning = false;
   #isChecking = false;
@@ -37,7 +38,7 @@ export class SessionTimers implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#isScanning = true;
   }
 
@@ -51,11 +52,9 @@ export class SessionTimers implements Disposable {
     const now = clock.wallMillis();
     const at = Math.max(atMillis, now + scanMillis);
     if (at < this.#armedForMillis && !this.#isScanning) {
-      this.#timer?.[Symbol.dispose]();
       this.#armedForMillis = at;
-      this.#timer = timers.after(Math.ceil(Math.min(at - now, longestWaitMillis)), () =>
-        this.#scan(),
-      );
+      const waitMillis = Math.ceil(Math.min(at - now, longestWaitMillis));
+      this.#timer.start(timers, waitMillis, () => this.#scan());
     }
   }
 

@@ -2,6 +2,7 @@
 // cluster, or behind a leaf node link. No callback is called after the client was disposed of.
 
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -73,7 +74,7 @@ export class StreamClient implements Disposable {
   readonly #subscription: Disposable;
   /** By reply subject. */
   readonly #requests: Map<string, Request> = new Map();
-  readonly #timers: Set<Disposable> = new Set();
+  readonly #timers = new TimerSet();
   #next = 0;
   #isClosed = false;
 
@@ -89,10 +90,8 @@ export class StreamClient implements Disposable {
   [Symbol.dispose](): void {
     this.#isClosed = true;
     this.#subscription[Symbol.dispose]();
-    for (const timer of [
-      ...this.#timers,
-      ...this.#requests.values().map((request) => request.timer),
-    ]) {
+    this.#timers.close();
+    for (const { timer } of this.#requests.values()) {
       timer[Symbol.dispose]();
     }
     this.#requests.clear();
@@ -104,13 +103,7 @@ export class StreamClient implements Disposable {
   }
 
   after(millis: number, action: () => void): void {
-    if (!this.#isClosed) {
-      const timer = this.#deps.timers.after(millis, () => {
-        this.#timers.delete(timer);
-        action();
-      });
-      this.#timers.add(timer);
-    }
+    this.#timers.add(this.#deps.timers, millis, action);
   }
 
   /** `name` is the part of the subject after the API prefix. */

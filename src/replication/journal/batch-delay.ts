@@ -1,6 +1,7 @@
 // Delays a journal batch that has only changes of groups with write caching. No acknowledgement waits for such a batch, and fewer,
 // larger writes cost less CPU time and fewer of the device's operations.
 
+import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { sizeOf } from "../../raft/entry.ts";
 import type { Changes } from "../../raft/member-store.ts";
@@ -14,7 +15,7 @@ export class BatchDelay {
   isDue = false;
   readonly #timers: Timers;
   readonly #onTimer: () => void;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #bytes = 0;
 
   constructor(timers: Timers, onDue: () => void) {
@@ -36,13 +37,12 @@ export class BatchDelay {
     }
     this.isDue ||= this.#bytes >= maxCachedBytes;
     if (!this.isDue) {
-      this.#timer ??= this.#timers.after(maxCachedMillis, this.#onTimer);
+      this.#timer.ensure(this.#timers, maxCachedMillis, this.#onTimer);
     }
   }
 
   written(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.#bytes = 0;
     this.isDue = false;
   }

@@ -2,6 +2,7 @@
 // are two measurements: the observed times, and the part of them that only the disk can explain.
 
 import { assert } from "../../base/assert.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
@@ -48,7 +49,7 @@ export class DiskProgress implements DiskStatus {
   /** The polled time advances by at most one period for each call of the timer, so a long turn adds little to it. */
   #polledMillis = 0;
   #armedMillis = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   /** 0 while the timer is not running. */
   #periodMillis = 0;
   /** When a sync last ended, or began while none was running: on the clock, and in polled time. */
@@ -129,7 +130,7 @@ export class DiskProgress implements DiskStatus {
 
   /** Stops the timer now, unless a sync is running. */
   rest(): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     this.#poll();
   }
 
@@ -164,7 +165,7 @@ export class DiskProgress implements DiskStatus {
   #arm(now: number): void {
     this.#armedMillis = now;
     this.#periodMillis = this.delayMillis >= suspectMillis ? alertPollMillis : restPollMillis;
-    this.#timer = this.#timers.after(this.#periodMillis, this.#poll);
+    this.#timer.start(this.#timers, this.#periodMillis, this.#poll);
   }
 
   readonly #poll = (): void => {

@@ -3,6 +3,7 @@
 // sync of the redo log instead. This module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
+import { Timer } from "../../base/timer.ts";
 import type { DiskQueue } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Redo, RedoBatch } from "../redo/redo.ts";
@@ -49,9 +50,9 @@ export class GroupCommit {
   #dirty: Committed[] = [];
   readonly #unsynced: Set<Committed> = new Set();
   readonly #intervalMillis: number;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   readonly #delayed: Set<Committed> = new Set();
-  #delayTimer: Disposable | null = null;
+  readonly #delayTimer = new Timer();
   #syncs = 0;
   readonly #queue: AwaitedQueue | undefined;
   #awaitsDisk = false;
@@ -92,8 +93,7 @@ export class GroupCommit {
   /** Like `mark`, but up to `maxWriteDelayMillis` later. For changes that are already durable elsewhere. */
   markLater(committed: Committed): void {
     this.#delayed.add(committed);
-    this.#delayTimer ??= this.#timers.after(maxWriteDelayMillis, () => {
-      this.#delayTimer = null;
+    this.#delayTimer.ensure(this.#timers, maxWriteDelayMillis, () => {
       for (const delayed of this.#delayed) {
         this.mark(delayed);
       }
@@ -136,10 +136,7 @@ export class GroupCommit {
   /** Schedules a periodic sync for data that was written without one. */
   syncLater(committed: Committed): void {
     this.#unsynced.add(committed);
-    this.#timer ??= this.#timers.after(this.#intervalMillis, () => {
-      this.#timer = null;
-      this.#syncAll();
-    });
+    this.#timer.ensure(this.#timers, this.#intervalMillis, () => this.#syncAll());
   }
 
   /** Cancels the scheduled flush and sync of a log or journal that has closed or failed. */
@@ -191,10 +188,8 @@ export class GroupCommit {
   }
 
   close(): void {
-    this.#delayTimer?.[Symbol.dispose]();
-    this.#delayTimer = null;
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#delayTimer.stop();
+    this.#timer.stop();
   }
 
   /** While the disk is stalled, changes stay with their owners, whose limits hold back the publishers. */

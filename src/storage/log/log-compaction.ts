@@ -5,6 +5,7 @@ import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { maxOf } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { coldRead } from "../segment/cold-reads.ts";
@@ -111,12 +112,12 @@ export class LogCompaction {
   keeper: CheckpointKeeper | null = null;
   readonly #deps: LogDeps;
   readonly #log: CompactedLog;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #work: Work | null = null;
   #isOver = false;
   /** The large first segment that was last found sparse. Its timer runs for `headDelayMillis`. */
   #head: Segment | null = null;
-  #headTimer: Disposable | null = null;
+  readonly #headTimer = new Timer();
   /** The number of finished compactions whose old files have not been deleted yet. */
   #unremoved = 0;
   /** Segments to rewrite even if they are not sparse: repaired ones, and sealed ones with messages to erase. */
@@ -134,7 +135,7 @@ export class LogCompaction {
     if (this.#wanted.size > 0 && this.#wanted.has(segment)) {
       this.expediteErasure();
     }
-    if (this.#timer === null && (this.#isCandidate(segment) || this.#head !== null)) {
+    if (!this.#timer.isRunning && (this.#isCandidate(segment) || this.#head !== null)) {
       this.#schedule(delayMillis);
     }
   }
@@ -162,8 +163,7 @@ export class LogCompaction {
   /** Ends the delay before the next compaction if a caller waits for an erasure. */
   expediteErasure(): void {
     if (this.#work === null && this.#log.isErasureAwaited) {
-      this.#timer?.[Symbol.dispose]();
-      this.#timer = null;
+      this.#timer.stop();
       this.#schedule(pauseMillis);
     }
   }
@@ -199,18 +199,14 @@ export class LogCompaction {
 
   close(): void {
     this.#isOver = true;
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
-    this.#headTimer?.[Symbol.dispose]();
+    this.#timer.stop();
+    this.#headTimer.close();
     this.#drop();
   }
 
   #schedule(millis: number): void {
-    if (this.#timer === null && !this.#isOver) {
-      this.#timer = this.#deps.timers.after(millis, () => {
-        this.#timer = null;
-        this.#attempt(() => this.#step());
-      });
+    if (!this.#timer.isRunning && !this.#isOver) {
+      this.#timer.start(this.#deps.timers, millis, () => this.#attempt(() => this.#step()));
     }
   }
 
@@ -345,13 +341,10 @@ export class LogCompaction {
       return;
     }
     this.#head = head;
-    this.#headTimer?.[Symbol.dispose]();
-    this.#headTimer =
-      head &&
-      this.#deps.timers.after(headDelayMillis, () => {
-        this.#headTimer = null;
-        this.#schedule(pauseMillis);
-      });
+    this.#headTimer.stop();
+    if (head !== null) {
+      this.#headTimer.start(this.#deps.timers, headDelayMillis, () => this.#schedule(pauseMillis));
+    }
   }
 
   /**
@@ -360,7 +353,7 @@ export class LogCompaction {
    */
   #isSpared(segment: Segment): boolean {
     const isWasteSmall = 2 * (segment.end - segment.liveBytes) < this.#log.liveBytes;
-    const isWaiting = this.#headTimer !== null;
+    const isWaiting = this.#headTimer.isRunning;
     return segment === this.#head && !this.#wanted.has(segment) && (isWaiting || isWasteSmall);
   }
 

@@ -5,6 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Block } from "../block/block.ts";
 import type { Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
@@ -57,7 +58,7 @@ export class LogErasing {
   readonly #compaction: LogCompaction;
   readonly #pending: Set<Erasure> = new Set();
   readonly #waiters: Set<Waiter> = new Set();
-  #retry: Disposable | null = null;
+  readonly #retry = new Timer();
   #lastId = 0;
   #isInterrupted = false;
 
@@ -138,7 +139,7 @@ export class LogErasing {
   /** Ends all waits. Erasures that have begun may still complete. */
   interrupt(): void {
     this.#isInterrupted = true;
-    this.#retry?.[Symbol.dispose]();
+    this.#retry.close();
     for (const waiter of this.#waiters) {
       this.#notify(waiter, "interrupted");
     }
@@ -153,7 +154,7 @@ export class LogErasing {
     }
     const found = this.#attemptRead(sequence);
     if (found === null) {
-      this.#retryLater();
+      this.#retry.ensure(this.#deps.timers, retryMillis, () => this.#log.onCompacted([]));
       return;
     }
     const { block, position } = found;
@@ -171,15 +172,6 @@ export class LogErasing {
     erasure.step = "sync";
     erasure.ticket = this.#log.written;
     erasure.needsDirectorySync = !isStored;
-  }
-
-  #retryLater(): void {
-    if (!this.#isInterrupted) {
-      this.#retry ??= this.#deps.timers.after(retryMillis, () => {
-        this.#retry = null;
-        this.#log.onCompacted([]);
-      });
-    }
   }
 
   /** Returns the result of `blockWith` and the block's position in its file, or null after a read error. */

@@ -3,6 +3,7 @@
 
 import { trampoline } from "../../base/lists.ts";
 import { DiskError, failureOf, type ServerError } from "../../base/server-error.ts";
+import { Timer } from "../../base/timer.ts";
 import { encodeJournalHead, journalPath } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { newSalt } from "../log/record-checksum.ts";
@@ -64,8 +65,8 @@ export class RedoLog implements Redo {
   #spare: (Spare & Pick<RedoFile, "directories" | "usesLeft">) | null = null;
   #isIdle = false;
   /** Ends the target at its maximum age or, if there is no file, sets `#isIdle`. */
-  #ageTimer: Disposable | null = null;
-  #pause: Disposable | null = null;
+  readonly #ageTimer = new Timer();
+  readonly #pause = new Timer();
   #isRetiring = false;
   /** True if the oldest file is retired as soon as its last batches have ended. */
   #awaitsWrites = false;
@@ -92,7 +93,7 @@ export class RedoLog implements Redo {
   }
 
   get isLatencyBound(): boolean {
-    return this.#pause === null && this.#writer.wal.isLatencyBound;
+    return !this.#pause.isRunning && this.#writer.wal.isLatencyBound;
   }
 
   get baseMillis(): number | null {
@@ -146,8 +147,8 @@ export class RedoLog implements Redo {
       this.#endWriter();
       this.#retireNext();
     });
-    this.#pause?.[Symbol.dispose]();
-    this.#ageTimer?.[Symbol.dispose]();
+    this.#pause.close();
+    this.#ageTimer.stop();
     const { assets } = this.#deps;
     assets.opened();
     assets.closed(this.#files.length === 0);
@@ -206,7 +207,7 @@ export class RedoLog implements Redo {
   #create(): void {
     const { disk, redoFileBytes } = this.#deps;
     const path = this.#paths().find((free) => this.#files.every((used) => used.path !== free));
-    if (path === undefined || this.#pause !== null || this.#isClosed) {
+    if (path === undefined || this.#pause.isRunning || this.#isClosed) {
       return;
     }
     const failure = failureOf(() => {
@@ -246,8 +247,7 @@ export class RedoLog implements Redo {
     };
     this.#target = { wal, salt, onRecord };
     this.#isIdle = false;
-    this.#ageTimer?.[Symbol.dispose]();
-    this.#ageTimer = timers.after(maxRedoAgeMillis, () => this.#endWriter());
+    this.#ageTimer.start(timers, maxRedoAgeMillis, () => this.#endWriter());
   }
 
   get #isFull(): boolean {
@@ -282,15 +282,12 @@ export class RedoLog implements Redo {
   }
 
   #pauseAfterError(): void {
-    this.#pause ??= this.#deps.timers.after(retryMillis, () => {
-      this.#pause = null;
-      this.#retireNext();
-    });
+    this.#pause.ensure(this.#deps.timers, retryMillis, () => this.#retireNext());
   }
 
   #endWriter(): void {
     this.#target = null;
-    this.#ageTimer?.[Symbol.dispose]();
+    this.#ageTimer.stop();
     this.#retireNext();
   }
 
@@ -373,8 +370,7 @@ export class RedoLog implements Redo {
 
   #watchIdleness(): void {
     if (this.#files.length === 0 && !this.#isIdle && !this.#isClosed) {
-      this.#ageTimer?.[Symbol.dispose]();
-      this.#ageTimer = this.#deps.timers.after(spareMillis, () => {
+      this.#ageTimer.start(this.#deps.timers, spareMillis, () => {
         this.#isIdle = true;
         this.#writer.trim();
         this.#retireNext();

@@ -3,6 +3,7 @@
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { TimerSet } from "../../../base/timer.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { StreamLocation } from "../stores.ts";
@@ -77,7 +78,7 @@ export class ArchiveCatalog implements Disposable {
   readonly #tasks: Set<BucketRequests> = new Set();
   /** By the restored stream's owner. */
   readonly #restores: Map<string, RestoreJob> = new Map();
-  readonly #expiries: Set<Disposable> = new Set();
+  readonly #expiries = new TimerSet();
   /** Each search waits for the previous one of its lane. */
   readonly #searches: Promise<unknown>[] = [];
   #isDisposed = false;
@@ -178,13 +179,7 @@ export class ArchiveCatalog implements Disposable {
   addRestore(owner: string, job: RestoreJob): void {
     this.#restores.set(owner, job);
     void job.ended.then(() => {
-      if (!this.#isDisposed) {
-        const expiry = this.#timers.after(resultMillis, () => {
-          this.#expiries.delete(expiry);
-          this.#restores.delete(owner);
-        });
-        this.#expiries.add(expiry);
-      }
+      this.#expiries.add(this.#timers, resultMillis, () => this.#restores.delete(owner));
     });
   }
 
@@ -195,7 +190,8 @@ export class ArchiveCatalog implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    for (const resource of [...this.#tasks, ...this.#expiries]) {
+    this.#expiries.close();
+    for (const resource of [...this.#tasks]) {
       resource[Symbol.dispose]();
     }
   }

@@ -5,6 +5,7 @@
 import { assert } from "../../../base/assert.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -130,8 +131,8 @@ export class ArchiveKeeper implements Disposable {
   #isRunning = false;
   #lastRoundMillis = Number.NEGATIVE_INFINITY;
   #dueMillis = Number.POSITIVE_INFINITY;
-  #timer: Disposable | null = null;
-  #sweepTimer: Disposable | null = null;
+  readonly #timer = new Timer();
+  readonly #sweepTimer = new Timer();
   #sweepMillis = firstSweepMillis;
   #isSweepDue = true;
   /** Set by a sweep, and by a root whose write has failed: that root may exist, and must be superseded before its files are deleted. */
@@ -275,9 +276,10 @@ export class ArchiveKeeper implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    for (const resource of [this.#requests, this.#retry, this.#timer, this.#sweepTimer]) {
-      resource?.[Symbol.dispose]();
-    }
+    this.#requests[Symbol.dispose]();
+    this.#retry[Symbol.dispose]();
+    this.#timer.close();
+    this.#sweepTimer.close();
     this.#runningFlush?.resolve(false);
     this.#nextFlush?.resolve(false);
   }
@@ -354,11 +356,11 @@ export class ArchiveKeeper implements Disposable {
   }
 
   #arm(): void {
-    this.#timer?.[Symbol.dispose]();
+    this.#timer.stop();
     const isBusy = this.#isRunning || this.#retry.isWaiting || this.#isDisposed;
     if (!isBusy && this.#dueMillis < Number.POSITIVE_INFINITY) {
       const delay = Math.max(0, this.#dueMillis - this.#deps.clock.monotonicMillis());
-      this.#timer = this.#deps.timers.after(Math.min(delay, maxSweepMillis), () => this.#start());
+      this.#timer.start(this.#deps.timers, Math.min(delay, maxSweepMillis), () => this.#start());
     }
   }
 
@@ -369,15 +371,12 @@ export class ArchiveKeeper implements Disposable {
   }
 
   #sweepAfter(millis: number): void {
-    this.#sweepTimer?.[Symbol.dispose]();
     this.#sweepMillis = millis;
-    if (!this.#isDisposed) {
-      this.#sweepTimer = this.#deps.timers.after(millis, () => {
-        this.#isSweepDue = true;
-        this.#sweepAfter(Math.min(2 * millis, maxSweepMillis));
-        this.#schedule(0);
-      });
-    }
+    this.#sweepTimer.start(this.#deps.timers, millis, () => {
+      this.#isSweepDue = true;
+      this.#sweepAfter(Math.min(2 * millis, maxSweepMillis));
+      this.#schedule(0);
+    });
   }
 
   #start(): void {

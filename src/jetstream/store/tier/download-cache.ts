@@ -1,6 +1,7 @@
 // Schedules a server's downloads from the bucket and keeps their results in memory, within `cache_size`. A range is reserved from its
 // request until its first read, so every download lets a reader advance, however small the cache is.
 
+import { Timer } from "../../../base/timer.ts";
 import type { Host } from "../../../ports/host.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
 import type { TieredStorage } from "./tiered-storage.ts";
@@ -80,7 +81,7 @@ export class DownloadCache {
   };
   readonly #used: Group = new Group();
   readonly #passed: Group = new Group();
-  #sweeper: Disposable | null = null;
+  readonly #sweeper = new Timer();
 
   private constructor(storage: TieredStorage, timers: Host["timers"]) {
     this.#storage = storage;
@@ -161,8 +162,7 @@ export class DownloadCache {
     this.#used.delete(download);
     this.#passed.delete(download);
     if (this.bytes === 0) {
-      this.#sweeper?.[Symbol.dispose]();
-      this.#sweeper = null;
+      this.#sweeper.stop();
     }
   }
 
@@ -193,7 +193,7 @@ export class DownloadCache {
     this.#reserved[reservation].add(download);
     this.#running.set(download, transfer);
     this.#makeSpace();
-    this.#sweeper ??= this.#timers.every(sweepMillis, () => this.#sweep());
+    this.#sweeper.repeat(this.#timers, sweepMillis, () => this.#sweep());
     this.#request(download, transfer);
   }
 

@@ -3,6 +3,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
 import type { FileCheckpoints } from "../file-checkpoints.ts";
 import type { LostList } from "../lost-list.ts";
@@ -67,7 +68,7 @@ export class FileTier {
   #retiring: ReadonlySet<RemoteObject> = new Set();
   /** The archive of the latest "epoch" change, if the store had a higher epoch already. */
   #outdatedArchive: Archive | null = null;
-  #tidying: Disposable | null = null;
+  readonly #tidying = new Timer();
   #isNotifying = false;
   #isClosed = false;
 
@@ -324,7 +325,7 @@ export class FileTier {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#tidying?.[Symbol.dispose]();
+    this.#tidying.close();
     this.retention.close();
     this.reader.close();
     await this.saving.close();
@@ -508,9 +509,9 @@ export class FileTier {
 
   #tidyLater(): void {
     const { context, index } = this.#deps;
-    if (this.#tidying === null && !this.#isClosed) {
+    if (!this.#tidying.isRunning && !this.#isClosed) {
       const millis = tidyMillis + Math.floor(index.memoryBytes / indexBytesPerMilli);
-      this.#tidying = context.deps.timers.after(millis, () => this.#tidy());
+      this.#tidying.start(context.deps.timers, millis, () => this.#tidy());
     }
   }
 
@@ -521,7 +522,6 @@ export class FileTier {
   #tidy(): void {
     const { remote } = this;
     const { checkpoints, log } = this.#deps;
-    this.#tidying = null;
     const retired = new Set([...this.#retiring].filter((object) => !this.#isLive(object)));
     const before = remote.objects;
     remote.objects = before.filter((object) => !retired.has(object));

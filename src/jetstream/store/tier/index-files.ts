@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { Cached } from "../../../storage/block/block-cache.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
@@ -50,7 +51,7 @@ export class IndexFiles {
   /** The objects whose index has to be fetched, in the order of the attempts. */
   readonly #missing: Map<string, RemoteObject> = new Map();
   #isFetching = false;
-  #retry: Disposable | null = null;
+  readonly #retry = new Timer();
   #isClosed = false;
 
   constructor(deps: IndexFilesDeps) {
@@ -132,7 +133,7 @@ export class IndexFiles {
   /** Resolves when no file is being written any more. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#retry?.[Symbol.dispose]();
+    this.#retry.close();
     for (const cached of this.#cached.values()) {
       this.#deps.deps.cache.remove(cached);
     }
@@ -191,7 +192,7 @@ export class IndexFiles {
   #fetchNext(): void {
     const [object] = this.#missing.values();
     const { storage, deps } = this.#deps;
-    const isBusy = this.#isFetching || this.#retry !== null || this.#isClosed;
+    const isBusy = this.#isFetching || this.#retry.isRunning || this.#isClosed;
     if (object === undefined || storage === null || isBusy) {
       return;
     }
@@ -210,10 +211,7 @@ export class IndexFiles {
       this.#missing.set(object.name, object);
       const reason = `cannot fetch the index of object ${object.name}: ${failure}`;
       this.#readErrors.report(new UnreadableError(reason));
-      this.#retry = deps.timers.after(fetchPauseMillis, () => {
-        this.#retry = null;
-        this.#fetchNext();
-      });
+      this.#retry.start(deps.timers, fetchPauseMillis, () => this.#fetchNext());
     });
   }
 

@@ -2,6 +2,7 @@
 // the way. Segments leave in order, and only when the objects hold all of their messages.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { recordOverhead } from "../../../storage/log/record.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
@@ -52,8 +53,8 @@ export class LocalRetention {
   /** The owner has agreed that the messages below this sequence lose their local copy. */
   #grantedBelow = 0;
   #askedMillis = Number.NEGATIVE_INFINITY;
-  #soon: Disposable | null = null;
-  #later: Disposable | null = null;
+  readonly #soon = new Timer();
+  readonly #later = new Timer();
   #isClosed = false;
 
   constructor(deps: LocalRetentionDeps) {
@@ -72,23 +73,19 @@ export class LocalRetention {
   }
 
   reviewSoon(): void {
-    if (this.#soon === null && !this.#isClosed) {
-      this.#soon = this.#deps.deps.timers.after(reviewMillis, () => {
-        this.#soon = null;
-        this.#review();
-      });
+    if (!this.#soon.isRunning && !this.#isClosed) {
+      this.#soon.start(this.#deps.deps.timers, reviewMillis, () => this.#review());
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#soon?.[Symbol.dispose]();
-    this.#later?.[Symbol.dispose]();
+    this.#soon.close();
+    this.#later.stop();
   }
 
   #reviewLater(millis: number): void {
-    this.#later?.[Symbol.dispose]();
-    this.#later = this.#deps.deps.timers.after(Math.ceil(millis), () => this.#review());
+    this.#later.start(this.#deps.deps.timers, Math.ceil(millis), () => this.#review());
   }
 
   #review(): void {

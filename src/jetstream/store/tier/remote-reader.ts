@@ -2,6 +2,7 @@
 // the download and throws UnreadableError. The caller then waits with `whenReadable` and repeats it.
 
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
 import type { Block } from "../../../storage/block/block.ts";
 import { SealError, type Sealer } from "../../../storage/crypto/sealing.ts";
@@ -66,7 +67,7 @@ export class RemoteReader {
   #outageStartMillis = 0;
   #failedMillis = Number.NEGATIVE_INFINITY;
   #loggedMillis = Number.NEGATIVE_INFINITY;
-  #recheck: Disposable | null = null;
+  readonly #recheck = new Timer();
   #isClosed = false;
 
   constructor(storage: TieredStorage | null, deps: RemoteReaderDeps, source: RemoteSource) {
@@ -166,7 +167,7 @@ export class RemoteReader {
   /** Waiting readers are not called any more. */
   close(): void {
     this.#isClosed = true;
-    this.#recheck?.[Symbol.dispose]();
+    this.#recheck.close();
     const ranges = new Set([...this.#ranges.values()].flatMap((blocks) => [...blocks.values()]));
     // Newest first, so that the end of one download does not start a queued one.
     for (const range of [...ranges].reverse()) {
@@ -339,7 +340,7 @@ export class RemoteReader {
   #noteBad({ object, key }: BlockRange, block: number, reason: string): boolean {
     const isDamage = this.#damage.noteBad(object, block, reason, `${this.#storage?.url}/${key}`);
     if (isDamage) {
-      this.#recheck ??= this.#deps.timers.every(recheckMillis, () => this.#recheckDamaged());
+      this.#recheck.repeat(this.#deps.timers, recheckMillis, () => this.#recheckDamaged());
     }
     return isDamage;
   }
@@ -348,8 +349,7 @@ export class RemoteReader {
   #recheckDamaged(): void {
     const damaged = this.#damage.objects;
     if (damaged.length === 0) {
-      this.#recheck?.[Symbol.dispose]();
-      this.#recheck = null;
+      this.#recheck.stop();
       return;
     }
     const start = damaged.length > maxRechecks ? this.#deps.random.below(damaged.length) : 0;

@@ -2,6 +2,7 @@
 // have the same idle timeout, so they expire in order of their last activity and one timer is enough.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
+import { Timer } from "../../../base/timer.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
@@ -19,7 +20,7 @@ export class OpenBatches<Batch> {
   readonly #batches: Map<string, Batch> = new Map();
   /** The deadline of each batch in monotonic time, earliest first. */
   readonly #deadlines: Map<string, number> = new Map();
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
 
   /** `onTimeout` must remove the batch. */
   constructor(
@@ -71,21 +72,19 @@ export class OpenBatches<Batch> {
     this.#totals[this.#kind] -= this.#batches.size;
     this.#batches.clear();
     this.#deadlines.clear();
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
   }
 
   #arm(): void {
-    const deadline = this.#timer === null ? this.#deadlines.values().next().value : undefined;
+    const deadline = this.#timer.isRunning ? undefined : this.#deadlines.values().next().value;
     if (deadline !== undefined) {
       const { clock, timers } = this.#core;
       const wait = Math.max(1, Math.ceil(deadline - clock.monotonicMillis()));
-      this.#timer = timers.after(wait, () => this.#expire());
+      this.#timer.start(timers, wait, () => this.#expire());
     }
   }
 
   #expire(): void {
-    this.#timer = null;
     const now = this.#core.clock.monotonicMillis();
     for (const [id, deadline] of this.#deadlines) {
       if (deadline > now) {

@@ -13,6 +13,7 @@
 import { byteTextAt, byteTextBytes } from "../../../base/byte-text.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
@@ -62,7 +63,7 @@ export class RemovedIds {
   #snapshotBytes = 0;
   #isSuspended = false;
   #isSettleDue = false;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   /** The ids of all lower sequences are in a checkpoint. */
   #checkpointedBelow = 0;
   /** The ids of lower sequences are kept because their messages may have no local copy. 0 unless the stream is tiered. */
@@ -239,8 +240,7 @@ export class RemovedIds {
 
   async close(): Promise<void> {
     this.#settle();
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     await this.#journal?.close();
   }
 
@@ -281,10 +281,9 @@ export class RemovedIds {
   }
 
   #settleSoon(): void {
-    this.#timer ??= this.#timers.after(syncAfterMillis, () => {
-      this.#timer = null;
-      this.#settle();
-    });
+    if (!this.#timer.isRunning) {
+      this.#timer.start(this.#timers, syncAfterMillis, () => this.#settle());
+    }
   }
 
   #settle(): void {

@@ -4,6 +4,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
+import { Timer } from "../../../base/timer.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -40,7 +41,7 @@ export class ScheduleTable {
   readonly #key: TextBytes = new TextBytes();
   /** The sequence from which schedules remain to be checked after a purge, or 0 if no check is running. */
   #sought = 0;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   #wakesAtMicros = Number.POSITIVE_INFINITY;
   #isStarted = false;
 
@@ -174,17 +175,14 @@ export class ScheduleTable {
     if (!this.#isStarted || micros >= this.#wakesAtMicros) {
       return;
     }
-    this.#sleep();
     const wait = Math.ceil((micros - microsFrom(this.#now())) / 1000);
     this.#wakesAtMicros = micros;
-    this.#timer = this.#core.timers.after(Math.min(Math.max(wait, 1), maxSleepMillis), () =>
-      this.#wake(),
-    );
+    const sleepMillis = Math.min(Math.max(wait, 1), maxSleepMillis);
+    this.#timer.start(this.#core.timers, sleepMillis, () => this.#wake());
   }
 
   #sleep(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     this.#wakesAtMicros = Number.POSITIVE_INFINITY;
   }
 

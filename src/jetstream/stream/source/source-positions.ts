@@ -2,6 +2,7 @@
 // leader proposes the positions as an entry about once a second. Positions after the last such entry are read from the
 // `Nats-Stream-Source` headers of the stored messages. If acknowledgements remove those messages, the entry is proposed at once.
 
+import { Timer } from "../../../base/timer.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
@@ -50,7 +51,7 @@ export class SourcePositions {
   /** Whether `#positions` reflects every stored message, so that no header has to be read. */
   #isFollowed: boolean;
   #search: HeaderSearch | null = null;
-  #timer: Disposable | null = null;
+  readonly #timer = new Timer();
   /** `#ahead` has changed since it was last proposed. */
   #isDirty = false;
   /** `#positions` has changed since the last entry. */
@@ -172,12 +173,10 @@ export class SourcePositions {
 
   #writeLater(): void {
     this.#isDirty = true;
-    this.#timer ??= this.#core.timers.after(this.#delayMillis, () => {
-      this.#timer = null;
-      if (this.#isDirty) {
-        this.#propose();
-      }
-    });
+    if (!this.#timer.isRunning) {
+      const { timers } = this.#core;
+      this.#timer.start(timers, this.#delayMillis, () => this.#isDirty && this.#propose());
+    }
   }
 
   #propose(onCommitted: () => void = (): void => {}): void {
@@ -195,8 +194,7 @@ export class SourcePositions {
   }
 
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
+    this.#timer.stop();
     if (this.#isDirty && this.#core.committer.refusal !== "leaving") {
       this.#propose();
     }

@@ -4,6 +4,7 @@
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { newToken } from "../../../base/ids.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
@@ -124,7 +125,7 @@ export class SourceReader implements Subscriber {
   readonly #requests: Disposable[] = [];
   /** The timeout of the last request, or the wait before the next. Null while the reader relies on its current consumer. */
   #retry: Disposable | null = null;
-  #health: Disposable | null = null;
+  readonly #health = new Timer();
   /** The origin sequence of the last message taken. */
   #position = 0;
   /** The consumer sequence of the last delivered message. */
@@ -173,8 +174,7 @@ export class SourceReader implements Subscriber {
   stop(): void {
     this.#isOpen = false;
     this.#cancel();
-    this.#health?.[Symbol.dispose]();
-    this.#health = null;
+    this.#health.stop();
   }
 
   /** Stops permanently and requests the deletion of the origin's consumer, without waiting for the response. */
@@ -375,7 +375,7 @@ export class SourceReader implements Subscriber {
       named === null ? byteTextOf(consumer.deliverSubject) : named.deliverSubject,
       { deliver: this.#core.guarded((message) => this.deliver(message)) },
     );
-    this.#health ??= this.#core.timers.every(checkMillis, () => this.#checkHealth());
+    this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());
     const { formerConsumerName } = this.#sink;
     if (this.#isDurable && formerConsumerName !== undefined && !this.#hasDeletedFormer) {
       // Such a consumer is durable. Left behind, it would keep an interest stream from ever removing a message.

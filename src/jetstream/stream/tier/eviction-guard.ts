@@ -2,6 +2,7 @@
 // that the manifest covers the messages and that the bucket has their objects.
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { Timer } from "../../../base/timer.ts";
 import { MessageView } from "../../store/message-view.ts";
 import type { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
 import { BucketRequests, inParallel } from "../../store/tier/bucket-requests.ts";
@@ -43,8 +44,8 @@ export class EvictionGuard implements Disposable {
   readonly #deps: EvictionGuardDeps;
   readonly #requests: BucketRequests;
   #request: Request | null = null;
-  /** Set between two attempts. */
-  #retry: Disposable | null = null;
+  /** Runs between two attempts. */
+  readonly #retry = new Timer();
   /** The last sequence of the manifest that this replica has read most recently. */
   #manifest: { readonly owner: string; readonly lastSequence: number } | null = null;
   #isDisposed = false;
@@ -66,21 +67,19 @@ export class EvictionGuard implements Disposable {
 
   /** Repeats a waiting request now. */
   wake(): void {
-    if (this.#retry !== null && this.#request !== null) {
+    if (this.#retry.isRunning && this.#request !== null) {
       this.#attempt(this.#request);
     }
   }
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    this.#retry?.[Symbol.dispose]();
-    this.#retry = null;
+    this.#retry.stop();
     this.#requests[Symbol.dispose]();
   }
 
   #attempt(request: Request): void {
-    this.#retry?.[Symbol.dispose]();
-    this.#retry = null;
+    this.#retry.stop();
     this.#verify(request.below)
       .then((result) => this.#isDisposed || this.#conclude(request, result))
       .catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
@@ -103,7 +102,7 @@ export class EvictionGuard implements Disposable {
         `JetStream stream '${stream.account} > ${stream.name}': uploaded messages stay on the local disk: ${result.reason}`,
       );
     }
-    this.#retry = stream.timers.after(request.retryMillis, () => this.#attempt(request));
+    this.#retry.start(stream.timers, request.retryMillis, () => this.#attempt(request));
     request.retryMillis = Math.min(2 * request.retryMillis, maxRetryMillis);
   }
 

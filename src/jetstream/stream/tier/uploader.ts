@@ -2,6 +2,7 @@
 // hold erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
+import { Timer } from "../../../base/timer.ts";
 import { SealError } from "../../../storage/crypto/sealing.ts";
 import type { RemoteBudget } from "../../remote-usage.ts";
 import { ArchiveKeeper } from "../../store/tier/archive-keeper.ts";
@@ -96,7 +97,7 @@ export class Uploader implements Disposable {
   #startProblem: string | null = null;
   #attempts = 0;
   #loggedMillis = Number.NEGATIVE_INFINITY;
-  #checkTimer: Disposable | null = null;
+  readonly #checkTimer = new Timer();
   #wake: (() => void) | null = null;
   /** The wall time from which the backlog's delay counts, or null while there is none. */
   #backlogSinceMillis: number | null = null;
@@ -178,8 +179,7 @@ export class Uploader implements Disposable {
 
   /** Called in every turn in which the stream has changed. */
   checkSoon(): void {
-    this.#checkTimer ??= this.#deps.stream.timers.after(checkMillis, () => {
-      this.#checkTimer = null;
+    this.#checkTimer.ensure(this.#deps.stream.timers, checkMillis, () => {
       this.keeper?.changed();
       this.#wake?.();
     });
@@ -195,7 +195,7 @@ export class Uploader implements Disposable {
 
   [Symbol.dispose](): void {
     this.#term.end();
-    this.#checkTimer?.[Symbol.dispose]();
+    this.#checkTimer.close();
     this.keeper?.[Symbol.dispose]();
     this.check[Symbol.dispose]();
     this.#finishing?.resolve();
