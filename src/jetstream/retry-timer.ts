@@ -1,5 +1,6 @@
 // Retries a failed action with exponential backoff, up to a maximum delay.
 
+import { backoffMillis } from "../base/backoff.ts";
 import { Timer } from "../base/timer.ts";
 import type { Timers } from "../ports/timers.ts";
 
@@ -9,7 +10,7 @@ const longestWaitMillis = 10_000;
 export class RetryTimer implements Disposable {
   readonly #timers: Timers;
   readonly #timer = new Timer();
-  #waitMillis = firstWaitMillis;
+  #attempts = 0;
 
   constructor(timers: Timers) {
     this.#timers = timers;
@@ -22,14 +23,14 @@ export class RetryTimer implements Disposable {
   /** Schedules a retry. Does nothing if one is already scheduled. */
   again(action: () => void): void {
     if (!this.#timer.isRunning) {
-      this.#timer.start(this.#timers, this.#waitMillis, action);
-      this.#waitMillis = Math.min(this.#waitMillis * 2, longestWaitMillis);
+      const waitMillis = backoffMillis(firstWaitMillis, longestWaitMillis, this.#attempts++);
+      this.#timer.start(this.#timers, waitMillis, action);
     }
   }
 
   /** Resets the delay to its initial value. */
   succeeded(): void {
-    this.#waitMillis = firstWaitMillis;
+    this.#attempts = 0;
   }
 
   /** Cancels the scheduled retry. The timer can be used again afterwards. */

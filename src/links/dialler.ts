@@ -1,6 +1,7 @@
 // Dials a list of addresses until one connects. The caller owns the protocol and calls `redial` after a disconnect.
 // Retries start fast and back off exponentially.
 
+import { backoffMillis } from "../base/backoff.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import { hostAndPort } from "../formats/address.ts";
@@ -190,9 +191,8 @@ export class Dialler implements Disposable {
 
   #nextWaitMillis(): number {
     const { minWaitMillis = firstRetryMillis } = this.#plan;
-    const grown = minWaitMillis * 2 ** Math.min(this.#backOff, 16);
-    const wait = Math.min(grown, this.#plan.maxWaitMillis(this.#backOff));
-    this.#backOff += 1;
+    const maxMillis = this.#plan.maxWaitMillis(this.#backOff);
+    const wait = backoffMillis(minWaitMillis, maxMillis, Math.min(this.#backOff++, 16));
     return Math.max(1, wait - this.#deps.random.below(Math.max(1, Math.floor(wait * jitterShare))));
   }
 }

@@ -1,5 +1,6 @@
 // Waits until a full volume has space again, so that JetStream can be restarted on it.
 
+import { backoffMillis } from "../base/backoff.ts";
 import { Timer } from "../base/timer.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import type { Host } from "../ports/host.ts";
@@ -16,7 +17,7 @@ export class SpaceWatch {
   readonly #host: Pick<Host, "clock" | "timers">;
   readonly #space: DiskSpace;
   readonly #timer = new Timer();
-  #delayMillis = checkMillis;
+  #relapses = 0;
   #resumedMillis = Number.NEGATIVE_INFINITY;
 
   constructor(host: Pick<Host, "clock" | "timers">, space: DiskSpace) {
@@ -36,10 +37,9 @@ export class SpaceWatch {
       }
     };
     const wasStable = clock.monotonicMillis() - this.#resumedMillis >= stableMillis;
-    this.#delayMillis = wasStable
-      ? checkMillis
-      : Math.min(2 * this.#delayMillis, maxResumeDelayMillis);
-    this.#timer.start(timers, this.#delayMillis, check);
+    this.#relapses = wasStable ? 0 : this.#relapses + 1;
+    const delayMillis = backoffMillis(checkMillis, maxResumeDelayMillis, this.#relapses);
+    this.#timer.start(timers, delayMillis, check);
   }
 
   cancel(): void {

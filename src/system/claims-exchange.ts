@@ -1,6 +1,7 @@
 // Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server that missed updates. It uses
 // system account requests that nats-server also sends and serves.
 
+import { backoffMillis } from "../base/backoff.ts";
 import { equalBytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -96,14 +97,15 @@ export class ClaimsExchange implements Disposable {
   /** Called when a link to another server is established, since either side may have JWTs that the other lacks. */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
-      this.#requestAfter(firstRetryMillis);
+      this.#requestLater(0);
     }
   }
 
-  #requestAfter(millis: number): void {
+  #requestLater(attempt: number): void {
+    const millis = backoffMillis(firstRetryMillis, Number.POSITIVE_INFINITY, attempt);
     this.#soon.start(this.#deps.timers, millis, () => {
       if (this.#requestAll() === 0 && millis < maxRetryMillis) {
-        this.#requestAfter(2 * millis);
+        this.#requestLater(attempt + 1);
       }
     });
   }

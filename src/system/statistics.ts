@@ -1,5 +1,6 @@
 // Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
 
+import { backoffMillis } from "../base/backoff.ts";
 import { Timer } from "../base/timer.ts";
 import type { ConnectionRecord, MessageCount } from "../broker/connection/connection-record.ts";
 import type { LinkCounts } from "../broker/connection/link-share.ts";
@@ -26,7 +27,7 @@ export interface StatisticsDeps extends Omit<SystemParts, "ids"> {
 export class ServerStatistics implements Disposable {
   readonly #deps: StatisticsDeps;
   readonly #subject: string;
-  #distance = firstMillis;
+  #heartbeats = 0;
   readonly #timer = new Timer();
   #lastMillis: number | null = null;
 
@@ -36,7 +37,7 @@ export class ServerStatistics implements Disposable {
   }
 
   start(): void {
-    this.#distance = firstMillis;
+    this.#heartbeats = 0;
     this.#arm(this.#distance);
   }
 
@@ -77,12 +78,16 @@ export class ServerStatistics implements Disposable {
     }
   }
 
+  get #distance(): number {
+    return backoffMillis(firstMillis, longestMillis, this.#heartbeats);
+  }
+
   #arm(millis: number): void {
     this.#timer.start(this.#deps.timers, millis, () => this.#heartbeat());
   }
 
   #heartbeat(): void {
-    this.#distance = Math.min(this.#distance * 2, longestMillis);
+    this.#heartbeats++;
     this.#arm(this.#distance);
     this.broadcast();
   }

@@ -1,6 +1,7 @@
 // Caches the signing keys of one OpenID Connect issuer. It refreshes them periodically, and at a bounded rate when a token does
 // not verify. If a refresh fails, the cached keys stay in use; after a restart, those that were saved on disk.
 
+import { backoffMillis } from "../../base/backoff.ts";
 import { plural } from "../../base/plural.ts";
 import type { Result } from "../../base/result.ts";
 import { Timer } from "../../base/timer.ts";
@@ -189,7 +190,7 @@ export class IssuerKeys implements Disposable {
     }
     this.#jwksUrl = loaded.ok ? loaded.value.jwksUrl : null;
     this.#error = loaded.ok ? null : loaded.refusal;
-    const retryMillis = Math.min(maxRetryMillis, 1000 * 2 ** this.#failures);
+    const retryMillis = backoffMillis(1000, maxRetryMillis, this.#failures);
     this.#failures = loaded.ok ? 0 : this.#failures + 1;
     this.#timer.start(timers, loaded.ok ? maxKeyAgeMillis : retryMillis, () => this.refresh());
   }

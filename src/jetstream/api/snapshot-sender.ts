@@ -1,6 +1,7 @@
 // Sends a backup to the requesting client in chunks, with a limited window of unacknowledged chunks, and ends with a message that
 // says whether it is complete.
 
+import { backoffMillis } from "../../base/backoff.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { Timer } from "../../base/timer.ts";
@@ -69,20 +70,18 @@ export class SnapshotSender {
         this.#pump();
       },
     });
-    this.#awaitInterest(interestTimeoutMillis, interestCheckMillis.first);
+    this.#awaitInterest(interestTimeoutMillis, 0);
   }
 
-  #awaitInterest(leftMillis: number, checkMillis: number): void {
-    const { accountClient, deliverSubject } = this.#deps;
+  #awaitInterest(leftMillis: number, attempt: number): void {
+    const { timers, accountClient, deliverSubject } = this.#deps;
     this.#wasSubscribed = accountClient.hasListener(deliverSubject);
     if (leftMillis <= 0 || this.#wasSubscribed) {
       this.#pump();
       return;
     }
-    const next = Math.min(checkMillis * 2, interestCheckMillis.max);
-    this.#timer.start(this.#deps.timers, checkMillis, () =>
-      this.#awaitInterest(leftMillis - checkMillis, next),
-    );
+    const millis = backoffMillis(interestCheckMillis.first, interestCheckMillis.max, attempt);
+    this.#timer.start(timers, millis, () => this.#awaitInterest(leftMillis - millis, attempt + 1));
   }
 
   get #hasInterest(): boolean {

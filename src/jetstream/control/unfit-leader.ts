@@ -1,6 +1,7 @@
 // Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
 // over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
 
+import { backoffMillis } from "../../base/backoff.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -21,7 +22,7 @@ const maxRetryMillis = 300_000;
 
 interface Attempt {
   readonly sinceMillis: number;
-  readonly retryMillis: number;
+  readonly retries: number;
   /** When no committed entry was last seen to wait for the disk. */
   unblockedMillis: number;
 }
@@ -84,13 +85,14 @@ export class UnfitLeader implements Disposable {
     }
     const isStalled = fitness.diskOf(peer) === "stalled";
     const last = this.#attempts.get(group);
+    const retryMillis = backoffMillis(minRetryMillis, maxRetryMillis, last?.retries ?? 0);
     if (
       last === undefined ||
-      now - last.sinceMillis >= (isStalled ? minRetryMillis : last.retryMillis)
+      now - last.sinceMillis >= (isStalled ? minRetryMillis : retryMillis)
     ) {
       if (this.#handoversLeft-- > 0) {
-        const retryMillis = last ? Math.min(2 * last.retryMillis, maxRetryMillis) : minRetryMillis;
-        this.#attempts.set(group, { sinceMillis: now, retryMillis, unblockedMillis: now });
+        const retries = last ? last.retries + 1 : 0;
+        this.#attempts.set(group, { sinceMillis: now, retries, unblockedMillis: now });
         begin(to);
       }
     } else if (!isStalled || group.applied === group.committed || group.hasUnapplied) {

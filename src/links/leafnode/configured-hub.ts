@@ -2,6 +2,7 @@
 // link closes.
 
 import type { Account } from "../../accounts/account.ts";
+import { backoffMillis } from "../../base/backoff.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOrRethrow, type NetworkError } from "../../base/server-error.ts";
@@ -216,7 +217,7 @@ export class ConfiguredHub implements Disposable {
     const lateRounds = Math.floor(this.#lateInfos / this.#urls.length);
     const infoMillis =
       Math.max(this.#remote.firstInfoTimeoutMillis, 0) ||
-      Math.min(defaultInfoMillis * 2 ** lateRounds, maxInfoMillis);
+      backoffMillis(defaultInfoMillis, maxInfoMillis, lateRounds);
     const handlers = sessions.broker.open(socket, {
       open: (connection) => {
         const parts = this.#partsFor(account, to);

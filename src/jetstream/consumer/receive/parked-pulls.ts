@@ -1,6 +1,7 @@
 // Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
 // is reconnecting. A request returns to the queue when its time has come and its reply subject has a subscriber.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import type { PullRequest } from "./pull-queue.ts";
@@ -40,7 +41,7 @@ export class ParkedPulls {
     this.#byReply.set(request.reply, parked);
     this.size++;
     if (!this.#timer.isRunning) {
-      this.#timer.after(waitMillis, () => this.#poll(minPollMillis));
+      this.#timer.after(waitMillis, () => this.#poll(0));
     }
   }
 
@@ -55,7 +56,7 @@ export class ParkedPulls {
     return requests;
   }
 
-  #poll(nextMillis: number): void {
+  #poll(attempt: number): void {
     const { accountClient, now } = this.#core;
     for (const [reply, { wakeAt }] of this.#byReply) {
       const isReachable =
@@ -67,7 +68,8 @@ export class ParkedPulls {
       }
     }
     if (this.size > 0) {
-      this.#timer.after(nextMillis, () => this.#poll(Math.min(2 * nextMillis, maxPollMillis)));
+      const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
+      this.#timer.after(waitMillis, () => this.#poll(attempt + 1));
     }
   }
 

@@ -4,6 +4,7 @@
 // An entry is "prepared" while it depends on a stream's files: before they are removed, or while a restore creates them. After a
 // crash, such an entry is dropped if the stream exists, and carried out otherwise.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import type { ObjectStore } from "../../../ports/object-store.ts";
 import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts";
@@ -147,13 +148,13 @@ export class ArchiveDeletions implements Disposable {
 
   #begin(entry: Entry): void {
     this.#entries.set(entry.owner, { ...entry, isConfirmed: true });
-    this.#enqueue(entry, new RetryTimer(this.#deps.timers), firstSweepMillis);
+    this.#enqueue(entry, new RetryTimer(this.#deps.timers), 0);
   }
 
-  #enqueue(entry: Entry, retry: RetryTimer, pauseMillis: number): void {
+  #enqueue(entry: Entry, retry: RetryTimer, sweeps: number): void {
     const requests = this.#requests;
     if (requests !== null) {
-      this.#due.push(() => this.#sweep(requests, entry, retry, pauseMillis));
+      this.#due.push(() => this.#sweep(requests, entry, retry, sweeps));
       this.#startSweeps();
     }
   }
@@ -170,12 +171,12 @@ export class ArchiveDeletions implements Disposable {
     }
   }
 
-  /** `pauseMillis` is the pause after this sweep. */
+  /** `sweeps` counts the earlier sweeps that did not fail. */
   async #sweep(
     requests: BucketRequests,
     entry: Entry,
     retry: RetryTimer,
-    pauseMillis: number,
+    sweeps: number,
   ): Promise<void> {
     const { timers, log } = this.#deps;
     const { owner, directory } = entry;
@@ -191,17 +192,16 @@ export class ArchiveDeletions implements Disposable {
       );
     }
     problem === null ? this.#problems.delete(owner) : this.#problems.set(owner, problem);
+    const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
+    const again = (): void => this.#enqueue(entry, retry, sweeps + 1);
     if (typeof result === "string") {
-      retry.again(() => this.#enqueue(entry, retry, pauseMillis));
+      retry.again(() => this.#enqueue(entry, retry, sweeps));
       this.#timers.set(owner, retry);
     } else if (result !== null) {
       // A retention lock lasts for days, so a refusal is not repeated as quickly as a failure.
-      const again = (): void =>
-        this.#enqueue(entry, retry, Math.min(2 * pauseMillis, maxSweepMillis));
       this.#timers.set(owner, timers.after(pauseMillis, again));
     } else if (pauseMillis <= lastSweepMillis) {
       retry.succeeded();
-      const again = (): void => this.#enqueue(entry, retry, 2 * pauseMillis);
       this.#timers.set(owner, timers.after(pauseMillis, again));
     } else {
       this.#timers.delete(owner);

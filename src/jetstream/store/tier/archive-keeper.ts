@@ -3,6 +3,7 @@
 // waits for the store's sync, writes a root, and only then deletes what that root neither lists nor keeps as retired.
 
 import { assert } from "../../../base/assert.ts";
+import { backoffMillis } from "../../../base/backoff.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -133,7 +134,8 @@ export class ArchiveKeeper implements Disposable {
   #dueMillis = Number.POSITIVE_INFINITY;
   readonly #timer = new Timer();
   readonly #sweepTimer = new Timer();
-  #sweepMillis = firstSweepMillis;
+  /** The sweeps since late writes were last expected. */
+  #sweeps = 0;
   #isSweepDue = true;
   /** Set by a sweep, and by a root whose write has failed: that root may exist, and must be superseded before its files are deleted. */
   #isRootDue = true;
@@ -152,7 +154,7 @@ export class ArchiveKeeper implements Disposable {
     if (deps.archive.epoch === 1 && deps.tier.uploadedSequence === 0) {
       this.#state = this.#capture(0, noBytes);
     }
-    this.#sweepAfter(firstSweepMillis);
+    this.#sweepLater(0);
     this.#schedule(0);
   }
 
@@ -365,16 +367,17 @@ export class ArchiveKeeper implements Disposable {
   }
 
   #expectLateWrites(): void {
-    if (this.#sweepMillis > firstSweepMillis) {
-      this.#sweepAfter(firstSweepMillis);
+    if (this.#sweeps > 0) {
+      this.#sweepLater(0);
     }
   }
 
-  #sweepAfter(millis: number): void {
-    this.#sweepMillis = millis;
+  #sweepLater(sweeps: number): void {
+    this.#sweeps = sweeps;
+    const millis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
     this.#sweepTimer.start(this.#deps.timers, millis, () => {
       this.#isSweepDue = true;
-      this.#sweepAfter(Math.min(2 * millis, maxSweepMillis));
+      this.#sweepLater(sweeps + 1);
       this.#schedule(0);
     });
   }

@@ -1,6 +1,7 @@
 // Sends the requests of one background task to the bucket. It repeats a request a few times while the bucket is unreachable, and
 // turns a failure into an exception, so that a task with many steps can be written in order.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { ServerError } from "../../../base/server-error.ts";
 import type { ObjectFailure, ObjectListing, ObjectStore } from "../../../ports/object-store.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -107,7 +108,7 @@ export class BucketRequests implements Disposable {
       if (result.failure !== "unreachable" || attempt === this.#maxAttempts) {
         throw new BucketError(result.failure, `cannot ${verb} ${key}: ${result.reason}`);
       }
-      await this.#wait(Math.min(maxRetryMillis, firstRetryMillis * 2 ** (attempt - 1)));
+      await this.#wait(backoffMillis(firstRetryMillis, maxRetryMillis, attempt - 1));
     }
     throw new BucketError("cancelled", "the operation was cancelled");
   }

@@ -2,6 +2,7 @@
 // messages to its sink in order, and detects gaps from the consumer sequences. After a gap or a failure it recreates the consumer
 // after the last message taken.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { newToken } from "../../../base/ids.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -258,7 +259,7 @@ export class SourceReader implements Subscriber {
       extraMillis: this.#contact.extraMillis,
       setsSourcing,
     });
-    const timeoutMillis = Math.min(firstTimeoutMillis * 2 ** this.#fails, maxTimeoutMillis);
+    const timeoutMillis = backoffMillis(firstTimeoutMillis, maxTimeoutMillis, this.#fails);
     this.#send(request, timeoutMillis, setsSourcing);
   }
 
@@ -439,7 +440,7 @@ export class SourceReader implements Subscriber {
     const sinceRequest = this.#core.clock.monotonicMillis() - this.#requestedAt;
     const soon = Math.max(0, retryMillis - sinceRequest);
     const fails = Math.max(this.#fails, this.#refusals);
-    const later = fails === 0 ? 0 : Math.min(retryMillis * 2 ** (fails - 1), maxRetryMillis);
+    const later = fails === 0 ? 0 : backoffMillis(retryMillis, maxRetryMillis, fails - 1);
     this.#retryIn(Math.max(soon, later));
   }
 

@@ -1,6 +1,7 @@
 // Finds the copies in the bucket that hold another history of a running stream: the other side of a fork, or an earlier stream of
 // the same name. A listing may be incomplete, so the leader keeps looking, at growing intervals while it finds none.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { plural } from "../../../base/plural.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
@@ -19,7 +20,7 @@ export class CopyWatch implements Disposable {
   readonly #archives: () => ArchiveCatalog | null;
   /** The owner for which the last look found nothing, and the pause after the next such look. */
   #clearOwner = "";
-  #clearPauseMillis = repeatCheckMillis;
+  #clearChecks = 0;
   #dueMillis: number;
   #isDisposed = false;
 
@@ -62,8 +63,8 @@ export class CopyWatch implements Disposable {
     }
     if (copies.length === 0) {
       this.#clearOwner = archive.owner;
-      this.#dueMillis = clock.monotonicMillis() + this.#clearPauseMillis;
-      this.#clearPauseMillis = Math.min(2 * this.#clearPauseMillis, maxSweepMillis);
+      const pauseMillis = backoffMillis(repeatCheckMillis, maxSweepMillis, this.#clearChecks++);
+      this.#dueMillis = clock.monotonicMillis() + pauseMillis;
     }
   }
 }

@@ -1,6 +1,7 @@
 // Decides when a replica may delete its local copies of uploaded messages. Each replica checks for itself, just before the deletion,
 // that the manifest covers the messages and that the bucket has their objects.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import { Timer } from "../../../base/timer.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -30,7 +31,7 @@ interface Request {
   readonly startMillis: number;
   /** The store's `uploadedSequence` when this server first failed to reach the bucket, or null. */
   unreachableAt: number | null;
-  retryMillis: number;
+  failures: number;
   isLogged: boolean;
 }
 
@@ -59,7 +60,7 @@ export class EvictionGuard implements Disposable {
   whenSafe(below: number, proceed: () => void): void {
     if (this.#request === null) {
       const startMillis = this.#deps.stream.clock.monotonicMillis();
-      const progress = { unreachableAt: null, retryMillis: firstRetryMillis, isLogged: false };
+      const progress = { unreachableAt: null, failures: 0, isLogged: false };
       this.#request = { below, proceed, startMillis, ...progress };
       this.#attempt(this.#request);
     }
@@ -102,8 +103,8 @@ export class EvictionGuard implements Disposable {
         `JetStream stream '${stream.account} > ${stream.name}': uploaded messages stay on the local disk: ${result.reason}`,
       );
     }
-    this.#retry.start(stream.timers, request.retryMillis, () => this.#attempt(request));
-    request.retryMillis = Math.min(2 * request.retryMillis, maxRetryMillis);
+    const retryMillis = backoffMillis(firstRetryMillis, maxRetryMillis, request.failures++);
+    this.#retry.start(stream.timers, retryMillis, () => this.#attempt(request));
   }
 
   async #verify(below: number): Promise<CheckResult> {

@@ -1,6 +1,7 @@
 // Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that are damaged,
 // hold erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
 
+import { backoffMillis } from "../../../base/backoff.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import { SealError } from "../../../storage/crypto/sealing.ts";
@@ -77,7 +78,7 @@ interface Lane {
   /** Does the next piece of work and returns 0, or returns the milliseconds until there is one. */
   readonly work: (upload: UploadDeps) => Promise<number | string> | number;
   notBeforeMillis: number;
-  retryMillis: number;
+  failures: number;
   problem: string | null;
 }
 
@@ -132,7 +133,7 @@ export class Uploader implements Disposable {
       (upload) => (this.#finishing === null ? this.#compact(upload) : never),
     ];
     this.check = new ObjectCheck({ ...deps, onDamaged: () => this.checkSoon() });
-    const idle = { notBeforeMillis: 0, retryMillis: firstRetryMillis, problem: null };
+    const idle = { notBeforeMillis: 0, failures: 0, problem: null };
     this.#lanes = works.map((work) => ({ work, ...idle }));
     this.#run().catch((error: unknown) => this.#term.isOver || stream.halt(error));
   }
@@ -168,7 +169,7 @@ export class Uploader implements Disposable {
     this.#finishing ??= { ...Promise.withResolvers<void>(), failures: this.#deps.counts.failures };
     for (const lane of this.#lanes) {
       lane.notBeforeMillis = 0;
-      lane.retryMillis = firstRetryMillis;
+      lane.failures = 0;
     }
     this.uploadNow();
     // A later call waits for what has arrived since.
@@ -384,15 +385,15 @@ export class Uploader implements Disposable {
     this.#term.check();
     if (typeof result === "number") {
       lane.problem = null;
-      lane.retryMillis = firstRetryMillis;
+      lane.failures = 0;
       return result;
     }
     counts.failures++;
     lane.problem = result;
     this.#report(result);
-    const waitMillis = (lane.retryMillis + stream.random.below(lane.retryMillis)) / 2;
+    const retryMillis = backoffMillis(firstRetryMillis, maxRetryMillis, lane.failures++);
+    const waitMillis = (retryMillis + stream.random.below(retryMillis)) / 2;
     lane.notBeforeMillis = stream.clock.monotonicMillis() + waitMillis;
-    lane.retryMillis = Math.min(lane.retryMillis * 2, maxRetryMillis);
     return waitMillis;
   }
 
