@@ -7,6 +7,7 @@ import type { DeliveryBatch } from "../base/delivery-batch.ts";
 import { holdRole, type LoggedMessage, type Tally } from "../base/holds.ts";
 import { newNuid } from "../base/ids.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import { PendingTable } from "../base/pending-table.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -343,8 +344,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
 
 interface PendingRequest {
   readonly onReply: OnReply;
-  /** The request's timer, and its own subscription if it has one. */
-  readonly waiting: Disposable;
+  /** Only a secret reply subject has its own subscription. */
+  subscription?: Disposable;
 }
 
 /**
@@ -356,7 +357,7 @@ class Inbox implements Subscriber, Disposable {
   readonly #random: Random;
   readonly #prefix: string;
   /** By reply subject. */
-  readonly #pending: Map<string, PendingRequest> = new Map();
+  readonly #pending = new PendingTable<string, PendingRequest>();
   readonly #subscription: Disposable;
   #next = 0;
 
@@ -370,10 +371,9 @@ class Inbox implements Subscriber, Disposable {
 
   [Symbol.dispose](): void {
     this.#subscription[Symbol.dispose]();
-    for (const { waiting } of this.#pending.values()) {
-      waiting[Symbol.dispose]();
+    for (const { subscription } of this.#pending.takeAll()) {
+      subscription?.[Symbol.dispose]();
     }
-    this.#pending.clear();
   }
 
   request(
@@ -389,36 +389,26 @@ class Inbox implements Subscriber, Disposable {
     const reply = isSecret
       ? `${replyPrefix}${newNuid(this.#random)}`
       : `${this.#prefix}${this.#next.toString(36)}`;
-    const waiting = new DisposableStack();
-    waiting.use(this.#timers.after(timeoutMillis, () => this.#finish(reply, null)));
+    const request: PendingRequest = { onReply };
+    this.#pending.add(reply, request, this.#timers, timeoutMillis, () => finish(request, null));
     if (isSecret) {
-      waiting.use(this.#client.subscribe(reply, this));
+      request.subscription = this.#client.subscribe(reply, this);
     }
-    this.#pending.set(reply, { onReply, waiting });
     const receivers = this.#client.publish(subject, body, { reply, headers });
     if (receivers <= 0) {
-      this.#finish(reply, null);
+      finish(this.#pending.take(reply), null);
     }
-    return {
-      [Symbol.dispose]: (): void => {
-        waiting.dispose();
-        this.#pending.delete(reply);
-      },
-    };
+    return { [Symbol.dispose]: () => this.#pending.take(reply)?.subscription?.[Symbol.dispose]() };
   }
 
   deliver(message: PassingMessage): void {
-    this.#finish(message.subject, message);
+    finish(this.#pending.take(message.subject), message);
   }
+}
 
-  #finish(subject: string, reply: PassingMessage | null): void {
-    const pending = this.#pending.get(subject);
-    if (pending) {
-      this.#pending.delete(subject);
-      pending.waiting[Symbol.dispose]();
-      pending.onReply(reply);
-    }
-  }
+function finish(request: PendingRequest | undefined, reply: PassingMessage | null): void {
+  request?.subscription?.[Symbol.dispose]();
+  request?.onReply(reply);
 }
 
 /** Holds the server's internal clients, one per account, created on first use. */

@@ -2,6 +2,7 @@
 // authentication, permissions, limits and accounts apply to it exactly as to the user's other connections.
 
 import { utf8Bytes } from "../base/bytes.ts";
+import { PendingTable } from "../base/pending-table.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
@@ -101,7 +102,7 @@ export class ClientConnection {
     resolve(error: string | null): void;
   }[] = [];
   readonly #reader: WireReader = new WireReader(maxReplyBytes);
-  readonly #pending: Map<string, Pending> = new Map();
+  readonly #pending = new PendingTable<string, Pending>();
   readonly #greeted: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly #onClosed: () => void;
   /** Disposed of when the connection closes. */
@@ -166,21 +167,10 @@ export class ClientConnection {
     const reply = `${this.#inbox}${this.#next}`;
     const { timeoutMillis, isForAll = false } = wanted;
     const answers: Answer[] = [];
-    const timer = this.#deps.timers.after(timeoutMillis, () => {
-      const isAnswered = answers.length > 0;
-      pending.finish(isAnswered ? accepted(answers) : refused(timeoutError));
-    });
-    const pending: Pending = {
-      subject: wanted.subject,
-      answers,
-      isForAll,
-      finish: (outcome) => {
-        timer[Symbol.dispose]();
-        this.#pending.delete(reply);
-        resolve(outcome);
-      },
-    };
-    this.#pending.set(reply, pending);
+    const pending: Pending = { subject: wanted.subject, answers, isForAll, finish: resolve };
+    this.#pending.add(reply, pending, this.#deps.timers, timeoutMillis, () =>
+      resolve(answers.length > 0 ? accepted(answers) : refused(timeoutError)),
+    );
     this.#publish(wanted, reply);
     return promise;
   }
@@ -327,7 +317,10 @@ export class ClientConnection {
     if (flush !== undefined && flush.subject === subject) {
       flush.error = text;
     } else {
-      [...this.#pending.values()].findLast((one) => one.subject === subject)?.finish(refused(text));
+      const reply = this.#pending
+        .keys()
+        .findLast((key) => this.#pending.get(key)?.subject === subject);
+      this.#pending.take(reply ?? "")?.finish(refused(text));
     }
     const subscriptions = [...this.#subscriptions.values()];
     const denied = /^Permissions Violation for Subscription to "(.*)"$/s.exec(text)?.[1];
@@ -346,13 +339,13 @@ export class ClientConnection {
     }
     const status = header.length === 0 ? 0 : statusOf(header).code;
     if (status === noResponders && payload.length === 0) {
-      pending.finish(refused("no responders for this subject"));
+      this.#pending.take(reply)?.finish(refused("no responders for this subject"));
       return;
     }
     const headers = header.length === 0 ? [] : headerEntries(header);
     pending.answers.push({ status, headers, payload });
     if (!pending.isForAll || pending.answers.length >= maxReplies) {
-      pending.finish(accepted(pending.answers));
+      this.#pending.take(reply)?.finish(accepted(pending.answers));
     }
   }
 
@@ -361,7 +354,7 @@ export class ClientConnection {
     this.#greeted.resolve();
     const reason = this.#lastError || closedError;
     this.#joined(reason);
-    for (const pending of [...this.#pending.values()]) {
+    for (const pending of this.#pending.takeAll()) {
       pending.finish(refused(reason));
     }
     for (const { resolve } of this.#flushes.splice(0)) {

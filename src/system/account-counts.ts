@@ -3,6 +3,7 @@
 
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { byteTextOf } from "../base/byte-text.ts";
+import { PendingTable } from "../base/pending-table.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
@@ -16,17 +17,14 @@ export type AccountCountDeps = Omit<SystemParts, "replies">;
 
 export class AccountCounts implements Disposable {
   readonly #deps: AccountCountDeps;
-  readonly #heartbeats: Map<string, Disposable> = new Map();
+  readonly #heartbeats = new PendingTable<string, true>();
 
   constructor(deps: AccountCountDeps) {
     this.#deps = deps;
   }
 
   [Symbol.dispose](): void {
-    for (const heartbeat of this.#heartbeats.values()) {
-      heartbeat[Symbol.dispose]();
-    }
-    this.#heartbeats.clear();
+    this.#heartbeats.takeAll();
   }
 
   /** Called when the account's connection count changes or its heartbeat is due. */
@@ -65,11 +63,10 @@ export class AccountCounts implements Disposable {
   }
 
   #arm(account: string, isWanted: boolean): void {
-    this.#heartbeats.get(account)?.[Symbol.dispose]();
-    this.#heartbeats.delete(account);
+    this.#heartbeats.take(account);
     if (isWanted) {
-      const timer = this.#deps.timers.after(heartbeatMillis, () => this.announceChange(account));
-      this.#heartbeats.set(account, timer);
+      const announce = (): void => this.announceChange(account);
+      this.#heartbeats.add(account, true, this.#deps.timers, heartbeatMillis, announce);
     }
   }
 }

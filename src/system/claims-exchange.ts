@@ -3,6 +3,7 @@
 
 import { backoffMillis } from "../base/backoff.ts";
 import { equalBytes } from "../base/bytes.ts";
+import { PendingTable } from "../base/pending-table.ts";
 import { Timer } from "../base/timer.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -40,7 +41,7 @@ const deletedPrefix = "-";
 export class ClaimsExchange implements Disposable {
   readonly #deps: ClaimsExchangeDeps;
   readonly #inbox: string;
-  readonly #lookups: Map<string, PendingLookup> = new Map();
+  readonly #lookups = new PendingTable<string, PendingLookup>();
   readonly #resources: DisposableStack = new DisposableStack();
   #last = 0;
   /** The subscription that serves PACK requests (for all JWTs). */
@@ -68,7 +69,7 @@ export class ClaimsExchange implements Disposable {
     this.#soon.stop();
     this.#responder?.[Symbol.dispose]();
     this.#resources.dispose();
-    for (const { finish } of [...this.#lookups.values()]) {
+    for (const { finish } of this.#lookups.takeAll()) {
       finish(null);
     }
   }
@@ -80,13 +81,11 @@ export class ClaimsExchange implements Disposable {
     const name = this.#last.toString(36);
     return new Promise((resolve) => {
       const finish = (token: string | null): void => {
-        timer[Symbol.dispose]();
-        this.#lookups.delete(name);
+        this.#lookups.take(name);
         resolve(token);
       };
-      const timer = timers.after(timeoutMillis, () => finish(null));
       const lookup: PendingLookup = { asked: Number.POSITIVE_INFINITY, notFoundCount: 0, finish };
-      this.#lookups.set(name, lookup);
+      this.#lookups.add(name, lookup, timers, timeoutMillis, () => resolve(null));
       const subject = `$SYS.REQ.ACCOUNT.${account}.CLAIMS.LOOKUP`;
       // The count includes this server, which also replies that it does not know the account.
       lookup.asked = channel.publish(subject, "", { reply: `${this.#inbox}${name}` });

@@ -2,6 +2,7 @@
 // its time limit.
 
 import { assert } from "../../base/assert.ts";
+import { PendingTable } from "../../base/pending-table.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Notice, NoticeLink, Scope } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
@@ -30,14 +31,13 @@ export interface RoundResult {
 interface Round {
   readonly awaited: Set<Party>;
   readonly clusters: Set<string>;
-  readonly timer: Disposable;
   readonly end: (outcome: RoundResult["outcome"]) => void;
 }
 
 export class Rounds implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
-  readonly #open: Map<number | string, Round> = new Map();
+  readonly #open = new PendingTable<number | string, Round>();
   #last = 0;
 
   constructor(deps: HoldingDeps, notices: Notices) {
@@ -50,20 +50,20 @@ export class Rounds implements Disposable {
     const { timers, isSilent, maxRoundTripMillis } = this.#deps;
     const notice = request.notice(++this.#last);
     const { scope, parties = this.#notices.serversOf(scope), name = this.#last } = request;
+    const report: Round["end"] = (outcome) => onDone({ outcome, clusters: [...round.clusters] });
     const round: Round = {
       awaited: new Set(parties.filter((party) => typeof party !== "string" || !isSilent(party))),
       clusters: new Set(),
-      timer: timers.after(maxConfirmMillis + 2 * maxRoundTripMillis(), () => round.end("expired")),
       end: (outcome) => {
         if (this.#open.get(name) === round) {
-          this.#open.delete(name);
-          round.timer[Symbol.dispose]();
-          onDone({ outcome, clusters: [...round.clusters] });
+          this.#open.take(name);
+          report(outcome);
         }
       },
     };
-    assert(round.awaited.size > 0 && !this.#open.has(name), "a round has a party and its own name");
-    this.#open.set(name, round);
+    assert(round.awaited.size > 0 && !this.#open.get(name), "a round has a party and its own name");
+    const timeoutMillis = maxConfirmMillis + 2 * maxRoundTripMillis();
+    this.#open.add(name, round, timers, timeoutMillis, () => report("expired"));
     this.#notices.send(
       scope,
       notice,
@@ -103,9 +103,6 @@ export class Rounds implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const { timer } of this.#open.values()) {
-      timer[Symbol.dispose]();
-    }
-    this.#open.clear();
+    this.#open.takeAll();
   }
 }

@@ -2,6 +2,7 @@
 // cluster, or behind a leaf node link. No callback is called after the client was disposed of.
 
 import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { PendingTable } from "../../base/pending-table.ts";
 import { TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -49,11 +50,8 @@ export interface StreamMessage {
 /** "more" means that the batch was full. */
 export type ReadEnd = "complete" | "more" | "failed";
 
-interface Request {
-  /** Returns true if more replies follow. Null is a timeout. */
-  readonly onReply: (reply: PassingMessage | null) => boolean;
-  readonly timer: Disposable;
-}
+/** Returns true if more replies follow. Null is a timeout. */
+type OnReply = (reply: PassingMessage | null) => boolean;
 
 /** Transient JetStream errors: no meta leader, an offline stream, too many requests. */
 const temporaryErrors: readonly number[] = [10008, 10009, 10118, 10167];
@@ -73,7 +71,7 @@ export class StreamClient implements Disposable {
   readonly #replyPrefix: string;
   readonly #subscription: Disposable;
   /** By reply subject. */
-  readonly #requests: Map<string, Request> = new Map();
+  readonly #requests = new PendingTable<string, OnReply>();
   readonly #timers = new TimerSet();
   #next = 0;
   #isClosed = false;
@@ -91,10 +89,7 @@ export class StreamClient implements Disposable {
     this.#isClosed = true;
     this.#subscription[Symbol.dispose]();
     this.#timers.close();
-    for (const { timer } of this.#requests.values()) {
-      timer[Symbol.dispose]();
-    }
-    this.#requests.clear();
+    this.#requests.takeAll();
   }
 
   /** Runs the action at the end of the turn, outside any delivery. */
@@ -197,7 +192,7 @@ export class StreamClient implements Disposable {
     subject: string,
     body: Uint8Array | string,
     lines: string,
-    onReply: Request["onReply"],
+    onReply: OnReply,
     timeoutMillis: number = this.#deps.timeoutMillis,
   ): void {
     if (this.#isClosed) {
@@ -206,10 +201,7 @@ export class StreamClient implements Disposable {
     const { client, timers } = this.#deps;
     this.#next += 1;
     const reply = this.#replyPrefix + this.#next.toString(36);
-    this.#requests.set(reply, {
-      onReply,
-      timer: timers.after(timeoutMillis, () => this.#receive(reply, null)),
-    });
+    this.#requests.add(reply, onReply, timers, timeoutMillis, () => onReply(null));
     const headers = byteTextBytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
     if (client.publish(subject, body, { reply, headers }) <= 0) {
       this.#receive(reply, null);
@@ -217,10 +209,8 @@ export class StreamClient implements Disposable {
   }
 
   #receive(subject: string, reply: PassingMessage | null): void {
-    const request = this.#requests.get(subject);
-    if (request !== undefined && !request.onReply(reply)) {
-      this.#requests.delete(subject);
-      request.timer[Symbol.dispose]();
+    if (this.#requests.get(subject)?.(reply) === false) {
+      this.#requests.take(subject);
     }
   }
 }

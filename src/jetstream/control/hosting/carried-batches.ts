@@ -1,6 +1,7 @@
 // Carries a stream's open batches across a planned change of leader or a scaling, so that their publishers can complete them. They are not
 // in the Raft log. The leader sends them to the other replicas when no more messages arrive, before it gives up the leadership.
 
+import { PendingTable } from "../../../base/pending-table.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountClient } from "../../client/account-client.ts";
@@ -49,8 +50,7 @@ export class CarriedBatches implements Disposable {
   readonly #systemClient: AccountClient;
   readonly #timers: Timers;
   /** By stream id. */
-  readonly #kept: Map<string, { readonly carried: Carried; readonly timer: Disposable }> =
-    new Map();
+  readonly #kept = new PendingTable<string, Carried>();
   #subscription: Disposable | null = null;
 
   constructor(systemClient: AccountClient, timers: Timers) {
@@ -83,7 +83,7 @@ export class CarriedBatches implements Disposable {
 
   /** Call when the stream starts to serve here. */
   restore(stream: Stream): void {
-    const carried = this.#take(idOf(nameOf(stream)));
+    const carried = this.#kept.take(idOf(nameOf(stream)));
     if (carried?.lastSequence === stream.view.lastSequence) {
       stream.batches.adopt(carried);
     }
@@ -91,24 +91,13 @@ export class CarriedBatches implements Disposable {
 
   #keep(carried: Carried | null): void {
     if (carried !== null) {
-      const id = carried.stream;
-      this.#take(id);
-      this.#kept.set(id, { carried, timer: this.#timers.after(keepMillis, () => this.#take(id)) });
+      this.#kept.add(carried.stream, carried, this.#timers, keepMillis);
     }
-  }
-
-  #take(id: string): Carried | null {
-    const kept = this.#kept.get(id);
-    kept?.timer[Symbol.dispose]();
-    this.#kept.delete(id);
-    return kept?.carried ?? null;
   }
 
   [Symbol.dispose](): void {
     this.#subscription?.[Symbol.dispose]();
-    for (const id of this.#kept.keys()) {
-      this.#take(id);
-    }
+    this.#kept.takeAll();
   }
 }
 
