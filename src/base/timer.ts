@@ -3,6 +3,9 @@
 /** The part of the `Timers` port that schedules calls. */
 export interface TimerSource {
   after(millis: number, action: () => void): Disposable;
+}
+
+interface IntervalSource {
   every(millis: number, action: () => void): Disposable;
 }
 
@@ -35,7 +38,7 @@ export class Timer {
   }
 
   /** Like `ensure`, but calls the action at this interval until the timer is stopped. */
-  repeat(timers: TimerSource, millis: number, action: () => void): void {
+  repeat(timers: IntervalSource, millis: number, action: () => void): void {
     if (!this.#isClosed) {
       this.#pending ??= timers.every(millis, action);
     }
