@@ -1,5 +1,10 @@
 // Implements the timers that objects keep: `Timer` for one pending call, and `TimerSet` for any number of them.
 
+import { backoffMillis } from "./backoff.ts";
+
+const firstRetryMillis = 100;
+const maxRetryMillis = 10_000;
+
 /** The part of the `Timers` port that schedules calls. */
 export interface TimerSource {
   after(millis: number, action: () => void): Disposable;
@@ -12,6 +17,7 @@ interface IntervalSource {
 /** Has at most one pending call. It takes the port with each call, so that it can be created in a field's initializer. */
 export class Timer {
   #pending: Disposable | null = null;
+  #retries = 0;
   #isClosed = false;
 
   /** False during the action of `start` or `ensure`, so that the action can schedule the next call. */
@@ -42,6 +48,17 @@ export class Timer {
     if (!this.#isClosed) {
       this.#pending ??= timers.every(millis, action);
     }
+  }
+
+  /** Like `ensure`, with a delay that doubles each time until `succeeded` is called. */
+  retry(timers: TimerSource, action: () => void): void {
+    if (this.#pending === null) {
+      this.start(timers, backoffMillis(firstRetryMillis, maxRetryMillis, this.#retries++), action);
+    }
+  }
+
+  succeeded(): void {
+    this.#retries = 0;
   }
 
   stop(): void {

@@ -62,7 +62,7 @@ export class ResponseQueue {
   oldest: PendingResponse | null = null;
   newest: PendingResponse | null = null;
   count = 0;
-  timer: Disposable | null = null;
+  readonly timer: Timer = new Timer();
 
   constructor(thresholdMillis: number) {
     this.thresholdMillis = thresholdMillis;
@@ -194,7 +194,7 @@ export class PendingResponses {
     this.#table[index] = response;
     this.#count += 1;
     append(queue, response);
-    if (queue.timer === null) {
+    if (!queue.timer.isRunning) {
       this.#arm(queue, queue.thresholdMillis);
     }
     if (request.upstream === null) {
@@ -321,20 +321,18 @@ export class PendingResponses {
   /** Cancels all timers. Responses that are still pending are not reported as dropped. */
   stop(): void {
     for (const queue of this.#armed) {
-      queue.timer?.[Symbol.dispose]();
-      queue.timer = null;
+      queue.timer.stop();
     }
     this.#armed.clear();
     this.#scanTimer.stop();
   }
 
   #arm(queue: ResponseQueue, millis: number): void {
-    queue.timer = this.#deps.timers.after(millis, () => this.#expire(queue));
+    queue.timer.start(this.#deps.timers, millis, () => this.#expire(queue));
     this.#armed.add(queue);
   }
 
   #expire(queue: ResponseQueue): void {
-    queue.timer = null;
     this.#armed.delete(queue);
     const now = this.#deps.clock.monotonicMillis();
     while (queue.oldest !== null) {

@@ -5,6 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { Destination } from "../../accounts/destinations.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { required } from "../../base/assert.ts";
+import { Timer } from "../../base/timer.ts";
 import {
   isLimiting,
   type RateLimit,
@@ -58,7 +59,7 @@ interface SharedBudget {
   readonly budget: RateBudget;
   connections: number;
   /** Set while the budget has no connections and is refilling. */
-  expiry: Disposable | null;
+  readonly expiry: Timer;
 }
 
 export class RateLimiter implements Disposable {
@@ -226,7 +227,7 @@ export class RateLimiter implements Disposable {
   /** All connections must be closed. */
   [Symbol.dispose](): void {
     for (const { expiry } of this.#byKey.values()) {
-      expiry?.[Symbol.dispose]();
+      expiry.stop();
     }
   }
 
@@ -245,13 +246,17 @@ export class RateLimiter implements Disposable {
   #acquire(scope: RateScope, key: string): RateBudget {
     let shared = this.#byKey.get(key);
     if (shared === undefined) {
-      shared = { key, budget: new RateBudget(this.#deps, scope), connections: 0, expiry: null };
+      shared = {
+        key,
+        budget: new RateBudget(this.#deps, scope),
+        connections: 0,
+        expiry: new Timer(),
+      };
       this.#byKey.set(key, shared);
       this.#byBudget.set(shared.budget, shared);
     }
     shared.connections += 1;
-    shared.expiry?.[Symbol.dispose]();
-    shared.expiry = null;
+    shared.expiry.stop();
     return shared.budget;
   }
 
@@ -267,7 +272,7 @@ export class RateLimiter implements Disposable {
   #dropWhenFull(shared: SharedBudget): void {
     const millis = Math.ceil(shared.budget.millisUntilFull);
     if (millis > 0) {
-      shared.expiry = this.#deps.timers.after(millis, () => this.#dropWhenFull(shared));
+      shared.expiry.start(this.#deps.timers, millis, () => this.#dropWhenFull(shared));
     } else {
       this.#byKey.delete(shared.key);
       this.#byBudget.delete(shared.budget);

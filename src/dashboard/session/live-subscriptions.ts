@@ -2,6 +2,7 @@
 // next poll, so neither a fast publisher nor a forgotten tab costs the server more than one buffer.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { Timer } from "../../base/timer.ts";
 import {
   type ClientConnection,
   maxSubjectLength,
@@ -37,7 +38,7 @@ export interface LiveBatch {
 class LiveSubscription implements Disposable {
   readonly subject: string;
   error: string | null = null;
-  expiry: Disposable | null = null;
+  readonly expiry: Timer = new Timer();
   readonly #client: Client;
   #subscription: Subscription | null = null;
   #messages: object[] = [];
@@ -90,7 +91,7 @@ class LiveSubscription implements Disposable {
 
   [Symbol.dispose](): void {
     this.#unsubscribe();
-    this.expiry?.[Symbol.dispose]();
+    this.expiry.stop();
   }
 }
 
@@ -130,8 +131,7 @@ export class LiveSubscriptions implements Disposable {
     }
     const live = this.#subscriptions.get(id) ?? new LiveSubscription(this.#client, subject);
     this.#subscriptions.set(id, live);
-    live.expiry?.[Symbol.dispose]();
-    live.expiry = this.#timers.after(maxUnpolledMillis, () => this.#end(id));
+    live.expiry.start(this.#timers, maxUnpolledMillis, () => this.#end(id));
     return accepted(live.take());
   }
 

@@ -6,12 +6,12 @@
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
+import { Timer } from "../../base/timer.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type AccountClient, noSubscription } from "../client/account-client.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
-import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { RemovalGuard } from "../stream/held-messages.ts";
@@ -63,7 +63,7 @@ interface LetterSearch {
 
 export class DeadLetters implements RemovalGuard {
   readonly #core: ConsumerCore;
-  readonly #retry: RetryTimer;
+  readonly #retry = new Timer();
   readonly #view: MessageView = new MessageView();
   /** A second view for inspecting messages, because #view may hold a message that is being sent. */
   readonly #passing: MessageView = new MessageView();
@@ -96,7 +96,6 @@ export class DeadLetters implements RemovalGuard {
   constructor(core: ConsumerCore, subject: string) {
     this.#core = core;
     this.#subject = subject;
-    this.#retry = new RetryTimer(core.deps.timers);
     const { exceeded, order } = core.ledger;
     this.#due = [...exceeded.keys()].filter((sequence) => !order?.blocked.has(sequence));
     this.#owed = new Set(this.#due);
@@ -114,7 +113,7 @@ export class DeadLetters implements RemovalGuard {
   sendTo(subject: string): void {
     if (subject !== this.#subject) {
       this.#subject = subject;
-      this.#retry[Symbol.dispose]();
+      this.#retry.stop();
       this.#tryAgain();
     }
   }
@@ -123,7 +122,7 @@ export class DeadLetters implements RemovalGuard {
     this.#hasEnded = true;
     this.#keeping?.[Symbol.dispose]();
     this.#search?.[Symbol.dispose]();
-    this.#retry[Symbol.dispose]();
+    this.#retry.stop();
     for (const request of this.#inFlight.values()) {
       request[Symbol.dispose]();
     }
@@ -230,7 +229,7 @@ export class DeadLetters implements RemovalGuard {
 
   /** Looks up which dead letters are already stored. Runs before the first one is sent. */
   #findStored(): void {
-    if (this.#search !== null || this.#retry.isWaiting) {
+    if (this.#search !== null || this.#retry.isRunning) {
       return;
     }
     const { ledger, deps } = this.#core;
@@ -448,7 +447,7 @@ export class DeadLetters implements RemovalGuard {
           "The messages are kept and will be retried",
       );
     }
-    this.#retry.again(() => this.#tryAgain());
+    this.#retry.retry(this.#core.deps.timers, () => this.#tryAgain());
   }
 
   /** Requeues the failed dead letters after those that have not been tried yet. */

@@ -1,4 +1,4 @@
-// Implements the timer that a consumer's components use for their deadlines. Starting it again replaces the pending call.
+// Wraps `Timer` for a consumer's deadlines, so that they obey the stream's fence. Starting it again replaces the pending call.
 
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";

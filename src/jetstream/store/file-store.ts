@@ -4,6 +4,7 @@
 import { type RecordRange, recordLayout } from "../../base/delivery-batch.ts";
 import { atOnce } from "../../base/gradual.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { Timer } from "../../base/timer.ts";
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import type { LogOwner } from "../../storage/log/log-owner.ts";
@@ -12,7 +13,6 @@ import { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { coldRead, type Load } from "../../storage/segment/cold-reads.ts";
 import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
-import { RetryTimer } from "../retry-timer.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
 import type {
@@ -61,7 +61,7 @@ export class FileStore implements MessageStore {
   wasPurged: boolean;
   /** True if the first message's timestamp could not be read and must be retried. */
   #owesFirstTime = false;
-  readonly #firstTimeRetry: RetryTimer;
+  readonly #firstTimeRetry = new Timer();
   readonly index: MessageIndex;
   readonly search: MessageSearch = new MessageSearch(this);
   readonly #log: SegmentedLog;
@@ -89,7 +89,6 @@ export class FileStore implements MessageStore {
     this.#lost = lost;
     const { deps, directory, sealer, isRelaxed } = context;
     this.#deps = deps;
-    this.#firstTimeRetry = new RetryTimer(deps.timers);
     this.#cost = context.cost;
     const isAfterCrash = deps.assets.mayBeUnsynced && !context.isReplayable;
     const oldest = isAfterCrash ? list.segments[0] : undefined;
@@ -508,7 +507,7 @@ export class FileStore implements MessageStore {
       this.onFailed = (): void => {};
       this.#log.fail("closed before the Raft log was synced");
     }
-    this.#firstTimeRetry[Symbol.dispose]();
+    this.#firstTimeRetry.stop();
     this.integrity.close();
     if (this.tier.active !== null) {
       await this.tier.active.close();
@@ -757,7 +756,7 @@ export class FileStore implements MessageStore {
       }
     } catch (failure) {
       unavailableOrRethrow(failure);
-      this.#firstTimeRetry.again(this.#retryFirstTime.bind(this));
+      this.#firstTimeRetry.retry(this.#deps.timers, this.#retryFirstTime.bind(this));
       return;
     }
     this.#owesFirstTime = false;

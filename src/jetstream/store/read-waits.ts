@@ -1,7 +1,7 @@
 // Repeats reads that were "unavailable". Background work waits for as long as it takes, and a client's request for a limited time.
 
+import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
@@ -14,16 +14,17 @@ type Readable = Pick<MessageStore, "whenReadable">;
 
 /** Repeats a read when its download has ended, or with backoff if the store is not downloading. */
 export class ReadRetry implements Disposable {
-  readonly #timer: RetryTimer;
+  readonly #timers: Timers;
+  readonly #timer = new Timer();
   #download: Disposable | null = null;
 
   constructor(timers: Timers) {
-    this.#timer = new RetryTimer(timers);
+    this.#timers = timers;
   }
 
   /** False while waiting for a download, because reading again is then harmless, and may find that the message was removed. */
   get isBackingOff(): boolean {
-    return this.#timer.isWaiting;
+    return this.#timer.isRunning;
   }
 
   /** Call it directly after the read that failed. It replaces an earlier wait for a download. */
@@ -38,7 +39,7 @@ export class ReadRetry implements Disposable {
 
   /** Retries with backoff, unless such a retry is already scheduled. */
   later(action: () => void): void {
-    this.#timer.again(action);
+    this.#timer.retry(this.#timers, action);
   }
 
   succeeded(): void {
@@ -47,7 +48,7 @@ export class ReadRetry implements Disposable {
 
   /** Cancels the wait. The object can be used again afterwards. */
   [Symbol.dispose](): void {
-    this.#timer[Symbol.dispose]();
+    this.#timer.stop();
     this.#download?.[Symbol.dispose]();
     this.#download = null;
   }

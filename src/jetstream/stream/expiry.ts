@@ -4,10 +4,10 @@
 import type { JobQueue } from "../../base/scheduler.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
+import { Timer } from "../../base/timer.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
-import { RetryTimer } from "../retry-timer.ts";
 import { endOfCached } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -55,7 +55,7 @@ export class Expiry {
   readonly #deps: ExpiryDeps;
   readonly #message: MessageView = new MessageView();
   /** Retries expiry after a disk read has failed. */
-  readonly #retry: RetryTimer;
+  readonly #retry = new Timer();
   readonly #ttls: TtlDeadlines;
   /** True from a start until the first expiry has been compared with the clock. */
   #isStarting = false;
@@ -85,7 +85,6 @@ export class Expiry {
 
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
-    this.#retry = new RetryTimer(deps.timers);
     this.#ttls = new TtlDeadlines(deps.store, deps.ages);
     deps.held.onReleased = (sequence): void => {
       if (this.#isRunning) {
@@ -168,7 +167,7 @@ export class Expiry {
   }
 
   #arm(dueMicros: number): void {
-    if (!this.#isRunning || this.#retry.isWaiting || dueMicros >= this.#dueMicros) {
+    if (!this.#isRunning || this.#retry.isRunning || dueMicros >= this.#dueMicros) {
       return;
     }
     const { steppedMicros } = this.#deps.ages;
@@ -193,7 +192,7 @@ export class Expiry {
   }
 
   #disarm(): void {
-    this.#retry[Symbol.dispose]();
+    this.#retry.stop();
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
     this.#dueMicros = Number.POSITIVE_INFINITY;
@@ -286,7 +285,7 @@ export class Expiry {
 
   #retryLater(): void {
     if (this.#isRunning) {
-      this.#retry.again(() => this.#run());
+      this.#retry.retry(this.#deps.timers, () => this.#run());
     }
     this.#caughtUp();
   }

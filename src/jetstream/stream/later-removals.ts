@@ -2,8 +2,8 @@
 // it should and keeps accepting messages. An entry that could only be applied in part is applied again on this server
 // alone: it is already committed, and other replicas have applied it.
 
+import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 
@@ -22,7 +22,7 @@ export interface LaterRemovalsDeps {
 
 export class LaterRemovals implements Disposable {
   readonly #deps: LaterRemovalsDeps;
-  readonly #retry: RetryTimer;
+  readonly #retry = new Timer();
   readonly #purges: PurgeEntry[] = [];
   readonly #removals: Map<number, RemoveEntry> = new Map();
   /** 0 if there is nothing to retry. */
@@ -30,7 +30,6 @@ export class LaterRemovals implements Disposable {
 
   constructor(deps: LaterRemovalsDeps) {
     this.#deps = deps;
-    this.#retry = new RetryTimer(deps.timers);
   }
 
   /** Queues a removal that was interrupted by a read error. */
@@ -55,11 +54,11 @@ export class LaterRemovals implements Disposable {
 
   /** Every retry also enforces the limits. */
   retry(): void {
-    this.#retry.again(() => this.#run());
+    this.#retry.retry(this.#deps.timers, () => this.#run());
   }
 
   [Symbol.dispose](): void {
-    this.#retry[Symbol.dispose]();
+    this.#retry.stop();
   }
 
   #run(): void {
@@ -77,7 +76,7 @@ export class LaterRemovals implements Disposable {
       this.#unneededFrom = 0;
       this.#deps.removeUnneeded(from);
     }
-    if (!this.#retry.isWaiting) {
+    if (!this.#retry.isRunning) {
       this.#retry.succeeded();
     }
   }

@@ -6,11 +6,11 @@
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
+import { Timer } from "../../../base/timer.ts";
 import type { ObjectStore } from "../../../ports/object-store.ts";
 import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { decode, encode, flag, list, record, text } from "../../codec.ts";
-import { RetryTimer } from "../../retry-timer.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { ManifestLocation } from "./manifest.ts";
@@ -51,7 +51,7 @@ export class ArchiveDeletions implements Disposable {
   /** By owner. */
   readonly #entries: Map<string, Entry> = new Map();
   /** The timer of each entry's next sweep, by owner. */
-  readonly #timers: Map<string, Disposable> = new Map();
+  readonly #timers: Map<string, Timer> = new Map();
   /** Each entry has at most one sweep here. */
   readonly #due: (() => Promise<void>)[] = [];
   /** Why each entry's latest sweep has failed, by owner. */
@@ -142,19 +142,19 @@ export class ArchiveDeletions implements Disposable {
     this.#isDisposed = true;
     this.#requests?.[Symbol.dispose]();
     for (const timer of this.#timers.values()) {
-      timer[Symbol.dispose]();
+      timer.stop();
     }
   }
 
   #begin(entry: Entry): void {
     this.#entries.set(entry.owner, { ...entry, isConfirmed: true });
-    this.#enqueue(entry, new RetryTimer(this.#deps.timers), 0);
+    this.#enqueue(entry, new Timer(), 0);
   }
 
-  #enqueue(entry: Entry, retry: RetryTimer, sweeps: number): void {
+  #enqueue(entry: Entry, timer: Timer, sweeps: number): void {
     const requests = this.#requests;
     if (requests !== null) {
-      this.#due.push(() => this.#sweep(requests, entry, retry, sweeps));
+      this.#due.push(() => this.#sweep(requests, entry, timer, sweeps));
       this.#startSweeps();
     }
   }
@@ -175,7 +175,7 @@ export class ArchiveDeletions implements Disposable {
   async #sweep(
     requests: BucketRequests,
     entry: Entry,
-    retry: RetryTimer,
+    timer: Timer,
     sweeps: number,
   ): Promise<void> {
     const { timers, log } = this.#deps;
@@ -193,16 +193,16 @@ export class ArchiveDeletions implements Disposable {
     }
     problem === null ? this.#problems.delete(owner) : this.#problems.set(owner, problem);
     const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
-    const again = (): void => this.#enqueue(entry, retry, sweeps + 1);
+    const again = (): void => this.#enqueue(entry, timer, sweeps + 1);
+    this.#timers.set(owner, timer);
     if (typeof result === "string") {
-      retry.again(() => this.#enqueue(entry, retry, sweeps));
-      this.#timers.set(owner, retry);
+      timer.retry(timers, () => this.#enqueue(entry, timer, sweeps));
     } else if (result !== null) {
       // A retention lock lasts for days, so a refusal is not repeated as quickly as a failure.
-      this.#timers.set(owner, timers.after(pauseMillis, again));
+      timer.start(timers, pauseMillis, again);
     } else if (pauseMillis <= lastSweepMillis) {
-      retry.succeeded();
-      this.#timers.set(owner, timers.after(pauseMillis, again));
+      timer.succeeded();
+      timer.start(timers, pauseMillis, again);
     } else {
       this.#timers.delete(owner);
       this.#entries.delete(owner);

@@ -10,7 +10,6 @@ import { Timer } from "../../../base/timer.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import { RetryTimer } from "../../retry-timer.ts";
 import type { MessageStore } from "../message-store.ts";
 import { registerOwners } from "./archive-owners.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis, uploaderOf } from "./archive-sweeper.ts";
@@ -102,7 +101,7 @@ export class ArchiveKeeper implements Disposable {
   readonly #requests: BucketRequests;
   readonly #sweeper: ArchiveSweeper;
   readonly #ledger: ObjectLedger;
-  readonly #retry: RetryTimer;
+  readonly #retry = new Timer();
   readonly #firstLastSequence: number;
   /** Ends the names of this keeper's objects. Servers that start from copies of one store directory have the same owner and epoch. */
   readonly #nameSuffix: string;
@@ -147,7 +146,6 @@ export class ArchiveKeeper implements Disposable {
     this.#requests = new BucketRequests(deps.tieredStorage.bucket, deps.timers);
     this.#sweeper = new ArchiveSweeper(this.#requests, deps.archive);
     this.#ledger = new ObjectLedger(deps.tier);
-    this.#retry = new RetryTimer(deps.timers);
     this.#firstLastSequence = deps.store.state.lastSequence;
     this.#nameSuffix = `-${deps.tieredStorage.newId()}`;
     this.#runOffsetMillis = -deps.clock.monotonicMillis();
@@ -279,7 +277,7 @@ export class ArchiveKeeper implements Disposable {
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#requests[Symbol.dispose]();
-    this.#retry[Symbol.dispose]();
+    this.#retry.stop();
     this.#timer.close();
     this.#sweepTimer.close();
     this.#runningFlush?.resolve(false);
@@ -359,7 +357,7 @@ export class ArchiveKeeper implements Disposable {
 
   #arm(): void {
     this.#timer.stop();
-    const isBusy = this.#isRunning || this.#retry.isWaiting || this.#isDisposed;
+    const isBusy = this.#isRunning || this.#retry.isRunning || this.#isDisposed;
     if (!isBusy && this.#dueMillis < Number.POSITIVE_INFINITY) {
       const delay = Math.max(0, this.#dueMillis - this.#deps.clock.monotonicMillis());
       this.#timer.start(this.#deps.timers, Math.min(delay, maxSweepMillis), () => this.#start());
@@ -405,7 +403,7 @@ export class ArchiveKeeper implements Disposable {
       this.#arm();
     } else {
       this.#expectLateWrites();
-      this.#retry.again(() => this.#start());
+      this.#retry.retry(this.#deps.timers, () => this.#start());
     }
     if (problem !== null && this.problem === null) {
       log.warn(`JetStream stream '${name}' cannot update its manifest in the bucket: ${problem}`);
