@@ -296,7 +296,7 @@ export interface StreamCatalog {
   usage(account: ApiAccount): AccountUsage;
   /** An update with new consumer limits has passed its check but is not applied yet, so consumers must not change. */
   awaitsConsumerLimits(stream: ApiStream): boolean;
-  /** A consumer was created (`change` is 1) or deleted (-1) by request. */
+  /** A consumer was created (`change` is 1) or deleted (-1) by request. The hidden consumers of mirrors and sources do not count. */
   consumersChanged(stream: ApiStream, change: number, consumer: string): void;
   /** The stream and its mirrors, each with its cluster. */
   alternates(account: string, stream: string): readonly StreamAlternate[];

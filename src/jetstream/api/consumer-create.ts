@@ -141,7 +141,7 @@ function createOn(
     if (failure !== null) {
       call.refuse(failure);
     } else if (consumer !== null) {
-      if (former === null) {
+      if (former === null && !consumer.config.direct) {
         call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
       if (isForSourcing) {

@@ -112,9 +112,10 @@ function replyWithPage(
 export function deleteConsumer(call: ApiCall): void {
   const stream = call.stream(call.token(2));
   const name = call.token(3);
-  if (stream !== null && call.check(stream.consumer(name) !== null, apiErrors.consumerNotFound)) {
+  const consumer = stream?.consumer(name) ?? null;
+  if (stream !== null && call.check(consumer !== null, apiErrors.consumerNotFound)) {
     stream.consumerSet.remove(name, "asked", (error) => {
-      if (error === null) {
+      if (error === null && !consumer?.config.direct) {
         call.context.catalog.consumersChanged(stream, -1, name);
       }
       call.conclude(error);

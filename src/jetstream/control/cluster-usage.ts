@@ -42,7 +42,7 @@ export class ClusterUsage implements Disposable {
   readonly #resources: DisposableStack = new DisposableStack();
   /** The usage on other servers, keyed by server and then by account. */
   readonly #elsewhere: Map<string, Map<string, Usage>> = new Map();
-  /** The usage last published for each account, as JSON. */
+  /** The usage last published for each account, as JSON, or "" if a change has been published since. */
   readonly #published: Map<string, string> = new Map();
   readonly #remote: RemoteReports;
   #publishCount = 0;
@@ -68,6 +68,8 @@ export class ClusterUsage implements Disposable {
       some: readonly StreamConfig[],
     ): Omit<AccountUsage, "limits"> => ({
       ...tier,
+      // See `consumersChanged`. Clients that validate replies reject a negative count.
+      consumers: Math.max(0, tier.consumers),
       reservedMemory: reservedOf(some, "memory"),
       reservedStorage: reservedOf(some, "file"),
       streams: some.length,
@@ -93,15 +95,22 @@ export class ClusterUsage implements Disposable {
     return storage === "memory" ? total.memory : total.storage;
   }
 
-  /** Publishes the change at once, because a client that created a consumer may ask for the count next. */
+  /**
+   * Publishes the change at once, because a client that created a consumer may ask for the count next. The last update may already
+   * include the change, so the other servers have only an estimate until the next update, which must not omit this account.
+   */
   consumersChanged(account: string, replicas: number, consumers: number): void {
     const { self, systemClient } = this.#deps;
     const change = { account, replicas, consumers };
+    this.#published.set(account, "");
     systemClient.publish(subject, goJson({ peer: self, accounts: {}, change }));
   }
 
   #others(account: string): readonly Usage[] {
-    return [...this.#elsewhere.values()].map((accounts) => accounts.get(account) ?? {});
+    return [...this.#elsewhere].map(([peer, accounts]) => {
+      const usage = accounts.get(account) ?? {};
+      return this.#deps.replicator.isActive(peer as PeerId) ? usage : usageWhileDown(usage);
+    });
   }
 
   #here(account: AccountAssets): Usage {
@@ -188,6 +197,16 @@ export class ClusterUsage implements Disposable {
       }
     }
   }
+}
+
+/** A server that is down keeps its data, but the next leaders of its replicated streams count their consumers. */
+function usageWhileDown(usage: Usage): Usage {
+  return Object.fromEntries(
+    Object.entries(usage).map(([replicas, tier]) => [
+      replicas,
+      replicas === "1" ? tier : { ...tier, consumers: 0 },
+    ]),
+  );
 }
 
 function reservedOf(streams: readonly StreamConfig[], storage: Storage): number {

@@ -209,6 +209,70 @@ test("an account's usage and limits are totals across all servers", async () => 
   });
 }, 60_000);
 
+async function addConsumers(cluster: StreamCluster, names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    const request = { stream_name: "S", config: { durable_name: name } };
+    await cluster.ask(0, `$JS.API.CONSUMER.CREATE.S.${name}`, request, done);
+  }
+}
+
+function consumerCount(cluster: StreamCluster): Promise<number> {
+  return cluster.ask(0, "$JS.API.INFO", "", ({ body }) => JSON.parse(body).consumers ?? null);
+}
+
+async function createLedBy(cluster: StreamCluster, leader: string): Promise<void> {
+  const created = await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
+  if (created.cluster?.leader !== leader) {
+    const placement = { preferred: leader };
+    await cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", { placement }, done);
+  }
+  await cluster.pause(2000);
+}
+
+test("the hidden consumers of mirrors and sources do not change the account's count", async () => {
+  const cluster = new StreamCluster(28);
+  await cluster.play(async () => {
+    await createLedBy(cluster, "two");
+    await addConsumers(cluster, ["C"]);
+    const config = {
+      name: "H",
+      direct: true,
+      deliver_subject: "d",
+      ack_policy: "none",
+      inactive_threshold: 60e9,
+    };
+    await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.H", { stream_name: "S", config }, done);
+    expect(await consumerCount(cluster)).toBe(1);
+    await cluster.pause(20_000);
+    await cluster.ask(0, "$JS.API.CONSUMER.DELETE.S.H", "", done);
+    expect(await consumerCount(cluster)).toBe(1);
+  });
+}, 60_000);
+
+test("the consumers of a short-lived stream leave the account's count", async () => {
+  const cluster = new StreamCluster(29);
+  await cluster.play(async () => {
+    for (let round = 0; round < 6; round++) {
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
+      await addConsumers(cluster, ["C"]);
+      await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", done);
+      await cluster.pause(2000);
+      expect(await consumerCount(cluster)).toBe(0);
+    }
+  });
+}, 60_000);
+
+test("consumers count once while their former leader is down", async () => {
+  const cluster = new StreamCluster(30);
+  await cluster.play(async () => {
+    await createLedBy(cluster, "two");
+    await addConsumers(cluster, ["C", "D"]);
+    cluster.kill(cluster.at("two"));
+    await cluster.pause(6000);
+    expect(await consumerCount(cluster)).toBe(2);
+  });
+}, 60_000);
+
 test("after a quorum is permanently lost, an operator can make the remaining servers continue", async () => {
   const cluster = new StreamCluster(27);
   await cluster.play(async () => {
