@@ -181,7 +181,10 @@ export class Election {
   /** `hasLeader` is true if this member is the leader or follows a live one. */
   handlePreVote(from: MemberId, message: PreVoteRequest, hasLeader: boolean): void {
     const { term } = this.#store.state;
-    this.noteLogEnd(from, message.term, message);
+    // The sender's log does not bound its state. It discards that state when it receives this member's request.
+    if (!(message.hasPartialCopy === true && this.#store.hasLostCache)) {
+      this.noteLogEnd(from, message.term, message);
+    }
     const isGranted = message.term > term && !hasLeader && this.#mayElect(message);
     this.#early = hasLeader ? { from, message } : null;
     if (!hasLeader) {
@@ -242,6 +245,7 @@ export class Election {
       term: state.term + 1,
       ...this.#logEnd,
       ...(hasLostCache && { hasLostCache }),
+      ...(state.hasPartialCopy === true && { hasPartialCopy: true }),
     };
   }
 

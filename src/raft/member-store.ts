@@ -20,6 +20,8 @@ export interface SavedState {
   readonly lostTerm: number;
   /** The member may acknowledge entries before they are synced. After a crash, this stays set until it is whole again. */
   readonly isCaching?: boolean;
+  /** The member has requested a snapshot for a discardable state, and has not caught up since. See partial-copy.ts. */
+  readonly hasPartialCopy?: boolean;
 }
 
 export const noState: SavedState = { term: 0, vote: noMember, lostTerm: 0 };
@@ -152,6 +154,11 @@ export class MemberStore {
     return this.#storedIndex;
   }
 
+  /** The number of the last durable change. */
+  get storedChange(): number {
+    return this.#change - this.#unstored.length;
+  }
+
   /** True while a change that was handed out is not durable yet. */
   get isSyncing(): boolean {
     return this.#unstored.length > 0;
@@ -187,7 +194,7 @@ export class MemberStore {
   get isCaching(): boolean {
     return (
       this.#state.isCaching === true &&
-      this.#change - this.#unstored.length >= this.cache.barrierChange &&
+      this.storedChange >= this.cache.barrierChange &&
       this.isWhole &&
       this.cache.acceptsTail
     );

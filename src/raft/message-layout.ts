@@ -13,7 +13,7 @@ import {
   type SnapshotPoint,
   writeMembers,
 } from "./entry.ts";
-import type { EntryPosition, Message } from "./message.ts";
+import type { EntryPosition, Message, PreVoteRequest } from "./message.ts";
 import { spareAppends, spareResponses } from "./spare-messages.ts";
 
 const kinds: Readonly<Record<Message["kind"], number>> = {
@@ -44,7 +44,7 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
       writer.number(message.lastIndex);
       writer.number(message.lastTerm);
       writer.byte(
-        (message.kind === "requestVote" ? message.isTransfer : message.hasLostCache) ? 1 : 0,
+        message.kind === "requestVote" ? Number(message.isTransfer) : preVoteFlagsOf(message),
       );
       break;
     case "preVote":
@@ -136,10 +136,9 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
     case kinds.requestPreVote:
     case kinds.requestVote: {
       const position = { lastIndex: reader.number(), lastTerm: reader.number() };
-      const isSet = readFlag(reader);
       return kind === kinds.requestVote
-        ? { kind: "requestVote", term, ...position, isTransfer: isSet }
-        : { kind: "requestPreVote", term, ...position, ...(isSet && { hasLostCache: true }) };
+        ? { kind: "requestVote", term, ...position, isTransfer: readFlag(reader) }
+        : { kind: "requestPreVote", term, ...position, ...readPreVoteFlags(reader) };
     }
     case kinds.preVote:
       return { kind: "preVote", term, isGranted: readFlag(reader) };
@@ -183,6 +182,21 @@ function readKind(reader: VarintReader, kind: number, term: number): Message | n
     default:
       return null;
   }
+}
+
+type PreVoteFlags = Pick<PreVoteRequest, "hasLostCache" | "hasPartialCopy">;
+
+function preVoteFlagsOf({ hasLostCache, hasPartialCopy }: PreVoteFlags): number {
+  return (hasLostCache ? 1 : 0) | (hasPartialCopy ? 2 : 0);
+}
+
+function readPreVoteFlags(reader: VarintReader): PreVoteFlags {
+  const flags = reader.byte();
+  reader.isBroken ||= flags > 3;
+  return {
+    ...((flags & 1) !== 0 && { hasLostCache: true }),
+    ...((flags & 2) !== 0 && { hasPartialCopy: true }),
+  };
 }
 
 function readFlag(reader: VarintReader): boolean {

@@ -7,6 +7,8 @@ export interface PreVoteRequest {
   readonly kind: "requestPreVote";
   /** The sender crashed with write caching on, and has not caught up since. Earlier releases ignore this. */
   readonly hasLostCache?: true;
+  /** The sender's state may be ahead of this log. Earlier releases cannot decode this. */
+  readonly hasPartialCopy?: true;
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;

@@ -7,6 +7,7 @@ import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes, MemberStore } from "./member-store.ts";
 import { type MemberId, noMember } from "./members.ts";
 import type { EntryPosition, Message } from "./message.ts";
+import type { PartialCopy } from "./partial-copy.ts";
 import { noMessage, recycleMessage, spareResponses } from "./spare-messages.ts";
 
 /** Send the message once all changes up to `after` are durable; 0 means immediately. */
@@ -51,8 +52,12 @@ export type Action =
 export class Outbox {
   readonly #store: MemberStore;
   readonly #actions: Action[] = [];
+  readonly #copy: PartialCopy;
+  /** A snapshot request that waits until the copy is allowed. */
+  #fetch: Action | null = null;
 
-  constructor(store: MemberStore) {
+  constructor(store: MemberStore, copy: PartialCopy) {
+    this.#copy = copy;
     this.#store = store;
   }
 
@@ -84,11 +89,21 @@ export class Outbox {
   }
 
   requestSnapshot(from: MemberId, snapshotPoint: SnapshotPoint): void {
-    this.#actions.push({ kind: "fetchSnapshot", from, snapshotPoint });
+    this.#copy.begin();
+    this.#fetch = { kind: "fetchSnapshot", from, snapshotPoint };
+    this.#releaseFetch();
+  }
+
+  #releaseFetch(): void {
+    if (this.#fetch !== null && this.#copy.isAllowed) {
+      this.#actions.push(this.#fetch);
+      this.#fetch = null;
+    }
   }
 
   /** Moves the queued actions to the end of `actions`. */
   moveTo(actions: Action[]): void {
+    this.#releaseFetch();
     for (const action of this.#actions) {
       actions.push(action);
     }

@@ -22,6 +22,7 @@ import type {
   Vote,
 } from "./message.ts";
 import { type Action, Outbox } from "./outbox.ts";
+import { PartialCopy } from "./partial-copy.ts";
 import { localPaths, type Paths } from "./paths.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
@@ -41,6 +42,7 @@ export class RaftNode {
   readonly id: MemberId;
   /** True if this member was last elected after a quorum had crashed with write caching on. */
   mayLackCommitted = false;
+  readonly copy: PartialCopy;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   readonly #election: Election;
@@ -89,7 +91,8 @@ export class RaftNode {
     this.#paths = paths;
     this.id = id;
     this.#store = new MemberStore(saved);
-    this.#outbox = new Outbox(this.#store);
+    this.copy = new PartialCopy(this.#store);
+    this.#outbox = new Outbox(this.#store, this.copy);
     this.#election = new Election(id, this.#store, this.#outbox);
     this.#repair = new Repair(this.#store);
     this.#draw = draw;
@@ -437,6 +440,9 @@ export class RaftNode {
     this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
     if (this.#error === null) {
       this.#store.reviewCaching(this.id);
+      if (this.#store.state.hasPartialCopy === true && this.hasCaughtUp && !this.#isAfterSnapshot) {
+        this.copy.end(this.#applied);
+      }
       this.#assertInvariants();
     }
     const changes = this.#store.take();
@@ -615,6 +621,7 @@ export class RaftNode {
   }
 
   #lead(): void {
+    this.#isAfterSnapshot = false;
     this.#catchUpTo(this.committed);
     this.mayLackCommitted = this.#election.takePossibleLoss();
     this.#election.won();

@@ -15,6 +15,8 @@ export interface CachePolicy {
   readonly mayApplyAhead: boolean;
   /** If all members have lost their whole log, one with the highest rank is elected. */
   readonly blankRank: number;
+  /** True if the state is on disk, but the other members may keep theirs only in memory. See partial-copy.ts. */
+  readonly isDiscardable: boolean;
   /** Whether this entry may be acknowledged before it is synced. It must be false for an entry that can change `isWanted`. */
   covers(entry: Uint8Array): boolean;
 }

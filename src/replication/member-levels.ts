@@ -8,7 +8,7 @@ import { entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import { protocolLevel } from "./frame.ts";
+import { cachingLevel, protocolLevel } from "./frame.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /** The parts of a `ReplicaGroup` that are used here. */
@@ -83,6 +83,11 @@ export class MemberLevels {
 
   /** Returns the message as this member may see it, or null if it must be dropped until a heartbeat shows the member's level. */
   outgoing(to: MemberId, message: Message): Message | null {
+    if (message.kind === "requestPreVote" && message.hasPartialCopy === true) {
+      const { hasPartialCopy: _, ...plain } = message;
+      const known = this.#owner.currentLevelOf(to);
+      return known === null ? null : known < cachingLevel ? plain : message;
+    }
     if (message.kind !== "append" || this.#needed === 0) {
       return message;
     }

@@ -15,5 +15,9 @@ export function endsBeforeState(saved: SavedMember, state: ReplicatedState): boo
   const { log } = saved;
   const { lostTerm } = saved.state;
   const hasKnownLoss = log.damaged > 0 || (lostTerm > 0 && log.lastTerm <= lostTerm);
-  return !hasKnownLoss && state.isAheadOf?.(log.lastIndex, dataEntriesOf(log)) === true;
+  return (
+    !hasKnownLoss &&
+    saved.state.hasPartialCopy !== true &&
+    state.isAheadOf?.(log.lastIndex, dataEntriesOf(log)) === true
+  );
 }

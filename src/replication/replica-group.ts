@@ -497,6 +497,7 @@ export class ReplicaGroup {
       leader === noMember ||
       this.committed > committed ||
       this.hasUnapplied ||
+      this.saved.state.hasPartialCopy === true ||
       this.#compactedBytes > 0
     ) {
       this.#owner.touch(this);
@@ -657,9 +658,9 @@ export class ReplicaGroup {
     }
   }
 
-  /** Whether a snapshot at this index would take the state back, perhaps behind another snapshot that is still being synced. */
-  isBeyond(index: number): boolean {
-    return index <= this.applied || index < this.#stateIndex;
+  /** Called before each chunk. A snapshot must not take the state back, perhaps before another one that is still being synced. */
+  admitSnapshot(index: number): boolean {
+    return index > this.applied && index >= this.#stateIndex && this.#node.copy.admit(index);
   }
 
   /** Called just before a received snapshot replaces the state. */

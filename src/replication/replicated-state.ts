@@ -41,6 +41,8 @@ export interface SnapshotTarget {
 
 /** A state that supports write caching must neither store nor send the effects of an entry that the local journal has not synced. */
 export interface StateCaching extends CachePolicy {
+  /** True if the state was opened without the data that it had stored. */
+  readonly startsEmpty: boolean;
   /** The last applied index while that is not synced, and otherwise 0. */
   readonly aheadIndex: number;
   /** Called before `apply` if the log is not synced up to `index`. */

@@ -41,7 +41,7 @@ import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
 import { UnstoredChanges } from "./unstored-changes.ts";
-import { blankOf, VolatileLog } from "./volatile-log.ts";
+import { blankOf, haltEndangeredCopy, VolatileLog, withoutCopy } from "./volatile-log.ts";
 
 /** How often logs are checked for compaction. */
 const trimTicks = 10;
@@ -246,6 +246,11 @@ export class Replicator {
       this.#journal.found.delete(name);
       const blank = { saved: blankOf(found.saved), isIntact: true };
       return this.#add(new ReplicaGroup(name, found.member, state, blank, this));
+    }
+    if (found.saved.state.hasPartialCopy === true && state.caching?.startsEmpty === true) {
+      const saved = withoutCopy(found.saved);
+      this.#journal.begin(name, found.member, saved);
+      return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
     }
     const isBehind = !this.#receiving.has(name) && endsBeforeState(found.saved, state);
     if (isBehind) {
@@ -556,6 +561,7 @@ export class Replicator {
 
   #receive(group: ReplicaGroup, from: MemberId, message: Message): void {
     if (!this.#memory.mustDrop(group, message)) {
+      haltEndangeredCopy(group, message);
       group.receiveMessage(from, message);
       this.#volatile.get(group.name)?.received(message);
       this.#memory.update(group);

@@ -144,7 +144,9 @@ export class SnapshotTransfers {
     if (group.error !== null) {
       this.forget(group);
     }
-    const target = this.#incoming.get(group)?.take(chunk, ({ index }) => group.isBeyond(index));
+    const target = this.#incoming
+      .get(group)
+      ?.take(chunk, ({ index }) => !group.admitSnapshot(index));
     if (target) {
       this.#installing.add(group);
       group.replaced(chunk.snapshotPoint);

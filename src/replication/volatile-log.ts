@@ -13,6 +13,14 @@ import type { UnstoredChanges } from "./unstored-changes.ts";
 export const incompleteCopy =
   "an election has interrupted the copying of its messages to this server; the copy starts again";
 
+/** Has a replica on disk discard its partial copy, if this message shows that the copied entries may be lost from every log. */
+export function haltEndangeredCopy(group: ReplicaGroup, message: Message): void {
+  const isLoss = message.kind === "requestPreVote" && message.hasLostCache === true;
+  if (isLoss && group.saved.state.hasPartialCopy === true) {
+    group.halt(incompleteCopy);
+  }
+}
+
 /** The state from which a volatile replica restarts, given its present one. */
 export function blankOf(
   { state, log }: SavedMember,
@@ -20,9 +28,22 @@ export function blankOf(
 ): SavedMember {
   const isRecovering = state.lostTerm > 0 && log.lastTerm <= state.lostTerm;
   return {
-    state: { ...state, lostTerm: isRecovering ? state.lostTerm : state.term, isCaching: true },
+    state: {
+      term: state.term,
+      vote: state.vote,
+      lostTerm: isRecovering ? state.lostTerm : state.term,
+      isCaching: true,
+    },
     log: new RaftLog({ index: 0, term: 0, members: log.membersAt(committed) }),
   };
+}
+
+/** The state from which a replica on disk restarts after it has discarded a partial copy. Only an uncompacted log can rebuild it. */
+export function withoutCopy(saved: SavedMember): SavedMember {
+  const { state, log } = saved;
+  return log.snapshotPoint.index === 0 && log.damaged === 0
+    ? { state: { ...state, hasPartialCopy: false }, log }
+    : blankOf(saved);
 }
 
 export class VolatileLog {

@@ -35,8 +35,7 @@ export function prepareReplica(
   assets: AccountAssets,
   config: StreamConfig,
   files: StreamLocation,
-  isNew: boolean,
-  isVolatile: boolean,
+  { isNew, isVolatile, startsEmpty }: Record<"isNew" | "isVolatile" | "startsEmpty", boolean>,
 ): Gradual<PreparedStream> {
   // Unless the replica is volatile, its entries are on disk in the journal anyway. So a memory stream uses files too, and
   // the store is synced only before the journal drops the entries.
@@ -49,6 +48,7 @@ export function prepareReplica(
       isAsync: true,
       isReplayable: true,
       isNew,
+      startsEmpty,
       firstSequence: Math.max(config.firstSequence, 1),
     },
   });

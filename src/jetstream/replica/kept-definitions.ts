@@ -48,6 +48,18 @@ export function definitionsOf(
   };
 }
 
+/** Encodes a progress file from which the replica starts empty. */
+export function progressWithOnly({ configuration, consumers, recency }: Definitions): Uint8Array {
+  return progressOf({
+    index: 0,
+    stored: 0,
+    lastSequence: 0,
+    configuration,
+    entries: consumers,
+    recency,
+  });
+}
+
 export function* consumersOf({ consumers }: Definitions): Iterable<ConsumerDescription> {
   for (const bytes of consumers) {
     const entry = readEntry(bytes);
@@ -69,15 +81,7 @@ export class KeptDefinitions {
   constructor(found: Definitions, openFile: (content: () => Uint8Array) => ReplacedFile) {
     this.#kept = found;
     this.#file = openFile(() => {
-      const { configuration, consumers: entries, recency } = this.#kept;
-      const content = progressOf({
-        index: 0,
-        stored: 0,
-        lastSequence: 0,
-        configuration,
-        entries,
-        recency,
-      });
+      const content = progressWithOnly(this.#kept);
       this.#allowedBytes -= content.length;
       return content;
     });

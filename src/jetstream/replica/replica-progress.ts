@@ -38,7 +38,7 @@ export interface ReplicaProgress {
   /** Damage was found and the replica has not been compared with its peers since. A rewritten segment no longer shows the damage. */
   readonly isUnverified?: boolean;
   /**
-   * Above 0 only in the file of a volatile replica, which has nothing but configurations. It tells whose are the latest: the time
+   * Above 0 only in the file of a volatile or discarded replica, which has nothing but configurations. It tells whose are the latest: the time
    * of the write in milliseconds, or a log index if they were taken over from a replica on disk.
    */
   readonly recency?: number;

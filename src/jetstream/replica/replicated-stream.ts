@@ -29,7 +29,12 @@ import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
 import { changesLevel, isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
-import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
+import {
+  consumersOf,
+  type Definitions,
+  KeptDefinitions,
+  progressWithOnly,
+} from "./kept-definitions.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import {
   noTier,
@@ -70,7 +75,7 @@ export interface ReplicatedStreamDeps {
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
   /** The contents of that file. If it has a configuration, `makeStream` must use it. */
   readonly saved: SavedProgress | null;
-  /** Set instead of `saved` if the replica is volatile, or was before this start. */
+  /** Set instead of `saved` if the replica is volatile, was so before this start, or has discarded its state. */
   readonly definitions?: Definitions | null;
   /** The stream's store is in memory, and the file gets only the definitions. */
   readonly isVolatile?: boolean;
@@ -135,7 +140,7 @@ export class ReplicatedStream implements ReplicatedState {
     const { definitions, openFile, isVolatile = false } = deps;
     this.#deps = deps;
     this.isVolatile = isVolatile;
-    this.caching = new WriteCaching(this, definitions?.recency ?? 0);
+    this.caching = new WriteCaching(this, definitions ?? null);
     // `release` gives back only these entries.
     entryBuffers.isGivenBack = isChangesAt;
     let committer: LogCommitter | null = null;
@@ -398,6 +403,15 @@ export class ReplicatedStream implements ReplicatedState {
     await new Promise((resolve) => this.#save(resolve));
   }
 
+  /** Has a closed replica start empty next time, as a volatile one always does. If the write fails, it keeps its state. */
+  async discard(definitions: Definitions): Promise<void> {
+    const file = this.#file;
+    if (file !== null) {
+      this.#encoded = progressWithOnly(definitions);
+      await new Promise((resolve) => file.replace(resolve));
+    }
+  }
+
   isAheadOf(lastIndex: number, entries: readonly CommittedEntry[]): boolean {
     const { messages, lastSequence } = this.stream.store.state;
     const isUnlogged =
@@ -547,7 +561,7 @@ export class ReplicatedStream implements ReplicatedState {
     return this.#erased.prependTo(snapshot);
   }
 
-  /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */
+  /** The snapshot is applied on top of the existing messages, so a part of it does no harm while a log has its entries. */
   receiveSnapshot(index: number): SnapshotTarget {
     const { stream, replica } = this;
     this.#reads.stop();

@@ -8,6 +8,7 @@ import { usesCaching } from "../stream/config/caching-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import { entryKind, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
+import type { Definitions } from "./kept-definitions.ts";
 
 /** Fewer bytes than this are left for a periodic write. */
 const minWriteBytes = 256 * 1024;
@@ -21,6 +22,7 @@ interface CachingReplica {
 export class WriteCaching implements StateCaching {
   aheadIndex = 0;
   readonly blankRank: number;
+  readonly startsEmpty: boolean;
   readonly #replica: CachingReplica;
   /** The configuration from which `#isConfigured` was computed. */
   #config: StreamConfig | null = null;
@@ -31,8 +33,9 @@ export class WriteCaching implements StateCaching {
   /** Callbacks by the log index that must be synced first. */
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
-  constructor(replica: CachingReplica, blankRank: number) {
-    this.blankRank = blankRank;
+  constructor(replica: CachingReplica, definitions: Definitions | null) {
+    this.blankRank = definitions?.recency ?? 0;
+    this.startsEmpty = definitions !== null;
     this.#replica = replica;
   }
 
@@ -43,6 +46,12 @@ export class WriteCaching implements StateCaching {
       this.#isConfigured = usesCaching(config, settings.cachesWrites);
     }
     return this.#isConfigured && !store.tier?.archive;
+  }
+
+  /** The configuration does not show whether the peers are volatile, because each of them decides that when it starts. */
+  get isDiscardable(): boolean {
+    const { stream, isVolatile } = this.#replica;
+    return stream.config.storage === "memory" && !isVolatile;
   }
 
   /** An erasure, which purges the log, needs several writes in a row. */

@@ -201,10 +201,10 @@ class FileStores implements Stores {
     location: StreamLocation,
     options: StreamStoreOptions,
   ): Gradual<MessageStore> {
+    if (options.startsEmpty === true) {
+      this.#discardMessages(this.#streamDirectory(location));
+    }
     if (options.storage === "memory") {
-      if (options.isReplayable === true) {
-        this.#discardMessages(this.#streamDirectory(location));
-      }
       return this.#options.memory.openMessages(location, options);
     }
     const stream = this.#streamDirectory(location);
@@ -331,7 +331,7 @@ class FileStores implements Stores {
 
   // --- internals
 
-  /** Deletes the messages and ids that a replica had on disk before it became volatile. Throws DiskError. */
+  /** Deletes the messages and ids that a replica has on disk. Throws DiskError. */
   #discardMessages(stream: string): void {
     const { disk } = this.#options;
     const messages = `${stream}/${messagesDirectory}`;

@@ -45,6 +45,8 @@ export interface StreamStoreOptions {
   readonly isAsync: boolean;
   /** True if messages lost in a power failure are replayed from the Raft log. */
   readonly isReplayable?: boolean;
+  /** True if the messages and ids that a replica has on disk are deleted first. */
+  readonly startsEmpty?: boolean;
   /**
    * True for a new stream, before `describeStream`. The store accepts changes, but none becomes durable before the configuration
    * does.

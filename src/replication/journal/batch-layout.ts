@@ -27,7 +27,7 @@ import { blockContentBytes, sectorContentBytes } from "../../storage/wal/wal-for
 
 export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 
-const summaryFlag = { isComplete: 1, isCaching: 2 } as const;
+const summaryFlag = { isComplete: 1, isCaching: 2, hasPartialCopy: 4 } as const;
 
 const contentAt = 5;
 const checksumBytes = 8;
@@ -396,7 +396,8 @@ function writeSummary(writer: VarintWriter, summary: GroupSummary): void {
   writeSnapshotPoint(writer, snapshotPoint);
   writer.byte(
     (summary.isComplete ? summaryFlag.isComplete : 0) |
-      (state.isCaching === true ? summaryFlag.isCaching : 0),
+      (state.isCaching === true ? summaryFlag.isCaching : 0) |
+      (state.hasPartialCopy === true ? summaryFlag.hasPartialCopy : 0),
   );
   writer.number(summary.lastIndex);
   writer.number(summary.lastTerm);
@@ -414,7 +415,11 @@ function readSummary(reader: VarintReader): GroupSummary {
   return {
     group,
     member,
-    state: (flags & summaryFlag.isCaching) === 0 ? state : { ...state, isCaching: true },
+    state: {
+      ...state,
+      ...((flags & summaryFlag.isCaching) !== 0 && { isCaching: true }),
+      ...((flags & summaryFlag.hasPartialCopy) !== 0 && { hasPartialCopy: true }),
+    },
     snapshotPoint,
     isComplete: (flags & summaryFlag.isComplete) !== 0,
     lastIndex: reader.number(),

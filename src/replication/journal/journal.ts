@@ -226,8 +226,13 @@ export class Journal {
   }
 
   /** Records that a group's log was once longer, and returns the state to resume it with. */
-  markTruncated(name: string, { log }: SavedMember): SavedMember {
-    const state = { term: this.termCeiling, vote: noMember, lostTerm: this.termCeiling };
+  markTruncated(name: string, { log, state: { hasPartialCopy } }: SavedMember): SavedMember {
+    const state = {
+      term: this.termCeiling,
+      vote: noMember,
+      lostTerm: this.termCeiling,
+      ...(hasPartialCopy && { hasPartialCopy }),
+    };
     const { lastIndex, lastTerm } = log;
     this.change(name, { change: 0, state, writes: [], lastIndex, lastTerm });
     return { state, log };

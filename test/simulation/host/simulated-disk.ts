@@ -52,6 +52,8 @@ export class SimulatedDisk implements Disk {
   canOverwrite = true;
   /** The file of each direct write in flight. */
   readonly overwriting: SimulatedFile[] = [];
+  /** The files in which the failure of this instance left a direct write mixed with old data. */
+  tornRecycledFiles = 0;
   capacity: number;
   /** Null while all data is cached. */
   pageCache: SimulatedPageCache | null = null;
@@ -423,7 +425,7 @@ export class SimulatedDisk implements Disk {
 
   #interrupt(): void {
     for (const file of this.overwriting.splice(0)) {
-      file.interrupt(this.#random);
+      this.tornRecycledFiles += file.interrupt(this.#random) ? 1 : 0;
     }
   }
 

@@ -91,11 +91,19 @@ export class SimulatedFile {
     }
   }
 
-  /** Tears each direct write in flight, independently of the others. */
-  interrupt(random: SimulatedRandom): void {
+  /** Tears each direct write in flight, independently of the others. Returns true if that leaves their sectors mixed with old data. */
+  interrupt(random: SimulatedRandom): boolean {
+    let [hasNew, hasOld] = [false, false];
     for (const write of this.#overwrites) {
       this.endOverwrite(write, random);
+      for (let at = 0; at < write.bytes.length; at += sectorBytes) {
+        const sector = this.#durable.subarray(write.position + at).subarray(0, sectorBytes);
+        const isNew = Buffer.compare(sector, write.bytes.subarray(at, at + sectorBytes)) === 0;
+        hasNew ||= isNew;
+        hasOld ||= !isNew && sector.some((byte) => byte !== 0);
+      }
     }
+    return hasNew && hasOld;
   }
 
   /** A sync that began at `mark` succeeded. */

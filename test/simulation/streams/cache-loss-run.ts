@@ -2,9 +2,10 @@
 // stream must resume with identical replicas, and may lack only recent messages that a warning has announced.
 
 import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
+import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
 import { localReplicas, type StoredMessage, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
-import { createStream } from "./stored-files.ts";
+import { createStream, publish } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { idOf, sequenceOf, success } from "./workload.ts";
 
@@ -29,6 +30,9 @@ export class CacheLossRun {
   lostMessages = 0;
   /** The failures that interrupted several direct writes of a journal, of which any parts survive. */
   tornOverlaps = 0;
+  /** The failures that left a journal's write mixed with the old batches of a recycled file. */
+  tornRecycledFiles = 0;
+  readonly #recycles: boolean;
   readonly #storage: "file" | "memory";
   readonly #rounds: number;
   readonly #cluster: StreamCluster;
@@ -45,6 +49,7 @@ export class CacheLossRun {
     this.#cluster = new StreamCluster(seed, this.#servers);
     this.#limit = this.#cluster.simulation.random.pick(limits);
     this.#storage = seed % 3 === 0 ? "memory" : "file";
+    this.#recycles = seed % 3 === 1;
     this.#rounds = seed % 4 === 2 ? 2 : 1;
     this.history.push(`cache-loss, seed ${seed}: ${this.#storage} ${JSON.stringify(this.#limit)}`);
   }
@@ -67,10 +72,47 @@ export class CacheLossRun {
       const config = { durable_name: "D", ack_policy: "explicit" };
       await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.D", { stream_name: "S", config }, success);
       await untilHealthy(cluster);
+      if (this.#recycles) {
+        await this.#recycleJournals();
+      }
       for (let round = 0; round < this.#rounds; round++) {
         await this.#round();
       }
     });
+  }
+
+  /** Fills the journals through another stream until each of them continues in a file that it has used before. */
+  async #recycleJournals(): Promise<void> {
+    const cluster = this.#cluster;
+    await createStream(cluster, "F", { num_replicas: this.#servers.length, max_msgs: 1 });
+    for (let file = 0; file < 2; file++) {
+      await publish(cluster, 0, "F", new Array(5).fill("x".repeat(530_000)));
+      await cluster.pause(4000);
+    }
+  }
+
+  /** The reaction to a slow or hung disk or to a partial partition may be at any step when the power fails. */
+  async #failPartially(): Promise<PartialFailure> {
+    const cluster = this.#cluster;
+    const { random } = cluster.simulation;
+    const at = random.pick(this.#servers);
+    const other = cluster.machine((at + 1) % this.#servers.length);
+    const failure = drawPartialFailure(
+      cluster.simulation,
+      cluster.machine(at).address,
+      other.address,
+    );
+    this.history.push(failure.description);
+    await cluster.pause(random.below(random.isOne(3) ? 6000 : 2500));
+    return failure;
+  }
+
+  /** Times the failure of recycled journals so that it interrupts several writes, if they overlap within a second. */
+  async #untilWritesOverlap(servers: readonly number[]): Promise<void> {
+    const overlaps = (at: number): boolean => this.#cluster.machine(at).disk.overwriting.length > 1;
+    for (let left = this.#recycles ? 500 : 0; left > 0 && !servers.some(overlaps); left--) {
+      await this.#cluster.pause(2);
+    }
   }
 
   async #round(): Promise<void> {
@@ -84,6 +126,8 @@ export class CacheLossRun {
     const padding = "x".repeat(random.pick([0, 0, 0, 30_000]));
     const clients = Promise.all([this.#publish(0, padding), this.#publish(1, ""), this.#consume()]);
     await cluster.pause(200 + random.below(random.isOne(4) ? 2500 : 800));
+    const partialMillis = time.monotonicMillis();
+    const partial = random.isOne(2) ? await this.#failPartially() : null;
     const failed = this.#servers.filter(() => !random.isOne(4));
     const survivor = this.#servers.find((at) => !failed.includes(at));
     if (survivor !== undefined && random.isOne(2)) {
@@ -91,13 +135,16 @@ export class CacheLossRun {
       cluster.cutOff(survivor);
       await cluster.pause(random.below(400));
     }
+    await this.#untilWritesOverlap(failed);
     const failedMillis = time.monotonicMillis();
     this.history.push(`${Math.round(failedMillis)} fail ${failed.join(" ")}`);
     this.#isBusy = false;
     for (const at of failed) {
-      this.tornOverlaps += cluster.machine(at).disk.overwriting.length > 1 ? 1 : 0;
+      const { disk } = cluster.machine(at);
+      this.tornOverlaps += disk.overwriting.length > 1 ? 1 : 0;
       // A killed process leaves all of the stream's writes, but not the journal's queue.
       random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
+      this.tornRecycledFiles += disk.tornRecycledFiles;
       seen[at] = 0;
     }
     await clients;
@@ -108,13 +155,17 @@ export class CacheLossRun {
       cluster.start(at);
       await cluster.pause(random.below(random.isOne(4) ? 1000 : 100));
     }
+    partial?.repair();
     cluster.simulation.network.healAll();
     await untilHealthy(cluster);
     const messages = await untilReplicasAgree(cluster, "S");
     await cluster.ask(0, "$JS.API.CONSUMER.INFO.S.D", "", success);
     const isErased = this.#storage === "memory" && survivor === undefined;
     const log = this.#servers.flatMap((at) => cluster.complaintsOf(at).slice(seen[at])).join("\n");
-    const lossFromMillis = isErased ? 0 : failedMillis - maxLostMillis;
+    // A memory stream resumes from a survivor, which the partial failure may have kept behind.
+    const lossFromMillis = isErased
+      ? 0
+      : (this.#storage === "memory" ? partialMillis : failedMillis) - maxLostMillis;
     this.#checkLoss(log, failed.length * 2 > this.#servers.length ? lossFromMillis : Infinity);
     this.#checkContents(messages);
   }

@@ -101,31 +101,93 @@ test("after all replicas stop, the stream is empty and has the latest consumers"
     }
   }));
 
+const large: readonly string[] = Array.from({ length: 8 }, () => "x".repeat(270_000));
+
+/**
+ * Server 2 falls behind. While it receives a snapshot from server 0, these servers lose power, and then they restart. Servers 0 and 1
+ * do so with write caching as their default.
+ */
+async function interruptCopy(cluster: StreamCluster, failed: readonly number[]): Promise<void> {
+  await lead(cluster, 0, "S");
+  await stop(cluster, [2]);
+  await publish(cluster, 0, "S", large);
+  await cluster.pause(4000);
+  cluster.delayFrom(2, 0, 1);
+  cluster.start(2);
+  const copied = (): number => localReplicas(cluster, "S").get(2)?.store.state.messages ?? 0;
+  while (copied() < 2) {
+    await cluster.pause(1);
+  }
+  cluster.cutOff(2);
+  await cluster.pause(100);
+  expect(copied()).toBeWithin(2, 9);
+  for (const at of failed) {
+    // A kill leaves the copied messages in the files.
+    at === 2 ? cluster.kill(at) : cluster.losePower(at);
+  }
+  cluster.simulation.network.healAll();
+  if (failed.includes(2)) {
+    cluster.start(2);
+  }
+  await restart(
+    cluster,
+    failed.filter((at) => at !== 2),
+    true,
+  );
+  await publish(cluster, 0, "S", ["new"]);
+  await api(cluster, "CONSUMER.INFO.S.D");
+}
+
 test("a partial copy is discarded when all complete ones are lost", () =>
   withStream(cached, async (cluster) => {
-    await lead(cluster, 0, "S");
-    await stop(cluster, [2]);
-    await publish(
-      cluster,
-      0,
-      "S",
-      Array.from({ length: 8 }, () => "x".repeat(270_000)),
-    );
-    await cluster.pause(2000);
-    cluster.delayFrom(2, 0, 1);
-    cluster.start(2);
-    const copied = (): number => localReplicas(cluster, "S").get(2)?.store.state.messages ?? 0;
-    while (copied() === 0) {
-      await cluster.pause(1);
-    }
-    cluster.losePower(0);
-    cluster.losePower(1);
-    await cluster.pause(100);
-    expect(copied()).toBeWithin(1, 9);
-    await restart(cluster, [0, 1]);
-    await publish(cluster, 0, "S", ["new"]);
+    await interruptCopy(cluster, [0, 1]);
     expect(await bodies(cluster)).toEqual(["new"]);
   }));
+
+test.each([
+  ["its peers in memory fail", [0, 1], [0, 1]],
+  ["it fails together with its peers in memory", [0, 1], all],
+  ["its peers on disk restart in memory", [], [0, 1]],
+])(
+  "a replica on disk returns from a partial copy to its own log if %s",
+  (_when, volatile, failed) =>
+    withStream(plain, async (cluster) => {
+      for (const at of volatile) {
+        await restart(cluster, [at], true);
+      }
+      await interruptCopy(cluster, failed);
+      expect(await bodies(cluster)).toEqual([payload, "new"]);
+    }),
+);
+
+test("a replica on disk that cannot replay its log restarts blank after such a copy", () =>
+  withStream(plain, async (cluster) => {
+    await api(cluster, "STREAM.UPDATE.S", { ...plain, metadata: { large: "x".repeat(20_000) } });
+    await cluster.pause(15_000);
+    await interruptCopy(cluster, [0, 1]);
+    expect(await bodies(cluster)).toEqual(["new"]);
+  }));
+
+test("a replica that moves to disk discards its first copy when all complete ones are lost", () =>
+  withStream(cached, async (cluster) => {
+    await api(cluster, "STREAM.UPDATE.S", plain);
+    await interruptCopy(cluster, [0, 1]);
+    expect(await bodies(cluster)).toEqual(["new"]);
+  }));
+
+test("a replica on disk copies again from a remaining one, and then outlives the others", () =>
+  withStream(plain, async (cluster) => {
+    await interruptCopy(cluster, [0]);
+    await restart(cluster, [0, 1], true);
+    expect(await bodies(cluster)).toEqual([payload, ...large, "new"]);
+  }));
+
+test.each([[[0, 1]], [all]])("a file stream completes a copy after the failure of %j", (failed) =>
+  withStream({ ...cached, storage: "file" }, async (cluster) => {
+    await interruptCopy(cluster, failed);
+    expect(await bodies(cluster)).toEqual([payload, ...large, "new"]);
+  }),
+);
 
 test.each([
   ["an update", cached, false],

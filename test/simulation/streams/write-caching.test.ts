@@ -334,13 +334,14 @@ test.each([
 );
 
 test("after a quorum's power failure the replicas are identical, and a warning covers what is lost", async () => {
-  let [lost, torn, consumed] = [0, 0, 0];
+  let [lost, torn, recycled, consumed] = [0, 0, 0, 0];
   for (const seed of allSeeds(10)) {
     const run = new CacheLossRun(seed);
     await runWithHistory(run);
     lost += run.lostMessages;
     torn += run.tornOverlaps;
+    recycled += run.tornRecycledFiles;
     consumed += run.consumedMessages;
   }
-  expect([lost, torn, consumed]).not.toContain(0);
+  expect([lost, torn, recycled, consumed]).not.toContain(0);
 }, 600_000);

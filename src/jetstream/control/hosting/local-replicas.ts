@@ -3,6 +3,7 @@
 
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
+import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { clearList } from "../../../base/lists.ts";
 import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
@@ -20,6 +21,7 @@ import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
 import type { LeadershipTransfer } from "./leadership-transfer.ts";
 import {
   createStandalone,
+  discardCopy,
   filesOf,
   memoryFilesOf,
   openReplicated,
@@ -32,6 +34,7 @@ import {
   type Recovered,
   type Replica,
   ReplicaRegistry,
+  type Replicated,
   type Standalone,
 } from "./replica-registry.ts";
 import { demote, openDemoted, promote } from "./replica-scaling.ts";
@@ -357,10 +360,7 @@ export class LocalReplicas implements ReplicaHost {
     for (const replica of this.#registry.all.values()) {
       const { state, location } = replica;
       if (state.kind === "replicated") {
-        if (state.replicated.group?.error === incompleteCopy && !isClosed(replica)) {
-          void replica.account.host.close(state.local, "leadership");
-        }
-        isClosed(replica) ? this.#halt(replica, state) : state.replicated.maintain();
+        this.#maintainOne(replica, state);
       } else if (state.kind === "halted" && state.group !== null) {
         if (this.#deps.account(location.account)?.isEnabled && replicator.putBack(state.group)) {
           this.#registry.remove(replica);
@@ -369,6 +369,19 @@ export class LocalReplicas implements ReplicaHost {
       yield;
     }
     this.#isMaintaining = false;
+  }
+
+  #maintainOne(replica: Replica, state: Replicated): void {
+    const { group } = state.replicated;
+    if (isClosed(replica)) {
+      this.#halt(replica, state);
+    } else if (group?.error === incompleteCopy) {
+      discardCopy(this.#registry, replica, state, group.name).catch((error: unknown) =>
+        this.#registry.fail(replica, `its copy cannot be discarded: ${traceUnlessFatal(error)}`),
+      );
+    } else {
+      state.replicated.maintain();
+    }
   }
 
   /** The account is about to be removed from this server. The other replicas continue without it. */

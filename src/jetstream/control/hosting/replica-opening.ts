@@ -181,7 +181,8 @@ function* recoverReplicated(
     const describe = (): void =>
       accountDeps.stores.describeStream(files, described, () => undefined);
     const isNew = !markers.isDescribed(files, described);
-    const prepared = yield* prepareReplica(account, config, files, isNew, isVolatile);
+    const start = { isNew, isVolatile, startsEmpty: definitions !== null };
+    const prepared = yield* prepareReplica(account, config, files, start);
     if (!account.isEnabled) {
       void Promise.all([prepared.store.close(), prepared.recovered.gone?.close()]);
       return;
@@ -256,6 +257,23 @@ function startOf(
     }
   }
   return { config: configOf(saved?.configuration), saved, definitions: null, isVolatile: false };
+}
+
+/** Closes a replica that has halted with an incomplete copy. It is opened again with nothing but its definitions. */
+export async function discardCopy(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  { local, replicated }: Replicated,
+  group: string,
+): Promise<void> {
+  const log = registry.deps.service().replicator.entriesOf(group);
+  const definitions = definitionsOf(savedProgress(registry, replica.id), log);
+  replica.state = { kind: "opening" };
+  await replica.account.host.close(local, "leadership");
+  if (!registry.isStopped) {
+    await replicated.discard(definitions);
+    registry.settle(replica, { kind: "halted", group });
+  }
 }
 
 export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedProgress | null {

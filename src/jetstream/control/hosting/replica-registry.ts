@@ -233,6 +233,10 @@ export class ReplicaRegistry {
     this.deps.accountDeps.longWork.run("replica maintenance", work, () => !this.#isStopped);
   }
 
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.finishOpenings();
