@@ -188,5 +188,5 @@ func nearLeader(r row) int {
 		return 0
 	}
 	leader := must(client(0).Stream(ctx, "P1")).CachedInfo().Cluster.Leader
-	return slices.IndexFunc(servers, func(s *server) bool { return s.name == leader })
+	return slices.IndexFunc(servers, func(s *server) bool { return s.Name == leader })
 }

@@ -1,82 +1,50 @@
 // This program starts one or three servers and runs a workload against them with the official Go client. bench/everyday.ts builds
-// and runs it. CPU time, memory and disk space are the totals of all servers. JETSTREAM adds settings to the jetstream block.
-// Under bench/volumes/with-volumes, each server stores on its own simulated device.
+// and runs it. CPU time, memory and disk space are the totals of all servers. bench/launcher lists the environment variables.
 package main
 
 import (
 	"context"
 	"fmt"
 	"math/rand"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
 	"sort"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"midge/bench/launcher"
 )
 
-type server struct {
-	name, conf, store string
-	port, http        int
-	cmd               *exec.Cmd
-}
+type server = launcher.Server
 
 var (
-	binary, directory string
-	servers           []*server
-	replicas          int
-	ctx               = context.Background()
+	servers  launcher.Cluster
+	replicas int
+	ctx      = context.Background()
 )
 
-func fail(what ...any) { fmt.Println(append([]any{"FAILED:"}, what...)...); cleanUp(); os.Exit(1) }
+// failing is never unlocked, so that clients which fail while the servers stop do not interrupt the cleanup.
+var failing sync.Mutex
+
+func fail(what ...any) {
+	failing.Lock()
+	fmt.Println(append([]any{"FAILED:"}, what...)...)
+	servers.Remove(false)
+	os.Exit(1)
+}
+func check(err error) { must(0, err) }
 func must[T any](v T, err error) T {
 	if err != nil {
 		fail(err)
 	}
 	return v
-}
-func cleanUp() {
-	for _, s := range servers {
-		s.kill()
-		os.RemoveAll(s.store)
-	}
-	os.RemoveAll(directory)
-}
-
-var usedPorts = map[int]bool{}
-
-// freePort never returns a port twice, although the kernel may offer it again before its server has started.
-func freePort() int {
-	for {
-		l := must(net.Listen("tcp", "127.0.0.1:0"))
-		port := l.Addr().(*net.TCPAddr).Port
-		l.Close()
-		if !usedPorts[port] {
-			usedPorts[port] = true
-			return port
-		}
-	}
-}
-func (s *server) start() {
-	s.cmd = exec.Command(binary, "-c", s.conf)
-	s.cmd.Stderr = must(os.OpenFile(s.conf+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))
-	must(0, s.cmd.Start())
-}
-func (s *server) kill() { s.cmd.Process.Kill(); s.cmd.Wait() }
-func (s *server) healthy() bool {
-	r, err := (&http.Client{Timeout: 5 * time.Second}).Get(fmt.Sprintf("http://127.0.0.1:%d/healthz", s.http))
-	if err != nil {
-		return false
-	}
-	r.Body.Close()
-	return r.StatusCode == 200
 }
 func until(what string, limit time.Duration, holds func() bool) time.Duration {
 	began := time.Now()
@@ -92,52 +60,30 @@ func until(what string, limit time.Duration, holds func() bool) time.Duration {
 // usage returns CPU seconds and resident MiB of all servers.
 func usage() (cpu, rss float64) {
 	for _, s := range servers {
-		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
-		f := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		if len(f) > 21 {
-			n := func(i int) float64 { v, _ := strconv.ParseFloat(f[i], 64); return v }
-			cpu, rss = cpu+(n(11)+n(12))/100, rss+n(21)/256
-		}
+		rss += float64(s.StatusMiB("VmRSS"))
 	}
-	return
+	return servers.CPUSeconds(), rss
 }
 func diskMiB() string {
 	du := exec.Command("du", "-smc")
 	for _, s := range servers {
-		du.Args = append(du.Args, s.store)
+		du.Args = append(du.Args, s.Store)
 	}
 	out, _ := du.Output()
 	fields := strings.Fields("? total " + string(out))
 	return fields[len(fields)-2]
 }
-func boot() {
-	directory = must(os.MkdirTemp("", "midge-bench-"))
-	var routePorts []int
-	var routes []string
-	for range replicas {
-		routePorts = append(routePorts, freePort())
-		routes = append(routes, fmt.Sprintf("nats://127.0.0.1:%d", routePorts[len(routePorts)-1]))
-	}
-	for i := range replicas {
-		s := &server{name: fmt.Sprint("n", i), port: freePort(), http: freePort()}
-		s.conf, s.store = directory+"/"+s.name+".conf", directory+"/"+s.name
-		if volumes := os.Getenv("VOLUMES"); volumes != "" {
-			s.store = must(os.MkdirTemp(volumes+"/"+s.name, "store"))
-		}
-		text := fmt.Sprintf("server_name: %s\nlisten: 127.0.0.1:%d\nhttp: 127.0.0.1:%d\njetstream { store_dir: %q, %s }\n", s.name, s.port, s.http, s.store, os.Getenv("JETSTREAM"))
-		if replicas > 1 {
-			text += fmt.Sprintf("cluster { name: c, listen: 127.0.0.1:%d, routes: [%s] }\n", routePorts[i], strings.Join(routes, ", "))
-		}
-		must(0, os.WriteFile(s.conf, []byte(text), 0o600))
-		s.start()
-		servers = append(servers, s)
+func boot(binary string) {
+	servers = must(launcher.New(binary, replicas))
+	for _, s := range servers {
+		check(servers.Launch(s, "", ""))
 	}
 	for _, s := range servers {
-		until("the start", time.Minute, s.healthy)
+		until("the start", time.Minute, s.IsHealthy)
 	}
 }
 func client(i int) jetstream.JetStream {
-	nc := must(nats.Connect(fmt.Sprint("127.0.0.1:", servers[i%replicas].port), nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ReconnectWait(50*time.Millisecond)))
+	nc := must(nats.Connect(servers[i%replicas].Address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ReconnectWait(50*time.Millisecond)))
 	return must(jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(1024), jetstream.WithDefaultTimeout(time.Minute)))
 }
 func stream(js jetstream.JetStream, config jetstream.StreamConfig) (s jetstream.Stream) {
@@ -224,14 +170,14 @@ func bucket(thousands int) {
 		}
 	})
 	for _, s := range servers {
-		s.kill()
+		check(s.Stop(syscall.SIGKILL))
 	}
 	for _, s := range servers {
-		s.start()
+		check(s.Start())
 	}
 	back := timed(func() {
 		for _, s := range servers {
-			until("the restart", 10*time.Minute, s.healthy)
+			until("the restart", 10*time.Minute, s.IsHealthy)
 		}
 	})
 	fmt.Printf("bucket: written in %.1f s, again in %.1f s, cpu %.1f us, rss %.0f MiB, %d of %d keys listed in %.1f s, restart %.1f s, disk %s MiB\n",
@@ -243,7 +189,7 @@ func main() {
 		fmt.Println("usage: go run . SERVER everyday|paced|services|bucket|disk|cold REPLICAS [SIZE]")
 		os.Exit(2)
 	}
-	binary, replicas = os.Args[1], must(strconv.Atoi(os.Args[3]))
+	replicas = must(strconv.Atoi(os.Args[3]))
 	workload, isKnown := map[string]struct {
 		run  func(int)
 		size int
@@ -254,7 +200,10 @@ func main() {
 	if len(os.Args) > 4 {
 		workload.size = must(strconv.Atoi(os.Args[4]))
 	}
-	boot()
+	interrupted := make(chan os.Signal, 1)
+	signal.Notify(interrupted, syscall.SIGINT, syscall.SIGTERM)
+	go func() { fail(<-interrupted) }()
+	boot(os.Args[1])
 	workload.run(workload.size)
-	cleanUp()
+	servers.Remove(false)
 }

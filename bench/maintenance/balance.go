@@ -23,7 +23,7 @@ func balance(r *round) {
 	for name, subject := range subjects {
 		before, ballast := o.leaderOf("STREAM", name), "BALLAST_"+name
 		leaders[name] = before
-		at := slices.IndexFunc(r.cluster.servers, func(s *server) bool { return s.name == before })
+		at := slices.IndexFunc(r.cluster.servers, func(s *server) bool { return s.Name == before })
 		if at < 0 {
 			giveUp(name, "has no leader")
 		}

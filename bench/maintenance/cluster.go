@@ -2,11 +2,7 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,62 +10,37 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"midge/bench/launcher"
 )
 
-const configuration = `server_name: %s
-listen: %q
-http: %q
-server_tags: [%s]
-jetstream { store_dir: %q%s }
-cluster { name: c, listen: %q, routes: [%s] }
+const configuration = `server_tags: [%s]
 accounts { $SYS { users: [{ user: sys, password: sys }] } }
 lame_duck_grace_period: "2s"
 lame_duck_duration: "30s"
 `
 
 // noBalancing keeps the balancer from acting before all applications have started.
-const noBalancing = ", balance_leaders: false"
+const noBalancing = "balance_leaders: false"
 
 const limitedUsers = `authorization { users: [{ user: operator, password: operator }, { user: app, password: app, rate_limit { %s } }] }
 no_auth_user: app
 `
 
-type server struct {
-	name, binary, path      string
-	address, monitor, route string
-	process                 *os.Process
-	exited                  chan struct{}
-}
+type server struct{ *launcher.Server }
 
 type cluster struct {
-	directory string
-	servers   []*server
+	launcher.Cluster
+	servers []*server
 }
 
 // running is the cluster to remove if the run is given up.
 var running atomic.Pointer[cluster]
 
-// lastPort stays below the ports of outgoing connections, which could otherwise take that of a stopped server.
-var lastPort = 10000 + rand.IntN(20000)
-
-func freeAddress() string {
-	for {
-		lastPort++
-		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
-			listener.Close()
-			return listener.Addr().String()
-		}
-	}
-}
-
 func startCluster(binary string, e event) *cluster {
-	c := &cluster{directory: must(os.MkdirTemp("", "maintenance"))}
-	for i := range e.servers {
-		name := fmt.Sprint("n", i)
-		c.servers = append(c.servers, &server{
-			name: name, binary: binary, path: filepath.Join(c.directory, name),
-			address: freeAddress(), monitor: freeAddress(), route: freeAddress(),
-		})
+	c := &cluster{Cluster: must(launcher.New(binary, e.servers))}
+	for _, s := range c.Cluster {
+		c.servers = append(c.servers, &server{s})
 	}
 	running.Store(c)
 	balancing := ""
@@ -77,19 +48,17 @@ func startCluster(binary string, e event) *cluster {
 		balancing = noBalancing
 	}
 	for _, s := range c.servers {
-		var tags, routes []string
+		var tags []string
 		for _, other := range c.servers {
-			routes = append(routes, "nats://"+other.route)
 			if other != s {
 				tags = append(tags, other.tagOfOthers())
 			}
 		}
-		text := fmt.Sprintf(configuration, s.name, s.address, s.monitor, strings.Join(tags, ", "), s.path, balancing, s.route, strings.Join(routes, ", "))
+		text := fmt.Sprintf(configuration, strings.Join(tags, ", "))
 		if *rateLimit != "" {
 			text += fmt.Sprintf(limitedUsers, *rateLimit)
 		}
-		check(os.WriteFile(s.path+".conf", []byte(text), 0o600))
-		s.start()
+		check(c.Launch(s.Server, balancing, text))
 	}
 	c.awaitHealth()
 	return c
@@ -103,72 +72,42 @@ func (c *cluster) awaitHealth() {
 	for _, s := range c.servers {
 		if !within(time.Minute, func() bool {
 			var varz struct{ Remotes int }
-			return s.getJSON("/healthz", new(any)) && s.getJSON("/varz", &varz) && varz.Remotes == len(c.servers)-1
+			return s.IsHealthy() && s.Get("/varz", &varz) && varz.Remotes == len(c.servers)-1
 		}) {
-			giveUp(s.name, "did not become healthy")
+			giveUp(s.Name, "did not become healthy")
 		}
 	}
 }
 
 func (c *cluster) remove() {
-	for _, s := range c.servers {
-		if s.process != nil {
-			s.process.Kill()
-			<-s.exited
-		}
-	}
-	if *verbose {
-		trace("logs and stores are in", c.directory)
-	} else {
-		os.RemoveAll(c.directory)
-	}
+	c.Remove(*verbose)
+	trace("logs and stores are in", filepath.Dir(c.server(0).ConfigPath))
 }
 
 // tagOfOthers is the tag that all servers but this one have.
-func (s *server) tagOfOthers() string { return "not-" + s.name }
+func (s *server) tagOfOthers() string { return "not-" + s.Name }
 
 func (s *server) start() {
-	trace(s.name, "starts")
-	log := must(os.OpenFile(s.path+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))
-	defer log.Close()
-	command := exec.Command(s.binary, "-c", s.path+".conf")
-	command.Stdout, command.Stderr = log, log
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	check(command.Start())
-	exited := make(chan struct{})
-	s.process, s.exited = command.Process, exited
-	go func() { command.Wait(); close(exited) }()
+	trace(s.Name, "starts")
+	check(s.Start())
 }
 
 func (s *server) signal(signal syscall.Signal) {
-	trace(s.name, "gets the signal:", signal)
-	check(s.process.Signal(signal))
+	trace(s.Name, "gets the signal:", signal)
+	check(s.Process.Signal(signal))
 }
 
 func (s *server) stop(signal syscall.Signal) {
-	s.signal(signal)
-	select {
-	case <-s.exited:
-	case <-time.After(time.Minute):
-		giveUp(s.name, "did not exit")
-	}
+	trace(s.Name, "gets the signal:", signal)
+	check(s.Stop(signal))
 }
 
 func (s *server) enableBalancing() {
-	text := strings.Replace(string(must(os.ReadFile(s.path+".conf"))), noBalancing, "", 1)
-	check(os.WriteFile(s.path+".conf", []byte(text), 0o600))
+	text := strings.Replace(string(must(os.ReadFile(s.ConfigPath))), noBalancing, "", 1)
+	check(os.WriteFile(s.ConfigPath, []byte(text), 0o600))
 	s.signal(syscall.SIGHUP)
 }
 
 func (s *server) isMidge() bool {
-	return strings.Contains(strings.ToLower(string(must(exec.Command(s.binary, "--version").Output()))), "midge")
-}
-
-func (s *server) getJSON(path string, into any) bool {
-	response, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + s.monitor + path)
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(into) == nil
+	return strings.Contains(strings.ToLower(string(must(exec.Command(s.Binary, "--version").Output()))), "midge")
 }

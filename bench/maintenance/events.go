@@ -61,7 +61,7 @@ func scale(r *round) {
 
 // move takes the target's replicas to the server that has none.
 func move(r *round) {
-	r.operator.edit(r.target.name, func(config *jetstream.StreamConfig) {
+	r.operator.edit(r.target.Name, func(config *jetstream.StreamConfig) {
 		config.Placement = &jetstream.Placement{Tags: []string{r.target.tagOfOthers()}}
 	})
 }

@@ -36,8 +36,8 @@ func operatorLogin() []nats.Option {
 func newOperator(via *server) *operator {
 	return &operator{
 		via:    via,
-		js:     must(jetstream.New(must(nats.Connect(via.address, operatorLogin()...)))),
-		system: must(nats.Connect(via.address, nats.UserInfo("sys", "sys"))),
+		js:     must(jetstream.New(must(nats.Connect(via.Address, operatorLogin()...)))),
+		system: must(nats.Connect(via.Address, nats.UserInfo("sys", "sys"))),
 	}
 }
 
@@ -120,19 +120,19 @@ func (o *operator) leadMeta(to *server) {
 		var jsz struct {
 			Meta struct{ Leader string } `json:"meta_cluster"`
 		}
-		o.via.getJSON("/jsz", &jsz)
+		o.via.Get("/jsz", &jsz)
 		return jsz.Meta.Leader
 	})
 }
 
 func stepDown(nc *nats.Conn, subject string, to *server, leader func() string) {
-	leads := func() bool { return leader() == to.name }
+	leads := func() bool { return leader() == to.Name }
 	ask := func() bool {
-		nc.Request(subject, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, to.name), time.Second)
+		nc.Request(subject, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, to.Name), time.Second)
 		return within(2*time.Second, leads)
 	}
 	if !leads() && !within(time.Minute, ask) {
-		giveUp(subject, "did not make", to.name, "the leader")
+		giveUp(subject, "did not make", to.Name, "the leader")
 	}
 }
 

@@ -61,9 +61,9 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 	var programs []func()
 	for _, a := range apps {
 		for _, s := range c.servers {
-			one := &client{app: a.name, url: "nats://" + s.address, round: r, js: must(jetstream.New(must(nats.Connect(s.address))))}
+			one := &client{app: a.name, url: "nats://" + s.Address, round: r, js: must(jetstream.New(must(nats.Connect(s.Address))))}
 			defer one.js.Conn().Close()
-			one.name = fmt.Sprintf("%s-r%d-%s", a.name, number, s.name)
+			one.name = fmt.Sprintf("%s-r%d-%s", a.name, number, s.Name)
 			one.losesServer = e.stopsServer && s == r.target
 			one.isCutOff = one.losesServer && e.isFailure
 			r.clients = append(r.clients, one)
@@ -110,7 +110,7 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 	for _, one := range r.clients {
 		one.endWarmUp()
 	}
-	trace("round", number, "of", e.name, "with target", r.target.name, "and leader", leader.name)
+	trace("round", number, "of", e.name, "with target", r.target.Name, "and leader", leader.Name)
 	observed := time.After(*observe)
 	e.happen(r)
 	c.awaitHealth()

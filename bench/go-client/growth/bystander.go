@@ -27,7 +27,7 @@ func (w *wait) include(other wait) {
 
 // bystander returns once the client is connected. It yields the longest wait when the context has ended.
 func bystander(running context.Context, s *server) <-chan wait {
-	command := exec.Command(must(os.Executable()), bystanderFlag, s.address, strconv.Itoa(s.process.Pid))
+	command := exec.Command(must(os.Executable()), bystanderFlag, s.Address, strconv.Itoa(s.Process.Pid))
 	input, output := must(command.StdinPipe()), must(command.StdoutPipe())
 	check(command.Start())
 	must(fmt.Fscanf(output, "connected\n"))
@@ -45,19 +45,19 @@ func bystander(running context.Context, s *server) <-chan wait {
 
 // pingUntilStopped pings every 10 ms until the standard input is closed, and prints the longest wait.
 func pingUntilStopped(s *server) {
-	connection := must(nats.Connect(s.address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
+	connection := must(nats.Connect(s.Address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
 	running, stop := context.WithCancel(ctx)
 	go func() { io.Copy(io.Discard, os.Stdin); stop() }()
 	fmt.Println("connected")
 	var longest wait
 	for ; running.Err() == nil; time.Sleep(10 * time.Millisecond) {
 		bounded, cancel := context.WithTimeout(running, maxPing)
-		queued := s.runQueueDelay()
+		queued := s.RunQueueDelay()
 		began := time.Now()
 		connection.FlushWithContext(bounded)
 		whole := time.Since(began)
 		cancel()
-		longest.include(wait{whole, whole - max(0, s.runQueueDelay()-queued)})
+		longest.include(wait{whole, whole - max(0, s.RunQueueDelay()-queued)})
 	}
 	fmt.Println(int64(longest.whole), int64(longest.own))
 }

@@ -48,7 +48,7 @@ var (
 
 func main() {
 	if len(os.Args) == 4 && os.Args[1] == bystanderFlag {
-		pingUntilStopped(&server{address: os.Args[2], process: must(os.FindProcess(must(strconv.Atoi(os.Args[3]))))})
+		pingUntilStopped(&server{Address: os.Args[2], Process: must(os.FindProcess(must(strconv.Atoi(os.Args[3]))))})
 		return
 	}
 	if len(os.Args) < 4 || shapes[os.Args[2]] == nil {
@@ -90,7 +90,7 @@ func exit(code int) {
 	report("peak_mib", peakMiB())
 	lineLock.Lock()
 	fmt.Println(strings.Join(line, " "))
-	removeServers()
+	servers.Remove(false)
 	os.Exit(code)
 }
 

@@ -10,7 +10,7 @@ import (
 
 // timed reports the duration of some work and the servers' processor time. It returns false if the work exceeds the limit.
 func timed(name string, work func()) (inTime bool) {
-	began, cpuBefore := time.Now(), cpuSeconds()
+	began, cpuBefore := time.Now(), servers.CPUSeconds()
 	done := make(chan struct{})
 	go func() { work(); close(done) }()
 	select {
@@ -19,7 +19,7 @@ func timed(name string, work func()) (inTime bool) {
 	case <-time.After(phaseLimit):
 	}
 	report(name+"_s", time.Since(began).Seconds())
-	report(name+"_cpu_s", cpuSeconds()-cpuBefore)
+	report(name+"_cpu_s", servers.CPUSeconds()-cpuBefore)
 	return inTime
 }
 
@@ -28,7 +28,7 @@ func phase(name string, work func()) {
 	running, stop := context.WithCancel(ctx)
 	var waits []<-chan wait
 	for _, s := range servers {
-		if s.process != nil && s != frozen {
+		if s.Process != nil && s != frozen {
 			waits = append(waits, bystander(running, s))
 		}
 	}
@@ -90,7 +90,7 @@ func recovery(stream, subject string) {
 		return
 	}
 	leader := leaderOf(stream)
-	leader.stop(syscall.SIGKILL)
+	check(leader.Stop(syscall.SIGKILL))
 	phase("failover", func() { awaitPublish(subject) })
 	awaitRecovered()
 	restart(leader, "killed", syscall.SIGKILL, subject)
@@ -101,13 +101,13 @@ var awaitRecovered = func() {}
 
 func restart(s *server, name string, signal syscall.Signal, subject string) {
 	inTime := timed(name, func() {
-		s.stop(signal)
-		s.start()
+		check(s.Stop(signal))
+		check(s.Start())
 		awaitHealth()
 		awaitPublish(subject)
 		awaitRecovered()
 	})
-	report(name+"_mib", s.statusMiB("VmHWM"))
+	report(name+"_mib", s.StatusMiB("VmHWM"))
 	if !inTime {
 		fail(name + " exceeded the limit")
 	}
