@@ -1,14 +1,13 @@
 // Runs three servers on loopback that are killed, paused, partitioned and restarted in turn, while official clients publish to
 // and consume from replicated streams. Every acknowledged message is recorded and checked at the end.
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { Dice } from "../fuzz/delivery-dice.ts";
-import { HeldPorts } from "../support/held-ports.ts";
-import { ServerProcess, serverCommand } from "../support/server-process.ts";
+import { ServerCluster } from "../support/server-cluster.ts";
+import { serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
 
@@ -30,11 +29,6 @@ const ways: readonly [Way, ...Way[]] = [
   ...(["pause", "cut", "restart", "stepdown", "scale"] as const),
 ];
 
-interface Ports {
-  readonly client: number;
-  readonly cluster: number;
-}
-
 /** The state of one publisher. Its messages are numbered, and are resent until they are acknowledged. */
 interface Published {
   readonly publisher: string;
@@ -45,13 +39,7 @@ export class ClusterWorld implements AsyncDisposable {
   readonly faults: string[] = [];
   readonly history: string[] = [];
   readonly #dice: Dice;
-  readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
-  readonly #held: HeldPorts = new HeldPorts();
-  readonly #ports: readonly Ports[] = names.map(() => ({
-    client: this.#held.take(),
-    cluster: this.#held.take(),
-  }));
-  readonly #servers: (ServerProcess | null)[] = names.map(() => null);
+  readonly #cluster: ServerCluster = new ServerCluster({ names, limitMillis: timeoutMillis });
   readonly #published: Published[] = [];
   /** The stream sequences of the consumed messages. */
   readonly #consumed: Set<number> = new Set();
@@ -103,11 +91,12 @@ export class ClusterWorld implements AsyncDisposable {
     disturb: () => Promise<void>,
   ): Promise<void> {
     for (const [at, name] of names.entries()) {
-      const { cluster = 0 } = this.#ports[at] ?? {};
-      this.#proxies.push(await RouteProxy.start(this.#ways, name, cluster));
+      this.#proxies.push(
+        await RouteProxy.start(this.#ways, name, this.#cluster.routePorts[at] ?? 0),
+      );
     }
-    this.#held[Symbol.dispose]();
-    await Promise.all(names.map((_, at) => this.#start(at, command)));
+    this.#cluster.routeThrough(this.#proxies);
+    await this.#cluster.startAll(command);
     const client = await this.#connect();
     client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${stream}`, {
       callback: (_failure, message) => this.#note(adviceOf(message.string())),
@@ -136,42 +125,13 @@ export class ClusterWorld implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const server of this.#servers) {
-      server?.signal("SIGCONT");
-      await server?.[Symbol.asyncDispose]();
-    }
+    await this.#cluster[Symbol.asyncDispose]();
     for (const proxy of this.#proxies) {
       await proxy[Symbol.asyncDispose]();
     }
-    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   // --- servers
-
-  async #start(at: number, command: readonly string[] = serverCommand()): Promise<void> {
-    const ports = this.#ports[at];
-    const others = this.#proxies.filter((_, other) => other !== at);
-    const urls = others.map(({ port }) => `"nats://127.0.0.1:${port}"`).join(", ");
-    const own = `127.0.0.1:${this.#proxies[at]?.port}`;
-    this.#servers[at] = await ServerProcess.start({
-      port: ports?.client ?? 0,
-      command,
-      monitoring: true,
-      limitMillis: timeoutMillis,
-      config: `
-        server_name: ${names[at]}
-        cluster { name: c, listen: "127.0.0.1:${ports?.cluster}", advertise: "${own}", routes: [${urls}] }
-        jetstream { store_dir: "${this.#directory}/${names[at]}" }`,
-    });
-  }
-
-  async #end(at: number, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
-    const server = this.#servers[at];
-    server?.signal(signal);
-    await server?.exited(timeoutMillis);
-    await server?.[Symbol.asyncDispose]();
-    this.#servers[at] = null;
-  }
 
   /** Injects one fault at a time. The next begins only when all servers are back. */
   async #fail(end: number): Promise<void> {
@@ -181,9 +141,9 @@ export class ClusterWorld implements AsyncDisposable {
       const way = this.#dice.pick(ways);
       this.#note(`${names[at]} ${way}`);
       if (way === "pause") {
-        this.#servers[at]?.signal("SIGSTOP");
+        this.#cluster.servers[at]?.signal("SIGSTOP");
         await Bun.sleep(this.#dice.below(6000));
-        this.#servers[at]?.signal("SIGCONT");
+        this.#cluster.servers[at]?.signal("SIGCONT");
       } else if (way === "cut") {
         await this.#cut(at);
       } else if (way === "scale") {
@@ -193,9 +153,9 @@ export class ClusterWorld implements AsyncDisposable {
         await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`).catch(() => null);
         await client.close();
       } else {
-        await this.#end(at, way === "kill" ? "SIGKILL" : "SIGTERM");
+        await this.#cluster.stop(at, way === "kill" ? "SIGKILL" : "SIGTERM");
         await Bun.sleep(this.#dice.below(3000));
-        await this.#start(at);
+        await this.#cluster.start(at);
       }
       await this.#whole();
     }
@@ -206,14 +166,16 @@ export class ClusterWorld implements AsyncDisposable {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
-      await this.#end(at, "SIGTERM");
+      await this.#cluster.stop(at, "SIGTERM");
       if (command !== undefined) {
         // An earlier release refuses the journal, so docs/upgrading.md has the operator take it away.
-        rmSync(join(this.#directory, name, "jetstream-cluster", "journal"), { recursive: true });
+        rmSync(join(this.#cluster.directory, name, "jetstream-cluster", "journal"), {
+          recursive: true,
+        });
       }
-      await this.#start(at, command);
+      await this.#cluster.start(at, command);
       const isHealthy = async (): Promise<boolean> =>
-        (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";
+        (await this.#cluster.servers[at]?.page("/healthz"))?.["status"] === "ok";
       await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);
       await Bun.sleep(pauseMillis);
       await this.#serveFrom((at + 1) % names.length);
@@ -235,7 +197,7 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
     const wanted = this.acknowledged + 2 * burst;
     await waitUntil("acknowledgements", () => this.acknowledged >= wanted, timeoutMillis);
-    for (const { client: port } of this.#ports) {
+    for (const port of this.#cluster.ports) {
       const reader = await again(() => connect({ servers: `127.0.0.1:${port}` }));
       await again(async () => {
         const reply = await reader.request(`$JS.API.DIRECT.GET.${stream}`, '{"seq":1}');
@@ -280,8 +242,8 @@ export class ClusterWorld implements AsyncDisposable {
     const all: readonly string[] = names;
     const at = all.indexOf(only.cluster?.leader ?? "");
     if (at >= 0 && this.#dice.onceIn(2)) {
-      await this.#end(at, "SIGKILL");
-      await this.#start(at);
+      await this.#cluster.stop(at, "SIGKILL");
+      await this.#cluster.start(at);
     }
     await again(() => manager.streams.update(stream, { num_replicas: names.length }));
     await this.#whole();
@@ -308,7 +270,7 @@ export class ClusterWorld implements AsyncDisposable {
   #connect(): Promise<NatsConnection> {
     return again(() =>
       connect({
-        servers: this.#ports.map(({ client }) => `127.0.0.1:${client}`),
+        servers: this.#cluster.urls,
         reconnectTimeWait: 50,
         maxReconnectAttempts: -1,
         ignoreClusterUpdates: true,

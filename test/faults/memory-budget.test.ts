@@ -8,7 +8,8 @@ import { connect as dial } from "node:net";
 import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { HeldPorts } from "../support/held-ports.ts";
+import { freePorts } from "../support/held-ports.ts";
+import { clusterBlock, untilHealthy } from "../support/server-cluster.ts";
 import { runProgram, ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { flood } from "./flood.ts";
@@ -16,6 +17,7 @@ import { flood } from "./flood.ts";
 const mebibyte = 2 ** 20;
 const budgetMiB = 512;
 const limitMillis = 360_000;
+const healthMillis = 90_000;
 const floodMillis = 15_000;
 const floodBytes = 1024 * mebibyte;
 const subjects = Array.from({ length: 40 }, (_, number) => `flood${number}`);
@@ -37,28 +39,13 @@ function start(more = ""): Promise<ServerProcess> {
 }
 
 async function startCluster(resources: AsyncDisposableStack): Promise<ServerProcess[]> {
-  const held = new HeldPorts();
-  const ports = [held.take(), held.take(), held.take()];
-  held[Symbol.dispose]();
-  const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
+  const ports = freePorts(3);
   const servers: ServerProcess[] = [];
   for (const port of ports) {
-    const cluster = `cluster { name: c, listen: "127.0.0.1:${port}", routes: [${routes}] }`;
-    servers.push(resources.use(await start(`server_name: s${port}\n${cluster}`)));
+    servers.push(resources.use(await start(`server_name: s${port}\n${clusterBlock(port, ports)}`)));
   }
-  await untilHealthy(servers);
+  await untilHealthy(servers, healthMillis);
   return servers;
-}
-
-async function untilHealthy(servers: readonly ServerProcess[]): Promise<void> {
-  for (const server of servers) {
-    await waitUntil(
-      "health",
-      async () => (await server.page("/healthz"))["status"] === "ok",
-      90_000,
-      200,
-    );
-  }
 }
 
 async function addStreams(client: NatsConnection, replicas: number): Promise<void> {
@@ -132,7 +119,7 @@ describe.skipIf(process.platform !== "linux")("within its memory budget, a serve
         floodMillis,
       ).finally(endFault);
       const stored = await untilWritable(client);
-      await untilHealthy(servers);
+      await untilHealthy(servers, healthMillis);
       expectWithinBudget(
         name,
         servers,

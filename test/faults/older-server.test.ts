@@ -2,10 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { HeldPorts } from "../support/held-ports.ts";
 import { ask, type Backup, backUp, restore } from "../support/jetstream/backup-client.ts";
 import { openPreviousRelease, previousReleaseProblem } from "../support/previous-release.ts";
-import { ServerProcess, serverCommand } from "../support/server-process.ts";
+import { ServerCluster } from "../support/server-cluster.ts";
+import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 /** The last release without ordering per key and linearizable reads. */
@@ -68,25 +68,13 @@ test.skipIf(previousReleaseProblem(olderRelease) !== null)(
   "ordering per key, linearizable reads and tiered storage are rejected while the cluster has an older server",
   async () => {
     using previous = await openPreviousRelease(olderRelease);
-    const held = new HeldPorts();
-    const ports = { old: held.take(), new: held.take() };
-    held[Symbol.dispose]();
-    const start = (name: "old" | "new", command: readonly string[]): Promise<ServerProcess> =>
-      ServerProcess.start({
-        command,
-        limitMillis,
-        monitoring: true,
-        config: `
-          server_name: ${name}
-          accounts { $SYS { users: [{ user: sys, password: sys }] } }
-          jetstream { store_dir: "js" }
-          cluster {
-            name: c, listen: "127.0.0.1:${ports[name]}"
-            routes: ["nats://127.0.0.1:${ports.old}", "nats://127.0.0.1:${ports.new}"]
-          }`,
-      });
-    await using _old = await start("old", previous.command);
-    await using server = await start("new", serverCommand());
+    await using cluster = new ServerCluster({
+      names: ["old", "new"],
+      limitMillis,
+      config: () => "accounts { $SYS { users: [{ user: sys, password: sys }] } }",
+    });
+    await cluster.start(0, previous.command);
+    const server = await cluster.start(1);
     const backup = await orderedBackup();
     const client = await connect({ servers: server.url, reconnect: false });
     const system = await connect({

@@ -16,6 +16,7 @@ import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { AwsClient } from "aws4fetch";
 import { tierStatusPrefix } from "../../src/jetstream/stream/config/tier-config.ts";
 import { HeldPorts } from "../support/held-ports.ts";
+import { clusterBlock } from "../support/server-cluster.ts";
 import { runProgram, serverCommand } from "../support/server-process.ts";
 import { waitUntil, within } from "../support/wait-until.ts";
 
@@ -137,18 +138,17 @@ class Scenario implements AsyncDisposable {
     const ports = Array.from({ length: replicas }, () => [held.take(), held.take()]);
     held[Symbol.dispose]();
     const name = `R${replicas}`;
-    const routes = ports.map(([, route]) => `"nats://127.0.0.1:${route}"`);
+    const routes = ports.map(([, route = 0]) => route);
     this.#name = name;
     this.#store = store;
     this.#urls = ports.map(([client]) => `nats://127.0.0.1:${client}`);
     this.#servers = ports.map(([client, route], at) => {
       const path = join(directory, `${name}-${at}`);
-      const cluster = `cluster { name: C, listen: "127.0.0.1:${route}", routes: [${routes}] }`;
       const tier = `url: "s3://bucket/${name}", endpoint: "${endpoint}", region: us-east-1, max_upload_delay: "1s", deletion_delay: "0s", cache_size: 8MB`;
       const login = `access_key_id: "${keys.accessKeyId}", secret_access_key: "${keys.secretAccessKey}"`;
       writeFileSync(
         `${path}.conf`,
-        `server_name: n${at}\nlisten: "127.0.0.1:${client}"\n${replicas > 1 ? cluster : ""}
+        `server_name: n${at}\nlisten: "127.0.0.1:${client}"\n${replicas > 1 ? clusterBlock(route, routes) : ""}
          jetstream { store_dir: "${path}", key: secret, tiered_storage { ${tier}, ${login} } }`,
       );
       return new Daemon([...serverCommand(), "-c", `${path}.conf`], `${path}.log`);

@@ -2,6 +2,7 @@
 
 import { ApiSession } from "../support/nats-stores/api-session.ts";
 import { Deployment } from "../support/nats-stores/deployment.ts";
+import { clusterBlock } from "../support/server-cluster.ts";
 
 export interface Settings {
   /** The server names, in the order of their store directories. */
@@ -34,8 +35,11 @@ export class HistoryDeployment extends Deployment {
 
   override configOf(index: number): string {
     const { names, systemAccount, cipher, key, previousKey } = this.settings;
-    const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
-    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}], authorization { timeout: 30 } }`;
+    const cluster = clusterBlock(
+      this.routePorts[index],
+      this.routePorts,
+      "authorization { timeout: 30 }",
+    );
     const system = `${systemAccount} { users: [{ user: s, password: s }] }`;
     return `
       server_name: ${names[index]}

@@ -43,3 +43,8 @@ export class HeldPorts implements Disposable {
     }
   }
 }
+
+export function freePorts(count: number): number[] {
+  using held = new HeldPorts();
+  return Array.from({ length: count }, () => held.take());
+}

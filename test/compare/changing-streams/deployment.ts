@@ -1,14 +1,11 @@
 // Runs one or three real servers of any executable, with a client that repeats its requests until they succeed.
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { connect, MsgHdrsImpl, type NatsConnection } from "@nats-io/transport-node";
 import { required } from "../../../src/base/assert.ts";
-import { HeldPorts } from "../../support/held-ports.ts";
 import { RawClient } from "../../support/raw-client.ts";
-import { ServerProcess } from "../../support/server-process.ts";
-import { waitUntil } from "../../support/wait-until.ts";
+import { ServerCluster, serverNames } from "../../support/server-cluster.ts";
+import type { ServerProcess } from "../../support/server-process.ts";
 
 export const patienceMillis = 180_000;
 /** A request that a failover may have lost is repeated after this long. */
@@ -54,18 +51,18 @@ export async function retried<T>(attempt: () => Promise<T>): Promise<T> {
 }
 
 export class Deployment implements AsyncDisposable {
-  readonly servers: ServerProcess[] = [];
   isFailingOver = false;
-  readonly #command: readonly string[];
-  readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-compare-"));
-  readonly #ports: readonly Record<"client" | "route", number>[];
+  readonly #cluster: ServerCluster;
   #client: NatsConnection | null = null;
   #killedCpuSeconds = 0;
 
   constructor(command: readonly string[], size: number) {
-    using held = new HeldPorts();
-    this.#command = command;
-    this.#ports = Array.from({ length: size }, () => ({ client: held.take(), route: held.take() }));
+    const names = serverNames.slice(0, size);
+    this.#cluster = new ServerCluster({ command, names, limitMillis: patienceMillis });
+  }
+
+  get servers(): readonly ServerProcess[] {
+    return this.#cluster.servers;
   }
 
   get client(): NatsConnection {
@@ -82,28 +79,8 @@ export class Deployment implements AsyncDisposable {
 
   /** Starts the servers that are not running, and waits until all are healthy. */
   async start(): Promise<void> {
-    const routes = this.#ports.map(({ route }) => `nats://127.0.0.1:${route}`);
-    for (const [at, { client: port }] of this.#ports.entries()) {
-      const cluster = [
-        "--cluster_name",
-        "C",
-        "--cluster",
-        `${routes[at]}`,
-        "--routes",
-        routes.join(),
-      ];
-      const own = ["-js", "-n", `n${at}`, "-sd", join(this.#directory, `${at}`)];
-      const flags = routes.length > 1 ? [...own, ...cluster] : own;
-      if (this.servers[at]?.isRunning !== true) {
-        const options = { port, flags, monitoring: true, limitMillis: patienceMillis };
-        this.servers[at] = await ServerProcess.start({ ...options, command: this.#command });
-      }
-    }
-    for (const server of this.servers) {
-      const isHealthy = async (): Promise<boolean> =>
-        (await server.page("/healthz"))["status"] === "ok";
-      await waitUntil("a healthy server", isHealthy, patienceMillis, 250);
-    }
+    await this.#cluster.startAll();
+    await this.#cluster.untilHealthy();
     const servers = this.servers.map(({ url }) => url);
     this.#client ??= await connect({
       servers,
@@ -167,8 +144,7 @@ export class Deployment implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#client?.close();
-    await this.kill();
-    rmSync(this.#directory, { recursive: true });
+    await this.#cluster[Symbol.asyncDispose]();
   }
 }
 

@@ -2,7 +2,8 @@
 // configuration.
 
 import { join } from "node:path";
-import { HeldPorts } from "../held-ports.ts";
+import { freePorts } from "../held-ports.ts";
+import { clusterBlock, untilHealthy } from "../server-cluster.ts";
 import { ServerProcess } from "../server-process.ts";
 import { waitUntil } from "../wait-until.ts";
 import { ApiSession, type Json } from "./api-session.ts";
@@ -23,11 +24,10 @@ export class Deployment implements AsyncDisposable {
   readonly routePorts: readonly number[];
 
   constructor(root: string, layout: Layout) {
-    using held = new HeldPorts();
     this.pollMillis = layout.servers === 1 ? 10 : 250;
     this.#root = root;
     this.#layout = layout;
-    this.routePorts = Array.from({ length: layout.servers }, () => held.take());
+    this.routePorts = freePorts(layout.servers);
   }
 
   get url(): string {
@@ -41,8 +41,6 @@ export class Deployment implements AsyncDisposable {
   configOf(index: number): string {
     const { cipher, servers } = this.#layout;
     const key = cipher === undefined ? "" : `, key: "not a secret", cipher: ${cipher}`;
-    const routes = this.routePorts.map((port) => `"nats://127.0.0.1:${port}"`).join(", ");
-    const cluster = `cluster { name: c, listen: "127.0.0.1:${this.routePorts[index]}", routes: [${routes}] }`;
     return `
       server_name: s${index}
       max_payload: 4MB
@@ -53,7 +51,7 @@ export class Deployment implements AsyncDisposable {
         SYS {}
       }
       system_account: SYS
-      ${servers === 1 ? "" : cluster}
+      ${servers === 1 ? "" : clusterBlock(this.routePorts[index], this.routePorts)}
     `;
   }
 
@@ -70,16 +68,8 @@ export class Deployment implements AsyncDisposable {
     await this.healthy();
   }
 
-  async healthy(): Promise<void> {
-    for (const server of this.servers) {
-      const isHealthy = async (): Promise<boolean> =>
-        (await server.page("/healthz"))["status"] === "ok";
-      await waitUntil("a healthy server", isHealthy, 60_000, this.pollMillis).catch(
-        (cause: unknown) => {
-          throw new Error(server.log(), { cause });
-        },
-      );
-    }
+  healthy(): Promise<void> {
+    return untilHealthy(this.servers, 60_000);
   }
 
   /** Waits until every stream has as many current replicas as its configuration asks for. */
