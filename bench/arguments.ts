@@ -1,94 +1,98 @@
-// Parses and validates the arguments of `bun run bench`.
+// Parses and validates the arguments that the benchmarks share.
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import type { Contestant } from "./harness.ts";
 
 export interface BenchArguments {
   readonly isQuick: boolean;
   readonly runs: number;
   readonly millis: number;
+  /** Multiplies the numbers of messages, streams and so on. */
+  readonly scale: number;
   /** The command line of Midge. */
   readonly midge: readonly string[];
   /** A `nats-server` to compare with, or null. */
   readonly reference: string | null;
+  /** Midge, and nats-server if there is one. */
+  readonly contestants: readonly Contestant[];
   readonly hasMicro: boolean;
   readonly hasServer: boolean;
-  /** Only workloads whose names contain this. */
+  readonly group: string | null;
   readonly only: string;
+  readonly isSelected: (name: string) => boolean;
 }
 
-export const usage = `usage: bun run bench [options]
-  --reference PATH   a nats-server to compare with, in the same run (or MIDGE_REFERENCE)
-  --server PATH      the Midge to measure; default dist/midge where it is built, else the source
-  --runs N           runs of each workload, of which the median counts (5; 3 with --quick)
-  --millis N         how long each run publishes (1000; 300 with --quick)
-  --only TEXT        only workloads whose names contain TEXT
-  --quick            fewer workloads and shorter runs: to see that it works, not to quote
-  --micro            only the micro benches
-  --no-micro         only the whole-server workloads
-`;
+const usage = `options:
+  --reference PATH   the nats-server to compare with; default MIDGE_REFERENCE, else nats-server on the PATH
+  --server PATH      the Midge executable; default dist/midge if it is built, else the source
+  --runs N           runs of each row, of which the median counts (3)
+  --only TEXT,...    only rows whose names contain one of these
+  --millis N         the length of a timed run (1000); the sizes of other runs change in proportion
+  --scale X          multiplies the sizes instead
+  --quick            one run of a tenth of the length, to check that the benchmark works
+  --micro            bun run bench: only the microbenchmarks; --no-micro omits them
+  --group NAME       bench/scale.ts: filters, memory, curves, start or tls`;
 
-const root: string = resolve(import.meta.dir, "..");
+export const root: string = resolve(import.meta.dir, "..");
+
+export function exitWith(message: string): never {
+  process.stderr.write(`${message}\n`);
+  process.exit(2);
+}
 
 export function defaultMidge(): readonly string[] {
   const built = join(root, "dist", "midge");
   return existsSync(built) ? [built] : [process.execPath, join(root, "src", "cli", "main.ts")];
 }
 
-interface Words {
-  readonly values: ReadonlyMap<string, string>;
-  readonly flags: ReadonlySet<string>;
+/** Returns the absolute path of a program, because servers run in directories of their own. */
+export function programAt(path: string): string {
+  return existsSync(path) ? resolve(path) : (Bun.which(path) ?? exitWith(`${path} was not found`));
 }
 
-function sortWords(words: readonly string[]): Words | string {
-  const values = new Map<string, string>();
-  const flags = new Set<string>();
-  for (let at = 0; at < words.length; at += 1) {
-    const word = words[at] ?? "";
-    if (["--quick", "--micro", "--no-micro"].includes(word)) {
-      flags.add(word);
-      continue;
-    }
-    if (!["--reference", "--server", "--runs", "--millis", "--only"].includes(word)) {
-      return `unknown option ${word}`;
-    }
-    const value = words[at + 1];
-    if (value === undefined) {
-      return `${word} needs a value`;
-    }
-    values.set(word, value);
-    at += 1;
-  }
-  return { values, flags };
+/** For benchmarks whose arguments are the command line of a server. */
+export function commandInArguments(): readonly string[] {
+  const words = process.argv.slice(2).map((word) => (existsSync(word) ? resolve(word) : word));
+  return words.length > 0 ? words : defaultMidge();
 }
 
-/** Returns the arguments, or an error message. */
-export function readArguments(words: readonly string[]): BenchArguments | string {
-  const sorted = sortWords(words);
-  if (typeof sorted === "string") {
-    return sorted;
+const text = { type: "string" } as const;
+const flag = { type: "boolean", default: false } as const;
+const options = {
+  ...{ reference: text, server: text, runs: text, only: text, millis: text, scale: text },
+  ...{ group: text, quick: flag, micro: flag, "no-micro": flag },
+};
+
+function parse(args: string[]): ReturnType<typeof parseArgs<{ options: typeof options }>> {
+  try {
+    return parseArgs({ args, options });
+  } catch (failure) {
+    return exitWith(`${failure instanceof Error ? failure.message : failure}\n${usage}`);
   }
-  const { values, flags } = sorted;
-  const isQuick = flags.has("--quick");
-  const runs = Number(values.get("--runs") ?? (isQuick ? 3 : 5));
-  const millis = Number(values.get("--millis") ?? (isQuick ? 300 : 1000));
-  if (!Number.isInteger(runs) || runs < 1 || !Number.isInteger(millis) || millis < 50) {
-    return "--runs needs a number from 1, --millis one from 50";
+}
+
+/** Exits with a message if an argument is invalid. */
+export function readArguments(words: string[] = process.argv.slice(2)): BenchArguments {
+  const { values } = parse(words);
+  const { quick: isQuick, only = "", group = null } = values;
+  const runs = Number(values.runs ?? (isQuick ? 1 : 3));
+  const millis = Number(values.millis ?? (isQuick ? 100 : 1000));
+  const scale = Number(values.scale ?? millis / 1000);
+  if (!(Number.isInteger(runs) && runs > 0 && millis > 0 && scale > 0)) {
+    exitWith("--runs needs a whole number from 1, and --millis and --scale a positive number");
   }
-  const named = values.get("--reference") ?? process.env["MIDGE_REFERENCE"] ?? "";
-  const server = values.get("--server");
-  const missing = [named, server ?? ""].find((path) => path !== "" && !existsSync(path));
-  if (missing !== undefined) {
-    return `there is no ${missing}`;
-  }
+  const midge = values.server === undefined ? defaultMidge() : [programAt(values.server)];
+  const named = values.reference ?? process.env["MIDGE_REFERENCE"] ?? Bun.which("nats-server");
+  const reference = named ? programAt(named) : null;
+  const others = reference === null ? [] : [{ name: "nats-server", command: [reference] }];
   return {
-    isQuick,
-    runs,
-    millis,
-    midge: server === undefined ? defaultMidge() : [resolve(server)],
-    reference: named === "" ? null : resolve(named),
-    hasMicro: !flags.has("--no-micro"),
-    hasServer: !flags.has("--micro"),
-    only: values.get("--only") ?? "",
+    ...{ isQuick, runs, millis, scale, midge, reference, group, only },
+    contestants: [{ name: "Midge", command: midge }, ...others],
+    hasMicro: !values["no-micro"],
+    hasServer: !values.micro,
+    // A comma before a space or a group of thousands is part of a name.
+    isSelected: (name) => only.split(/,(?! |000)/).some((part) => name.includes(part)),
   };
 }

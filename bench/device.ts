@@ -1,10 +1,11 @@
 // Counts what Midge asks of a block device, on simulated volumes. These counts hardly depend on the speed of the machine. It needs
 // root and what bench/volumes/with-volumes lists. FS=xfs replaces ext4.
+//
+//   bun bench/device.ts [SERVER] [--only TEXT] [--runs N] [--quick]
 
-import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { buildGoClient } from "./external-generators.ts";
-import { table } from "./table.ts";
+import { exitWith, readArguments } from "./arguments.ts";
+import { goClient } from "./generators.ts";
+import { compare, type Figures, type Row } from "./harness.ts";
 
 /** A wait is the median latency divided by that of the device, which is so high that CPU time hardly counts. */
 const latencyMicros = 20_000;
@@ -13,7 +14,8 @@ const measurements = [
     title: "waits",
     volume: `100000 1000 ${latencyMicros}`,
     workload: "everyday",
-    figure: "p50",
+    size: 3,
+    figure: "p50, µs",
     unit: latencyMicros,
     rows: ["publish-1", "publish-16", "kv-update", "batches-of-100", "batches-16KiB", "job"],
   },
@@ -21,6 +23,7 @@ const measurements = [
     title: "device bytes per payload byte",
     volume: "cloud",
     workload: "disk",
+    size: 6,
     figure: "amplification",
     unit: 1,
     rows: ["ingest", "batches"],
@@ -29,40 +32,41 @@ const measurements = [
     title: "p99 of core messages in ms",
     volume: "cloud",
     workload: "cold",
-    figure: "p99",
+    size: 300,
+    figure: "p99, µs",
     unit: 1000,
     rows: ["cold-gets", "cold-replay"],
   },
 ] as const;
 
-const server: string = resolve(process.argv[2] ?? join(import.meta.dir, "..", "dist", "midge"));
-if (!existsSync(server) || Bun.which("go") === null || process.getuid?.() !== 0) {
-  process.stderr.write(`this benchmark needs root, Go and the executable ${server}\n`);
-  process.exit(2);
+export function deviceRows(scale: number): Row[] {
+  return measurements.flatMap(({ title, figure, unit, size, ...load }) =>
+    [1, 3].map((replicas) => ({
+      name: `R${replicas} ${title}`,
+      measure(server): Figures {
+        const figures = goClient(server, {
+          ...load,
+          replicas,
+          size: Math.ceil(size * scale),
+          maxSeconds: 30 + 120 * scale,
+        });
+        const values = load.rows.map((row) => [row, Number(figures[`${row} ${figure}`]) / unit]);
+        return { ...Object.fromEntries(values), failed: figures["failed"] ?? Number.NaN };
+      },
+    })),
+  );
 }
-const client: string = buildGoClient();
-const withVolumes: string = join(import.meta.dir, "volumes", "with-volumes");
 
-const lines: string[][] = measurements.flatMap(
-  ({ title, volume, workload, figure, unit, rows }) => {
-    const outputs = ["1", "3"].map((replicas) => {
-      const { stdout, success } = Bun.spawnSync(
-        [withVolumes, volume, replicas, client, server, workload, replicas],
-        { env: { ...process.env, ROWS: rows.join(",") }, stderr: "inherit" },
-      );
-      if (!success) {
-        process.stderr.write(stdout);
-        process.exitCode = 1;
-      }
-      return `${stdout}`;
-    });
-    return rows.map((row) => [
-      `${row}: ${title}`,
-      ...outputs.map((output) => {
-        const value = new RegExp(`^${row}: .*?${figure} ([\\d.]+)`, "m").exec(output)?.[1];
-        return value === undefined ? "failed" : (Number(value) / unit).toFixed(2);
-      }),
-    ]);
-  },
-);
-process.stdout.write(`${table(["Measurement", "One replica", "Three replicas"], lines)}\n`);
+if (import.meta.main) {
+  const words = process.argv.slice(2);
+  const server = words[0]?.startsWith("-") === false ? ["--server"] : [];
+  const { contestants, runs, scale, isSelected } = readArguments(["--runs=1", ...server, ...words]);
+  if (process.getuid?.() !== 0) {
+    exitWith("this benchmark needs root");
+  }
+  await compare(
+    deviceRows(scale).filter(({ name }) => isSelected(name)),
+    contestants.slice(0, 1),
+    runs,
+  );
+}

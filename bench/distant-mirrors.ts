@@ -3,15 +3,14 @@
 // with the servers' executables. All rows take about six minutes.
 
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { HeldPorts } from "../test/support/held-ports.ts";
+import { freePorts } from "../test/support/held-ports.ts";
+import { ServerProcess } from "../test/support/server-process.ts";
+import { until } from "./processes.ts";
 import { ThinLine } from "./thin-line.ts";
-import { until } from "./three-servers.ts";
 
 const roundTripMillis = 300;
 const messageBytes = 1000;
@@ -34,35 +33,17 @@ interface Sites {
 }
 
 async function openSites(resources: AsyncDisposableStack, bitsPerSecond: number): Promise<Sites> {
-  const directory = mkdtempSync(join(tmpdir(), "midge-mirrors-"));
-  resources.defer(() => rmSync(directory, { recursive: true }));
-  const held = new HeldPorts();
-  const [hubPort, edgePort, linkPort] = [held.take(), held.take(), held.take()];
+  const [linkPort = 0] = freePorts(1);
   const line = resources.use(new ThinLine(linkPort, bitsPerSecond, roundTripMillis));
   const front = `127.0.0.1:${await line.listen()}`;
-  held[Symbol.dispose]();
-  const start = async (
-    path: string,
-    name: string,
-    port: number,
-    leafnodes: string,
-  ): Promise<NatsConnection> => {
-    const store = join(directory, name);
-    const servers = `127.0.0.1:${port}`;
-    writeFileSync(
-      `${store}.conf`,
-      `listen: "${servers}", jetstream { domain: ${name}, store_dir: "${store}" }, leafnodes { ${leafnodes} }`,
-    );
-    resources.use(Bun.spawn([path, "-c", `${store}.conf`], { stdout: "ignore", stderr: "ignore" }));
+  const start = async (path: string, name: string, leafnodes: string): Promise<NatsConnection> => {
+    const config = `jetstream { domain: ${name}, store_dir: store }, leafnodes { ${leafnodes} }`;
+    const command = [resolve(Bun.which(path) ?? path)];
+    const servers = resources.use(await ServerProcess.start({ command, config })).url;
     return resources.adopt(await until(() => connect({ servers })), (client) => client.close());
   };
-  const hub = await start(
-    hubPath,
-    "hub",
-    hubPort,
-    `listen: "127.0.0.1:${linkPort}", advertise: "${front}"`,
-  );
-  const edge = await start(edgePath, "edge", edgePort, `remotes: [{ url: "nats://${front}" }]`);
+  const hub = await start(hubPath, "hub", `listen: "127.0.0.1:${linkPort}", advertise: "${front}"`);
+  const edge = await start(edgePath, "edge", `remotes: [{ url: "nats://${front}" }]`);
   hub.subscribe("echo", { callback: (_, request) => void request.respond() });
   await until(() => edge.request("echo"));
   return { hub, edge, line };

@@ -3,8 +3,11 @@
 
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, createInbox, type NatsConnection } from "@nats-io/transport-node";
+import { Relay } from "../test/support/relay.ts";
+import { ServerCluster, serverNames } from "../test/support/server-cluster.ts";
+import { commandInArguments } from "./arguments.ts";
+import { until } from "./processes.ts";
 import { amount, table } from "./table.ts";
-import { serverNames, ThreeServers, until } from "./three-servers.ts";
 
 const messageBytes = 4000;
 /** The default of the Go client's asynchronous publishes. */
@@ -49,9 +52,15 @@ async function bytesPerSecond(messages: number, work: () => Promise<unknown>): P
 }
 
 async function measure(roundTripMillis: number): Promise<readonly string[]> {
-  await using servers = new ThreeServers(process.argv.slice(2), roundTripMillis);
-  servers.startAll();
-  await servers.areHealthy();
+  using relays = new DisposableStack();
+  await using servers = new ServerCluster({ command: commandInArguments() });
+  if (roundTripMillis > 0) {
+    servers.routeThrough(
+      servers.routePorts.map((port) => relays.use(new Relay(port, roundTripMillis / 2))),
+    );
+  }
+  await servers.startAll();
+  await servers.untilHealthy();
   const first = await connect({ servers: servers.urls });
   const { streams } = await until(() => jetstreamManager(first));
   await until(() => streams.add({ name: "S", num_replicas: serverNames.length }));
@@ -62,7 +71,8 @@ async function measure(roundTripMillis: number): Promise<readonly string[]> {
   const untilHeld = (count: number): Promise<unknown> =>
     until(async () => {
       await Bun.sleep(50);
-      return (await servers.messagesAt(follower)) >= warmUpMessages + count || null;
+      const stats = await servers.servers[follower]?.page("/jsz");
+      return Number(stats?.["messages"]) >= warmUpMessages + count || null;
     });
   const connection = await connect({ servers: servers.urls.slice(leader, leader + 1) });
   await publish(connection, warmUpMessages);
@@ -70,12 +80,11 @@ async function measure(roundTripMillis: number): Promise<readonly string[]> {
     publish(connection, publishedMessages),
   );
   await untilHeld(publishedMessages);
-  await servers.end(follower, "SIGTERM");
+  await servers.stop(follower, "SIGTERM");
   await publish(connection, missedMessages);
   await connection.close();
-  servers.start(follower);
   const catchUp = await bytesPerSecond(missedMessages, () =>
-    untilHeld(publishedMessages + missedMessages),
+    servers.start(follower).then(() => untilHeld(publishedMessages + missedMessages)),
   );
   return [`${roundTripMillis} ms`, publishing, catchUp];
 }

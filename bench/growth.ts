@@ -1,8 +1,10 @@
 // Implements `bun bench/growth.ts`, which compares Midge with nats-server at production sizes, with one replica and with three: recovery,
 // searches and memory. bench/go-client/growth generates the load. `--quick` runs a tenth of each size.
 
-import { buildGrowth, readComparisonArguments } from "./external-generators.ts";
-import { amount, median, ratio, table } from "./table.ts";
+import { readArguments } from "./arguments.ts";
+import { executableOf, generator, outputOf } from "./generators.ts";
+import { type Contestant, compare, type Figures, failed, type Row } from "./harness.ts";
+import { amount } from "./table.ts";
 
 interface Load {
   readonly name: string;
@@ -13,8 +15,6 @@ interface Load {
   /** Top-level configuration that only Midge gets. */
   readonly config?: string;
 }
-
-type Figures = ReadonlyMap<string, number>;
 
 const failover = { failover_s: "failover, s", failover_wait_ms: "longest wait in failover, ms" };
 const restart = {
@@ -104,65 +104,43 @@ const loads: readonly Load[] = [
   },
 ];
 
-const { midge, reference, runs, isQuick, isSelected } = readComparisonArguments(["go"]);
-const generator = buildGrowth();
+const { contestants, runs, scale, isSelected } = readArguments();
 
 /** A run that fails still reports the figures of its earlier phases. */
-function measure(
-  server: string,
-  shape: string,
-  size: number,
-  replicas: number,
-  config?: string,
-): Figures {
-  const { stdout, success } = Bun.spawnSync([generator, server, shape, `${size}`, `${replicas}`], {
-    env: { LIMIT: "10m", CONFIG: config, ...process.env },
-    stderr: "inherit",
+function measure(load: Load, replicas: number, server: Contestant): Figures {
+  const { text, isSuccess } = outputOf(
+    [
+      generator("growth"),
+      executableOf(server),
+      load.shape,
+      `${Math.ceil(load.size * scale)}`,
+      `${replicas}`,
+    ],
+    { LIMIT: "10m", CONFIG: server.name === "Midge" ? load.config : "", ...process.env },
+  );
+  const pairs = text.matchAll(/(\w+) ([\d.]+)(?=\s)/g);
+  const printed = new Map(Array.from(pairs, ([, name = "", value]) => [name, Number(value)]));
+  const waits = [...printed].flatMap(([name, value]) => (name.endsWith("_wait_ms") ? [value] : []));
+  printed.set("wait_ms", isSuccess ? Math.max(...waits) : Number.NaN);
+  const figures = Object.entries({ ...load.figures, ...anyPhase }).map(([figure, title]) => {
+    const [value = 0, divisor = 1] = figure
+      .split("/")
+      .map((name) => printed.get(name) ?? Number.NaN);
+    return [title, value / divisor];
   });
-  process.stderr.write(`${server}: ${stdout}`);
-  if (!success || `${stdout}`.includes("deduplicated false")) {
-    process.exitCode = 1;
-  }
-  const pairs = `${stdout}`.matchAll(/(\w+) ([\d.]+)(?=\s)/g);
-  const figures = new Map(Array.from(pairs, ([, name = "", value]) => [name, Number(value)]));
-  const waits = [...figures].flatMap(([name, value]) => (name.endsWith("_wait_ms") ? [value] : []));
-  return figures.set("wait_ms", success ? Math.max(...waits) : Number.NaN);
+  const isCorrect = isSuccess && !text.includes("deduplicated false");
+  return { ...Object.fromEntries(figures), ...(isCorrect ? {} : failed(text)) };
 }
 
-function figureOf(measured: readonly Figures[], figure: string): number {
-  const [name = "", divisor] = figure.split("/");
-  const valueIn = (one: Figures): number =>
-    (one.get(name) ?? Number.NaN) / (divisor === undefined ? 1 : (one.get(divisor) ?? Number.NaN));
-  return median(measured.map(valueIn));
-}
-
-function compare(
-  { name, shape, size: fullSize, figures, config }: Load,
-  replicas: number,
-): string[][] {
-  const size = isQuick ? fullSize / 10 : fullSize;
-  const [own, other]: [Figures[], Figures[]] = [[], []];
-  for (let run = 0; run < runs; run++) {
-    own.push(measure(midge, shape, size, replicas, config));
-    other.push(measure(reference, shape, size, replicas));
-  }
-  return Object.entries({ ...figures, ...anyPhase }).flatMap(([figure, title]) => {
-    const [mine, theirs] = [figureOf(own, figure), figureOf(other, figure)];
-    const row = `R${replicas} ${name}, ${amount(size)}: ${title}`;
-    return Number.isNaN(mine) && Number.isNaN(theirs)
-      ? []
-      : [[row, amount(mine), amount(theirs), ratio(mine, theirs)]];
-  });
-}
-
-const rows: string[][] = [];
+const rows: Row[] = [];
 for (const replicas of [1, 3]) {
   for (const load of loads.filter(({ name }) => isSelected(`R${replicas} ${name}`))) {
     if (load.shape === "slowdisk" && Bun.which("strace") === null) {
       process.stderr.write("slowdisk is skipped, because strace was not found on the PATH\n");
     } else {
-      rows.push(...compare(load, replicas));
+      const name = `R${replicas} ${load.name}, ${amount(load.size * scale)}`;
+      rows.push({ name, measure: (server) => measure(load, replicas, server) });
     }
   }
 }
-process.stdout.write(`${table(["Measurement", "Midge", "nats-server", "Ratio"], rows)}\n`);
+await compare(rows, contestants, runs);

@@ -6,10 +6,10 @@
 // KEYS, BATCH and MESSAGES in the environment replace the 10,000 keys, the pull batch of 100 and the two million messages. The
 // backlog has half as many messages as the other keys.
 
-import { readFileSync } from "node:fs";
 import { SimulatedRandom } from "../test/simulation/host/simulated-random.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { readArguments } from "./arguments.ts";
+import { processMicros } from "./processes.ts";
 import { publish } from "./publishing.ts";
 import { Pulling } from "./pulling.ts";
 import { amount, median, ratio, table } from "./table.ts";
@@ -20,12 +20,8 @@ const keys = Number(process.env["KEYS"] ?? 10_000);
 const batch = Number(process.env["BATCH"] ?? 100);
 /** A run ends after this time even if messages are left. */
 const maxRunMillis = 15_000;
-const microsPerCpuTick = 10_000;
 
-const options = readArguments(process.argv.slice(2));
-if (typeof options === "string") {
-  throw new Error(options);
-}
+const options = readArguments();
 const messages = Number(process.env["MESSAGES"] ?? (options.isQuick ? 300_000 : 2_000_000));
 const backlog = messages / 2;
 
@@ -82,11 +78,6 @@ async function createConsumers(
   return names;
 }
 
-function cpuMicros({ pid }: ServerProcess): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
-  return (Number(fields[11]) + Number(fields[12])) * microsPerCpuTick;
-}
-
 /** Returns the messages per second and the server's CPU time per message. */
 async function run(
   server: ServerProcess,
@@ -102,7 +93,7 @@ async function run(
     wire.write(`SUB stuck 2\r\nPUB $JS.API.CONSUMER.MSG.NEXT.${stream}.C stuck 0\r\n\r\n`);
     await wire.settle();
   }
-  const [began, cpu] = [performance.now(), cpuMicros(server)];
+  const [began, cpu] = [performance.now(), processMicros(server.pid)];
   const pulling = await Promise.all(
     names.map((name) => Pulling.start({ ...task, consumers: [name] })),
   );
@@ -111,7 +102,7 @@ async function run(
     await Bun.sleep(2);
   }
   const seconds = (performance.now() - began) / 1000;
-  const result = [received() / seconds, (cpuMicros(server) - cpu) / received()] as const;
+  const result = [received() / seconds, (processMicros(server.pid) - cpu) / received()] as const;
   await Promise.all(pulling.map((one) => one.end()));
   for (const name of new Set(names)) {
     await api.call(`CONSUMER.DELETE.${stream}.${name}`, null);

@@ -2,19 +2,17 @@
 //
 //   bun bench/linearizable-reads.ts [--server MIDGE] [--runs N] [--quick]
 
+import { ServerCluster, serverNames } from "../test/support/server-cluster.ts";
 import { readArguments } from "./arguments.ts";
+import { until } from "./processes.ts";
 import { amount, median, ratio } from "./table.ts";
-import { serverNames, ThreeServers, until } from "./three-servers.ts";
 import { JetStreamClient, Wire } from "./wire.ts";
 
 const keys = 1000;
 const inFlight = 256;
 const value = "x".repeat(126);
 
-const options = readArguments(process.argv.slice(2));
-if (typeof options === "string") {
-  throw new Error(options);
-}
+const options = readArguments();
 const gets = options.isQuick ? 20_000 : 500_000;
 
 /** Returns the gets per second. Throws if a get fails. */
@@ -65,10 +63,10 @@ async function create(client: JetStreamClient, name: string, metadata: object): 
   return serverNames.indexOf((info["cluster"] as { leader: string }).leader);
 }
 
-await using servers = new ThreeServers(options.midge);
-servers.startAll();
-await servers.areHealthy();
-const ports = servers.urls.map((url) => Number(url.split(":")[1]));
+await using servers = new ServerCluster({ command: options.midge });
+await servers.startAll();
+await servers.untilHealthy();
+const { ports } = servers;
 const admin = await JetStreamClient.open(ports[0] ?? 0);
 const leaders = {
   O: await create(admin, "O", {}),

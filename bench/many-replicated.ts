@@ -3,14 +3,15 @@
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { processMicros, residentBytes } from "./load-generator.ts";
-import { serverNames, ThreeServers, until } from "./three-servers.ts";
+import { ServerCluster, serverNames } from "../test/support/server-cluster.ts";
+import { commandInArguments } from "./arguments.ts";
+import { processMicros, residentBytes, until } from "./processes.ts";
 
 const streams = 1000;
 const settleMillis = 15_000;
 const idleMillis = 10_000;
 
-await using servers = new ThreeServers(process.argv.slice(2));
+await using servers = new ServerCluster({ command: commandInArguments(), limitMillis: 300_000 });
 
 function sumOf(of: (pid: number) => number): number {
   return servers.pids.reduce((sum, pid) => sum + of(pid), 0);
@@ -54,8 +55,8 @@ async function idle(what: string): Promise<void> {
   await measure(what, () => Bun.sleep(idleMillis));
 }
 
-servers.startAll();
-await servers.areHealthy();
+await servers.startAll();
+await servers.untilHealthy();
 await idle("idle without streams");
 const first = await connect({ servers: servers.urls });
 const manager = await until(() => jetstreamManager(first));
@@ -70,11 +71,11 @@ await measure("twenty more to each", async () => {
 });
 await idle("idle");
 await first.close();
-await servers.stopAll();
+await servers.stopAll("SIGTERM");
 await measure(
   "start, until each took a message",
   async () => {
-    servers.startAll();
+    await servers.startAll();
     const second = await until(() => connect({ servers: servers.urls }));
     await publishToAll(second);
     await second.close();

@@ -3,13 +3,13 @@
 
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { type BenchArguments, readArguments } from "./arguments.ts";
-import { BenchBroker, mosquittoPath } from "./mqtt-brokers.ts";
+import { required } from "../src/base/assert.ts";
+import { readArguments } from "./arguments.ts";
+import { compare, type Figures, type Row } from "./harness.ts";
+import { type BenchBroker, mosquittoPath, startMidge, startMosquitto } from "./mqtt-brokers.ts";
 import { Device, type Load, openMany, qos0Load, qos1Load } from "./mqtt-load.ts";
-import { amount, median, ratio, table } from "./table.ts";
-
-/** Values by their unit. */
-type Figures = Readonly<Record<string, number>>;
+import { processMicros, residentBytes } from "./processes.ts";
+import { median } from "./table.ts";
 
 interface Workload {
   readonly name: string;
@@ -17,12 +17,7 @@ interface Workload {
   measure(broker: BenchBroker): Promise<Figures>;
 }
 
-const parsed: BenchArguments | string = readArguments(process.argv.slice(2));
-if (typeof parsed === "string") {
-  process.stderr.write(`${parsed}\n`);
-  process.exit(2);
-}
-const { midge, runs, millis, only, isQuick }: BenchArguments = parsed;
+const { midge, runs, millis, isSelected, isQuick } = readArguments();
 const deviceCount: number = isQuick ? 2000 : 10_000;
 /** Garbage collectors release memory when the process is idle. */
 const restMillis: number = isQuick ? 2000 : 15_000;
@@ -34,14 +29,14 @@ async function rates(broker: BenchBroker, load: Load): Promise<Figures> {
   for (let run = 0; run < runs; run++) {
     const [start, cpuBefore, ownBefore] = [
       performance.now(),
-      broker.cpuMillis(),
+      processMicros(broker.pid),
       process.cpuUsage(),
     ];
     const count = await load(millis);
     const own = process.cpuUsage(ownBefore);
     samples.push({
       rate: (count * 1000) / (performance.now() - start),
-      cpu: ((broker.cpuMillis() - cpuBefore) * 1000) / count,
+      cpu: (processMicros(broker.pid) - cpuBefore) / count,
       generator: (own.user + own.system) / count,
     });
   }
@@ -72,7 +67,7 @@ async function idleMemory(broker: BenchBroker): Promise<Figures> {
       Device.open(broker.port, `device${first + at}`, { filter: `device/${first + at}/set` });
     devices.push(...(await openMany(count, 50, open)));
     await Bun.sleep(restMillis);
-    return broker.memoryBytes();
+    return residentBytes(broker.pid);
   };
   const empty = await addAndRest(0);
   const half = await addAndRest(deviceCount / 2);
@@ -93,12 +88,10 @@ async function idleMemory(broker: BenchBroker): Promise<Figures> {
 /** Every session moves to the next server, and all connect at the same moment. A rejected device does not try again. */
 async function reconnect(): Promise<Figures> {
   await using stack = new AsyncDisposableStack();
-  const brokers = BenchBroker.midge(midge, 3).map((broker) => stack.use(broker));
+  const brokers = await startMidge(stack, midge, 3);
   const portOf = (at: number): number => brokers[at % brokers.length]?.port ?? 0;
-  const cpuMillis = (): number => brokers.reduce((sum, broker) => sum + broker.cpuMillis(), 0);
-  for (const broker of brokers) {
-    await broker.isReady();
-  }
+  const cpuMillis = (): number =>
+    brokers.reduce((sum, broker) => sum + processMicros(broker.pid) / 1000, 0);
   const first = await openMany(deviceCount, 500, (at) =>
     Device.open(portOf(at), `device${at}`, {
       isPersistent: true,
@@ -141,34 +134,26 @@ const workloads: readonly Workload[] = [
   { name: `${deviceCount} idle devices`, isPersistent: false, measure: idleMemory },
 ];
 
-async function measureOn(started: BenchBroker | undefined, workload: Workload): Promise<Figures> {
-  await using broker = started;
-  await broker?.isReady();
-  return broker === undefined ? {} : await workload.measure(broker);
-}
-
-function rowsOf(name: string, own: Figures, other: Figures): string[][] {
-  return Object.entries(own).map(([unit, value], at) => {
-    const theirs = other[unit] ?? Number.NaN;
-    const label = at === 0 ? `${name}: ${unit}` : `  ${unit}`;
-    return [label, value === 0 ? "0" : amount(value), amount(theirs), ratio(value, theirs)];
-  });
-}
-
-const rows: string[][] = [];
-for (const workload of workloads.filter(({ name }) => name.includes(only))) {
-  const own = await measureOn(BenchBroker.midge(midge, 1)[0], workload);
-  const mosquitto =
-    mosquittoPath === null
-      ? undefined
-      : BenchBroker.mosquitto(mosquittoPath, workload.isPersistent);
-  rows.push(...rowsOf(workload.name, own, await measureOn(mosquitto, workload)));
-}
-if (reconnectName.includes(only)) {
-  rows.push(...rowsOf(reconnectName, await reconnect(), {}));
-}
-process.stdout.write(`${table(["Workload", "Midge", "Mosquitto", "Ratio"], rows)}\n`);
+const rows: Row[] = workloads.map((workload) => ({
+  name: workload.name,
+  async measure({ name, command }): Promise<Figures> {
+    await using stack = new AsyncDisposableStack();
+    const [broker] =
+      name === "Midge"
+        ? await startMidge(stack, command, 1)
+        : [await startMosquitto(stack, command, workload.isPersistent)];
+    return await workload.measure(required(broker, "no broker"));
+  },
+}));
+rows.push({ name: reconnectName, measure: ({ name }) => (name === "Midge" ? reconnect() : {}) });
+const others = mosquittoPath === null ? [] : [{ name: "Mosquitto", command: [mosquittoPath] }];
+// The workloads repeat their runs themselves, on a warm broker.
+await compare(
+  rows.filter(({ name }) => isSelected(name)),
+  [{ name: "Midge", command: midge }, ...others],
+  1,
+);
 if (mosquittoPath === null) {
   process.stdout.write("Mosquitto is not installed, so there is nothing to compare with.\n");
 }
-process.exit(0);
+process.exit();

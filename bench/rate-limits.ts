@@ -66,7 +66,7 @@ async function measure(directory: string, rate: number): Promise<void> {
   const users = `{ user: other }, { user: flood, rate_limit { messages: ${rate} } }`;
   writeFileSync(config, `no_auth_user: other\nauthorization { users: [${users}] }\n`);
   const command = values.server === undefined ? defaultMidge() : [values.server];
-  await using program = await Program.start([...command, "-c", config], join(directory, "store"));
+  await using program = Program.start([...command, "-c", config], join(directory, "store"));
   (await program.client()).close();
   const wire = await Wire.open(program.port);
   await p99Of(wire, idleMillis / 2);

@@ -2,10 +2,11 @@
 // row is a series of measurements on one server.
 
 import type { ServerProcess } from "../test/support/server-process.ts";
-import { processMicros } from "./load-generator.ts";
+import type { Figures } from "./harness.ts";
+import { processMicros } from "./processes.ts";
 import { type PublishTask, publish } from "./publishing.ts";
 import { Pulling } from "./pulling.ts";
-import { type Figures, type ScaleRow, serve } from "./scale-rows.ts";
+import { type ScaleRow, serve } from "./scale-rows.ts";
 import { JetStreamClient } from "./wire.ts";
 
 const size = 16;

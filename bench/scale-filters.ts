@@ -1,10 +1,11 @@
 // Measures publishing to a stream that has many consumers with different filters. The consumers are either idle, or have pending
 // pull requests and receive every message.
 
-import { processMicros } from "./load-generator.ts";
+import type { Figures } from "./harness.ts";
+import { processMicros } from "./processes.ts";
 import { type PublishTask, publish } from "./publishing.ts";
 import { Pulling } from "./pulling.ts";
-import { type Figures, type ScaleRow, serve } from "./scale-rows.ts";
+import { type ScaleRow, serve } from "./scale-rows.ts";
 import { JetStreamClient } from "./wire.ts";
 
 interface FilterCase {

@@ -2,8 +2,9 @@
 // by their number.
 
 import type { ServerProcess } from "../test/support/server-process.ts";
+import type { Figures } from "./harness.ts";
 import { publish } from "./publishing.ts";
-import { type Figures, type ScaleRow, serve } from "./scale-rows.ts";
+import { type ScaleRow, serve } from "./scale-rows.ts";
 import { JetStreamClient } from "./wire.ts";
 
 type Make = (client: JetStreamClient, server: ServerProcess) => Promise<number>;

@@ -1,9 +1,10 @@
 // Measures startup time with many streams and consumers, until the account's statistics are complete and the last stream
 // responds. The same server creates the store beforehand and shuts down cleanly.
 
-import { createServer } from "node:net";
-import { processMicros, residentBytes } from "./load-generator.ts";
-import type { Figures, ScaleRow } from "./scale-rows.ts";
+import { freePorts } from "../test/support/held-ports.ts";
+import type { Figures } from "./harness.ts";
+import { processMicros, residentBytes } from "./processes.ts";
+import type { ScaleRow } from "./scale-rows.ts";
 import { JetStreamClient } from "./wire.ts";
 
 const inFlight = 256;
@@ -17,17 +18,6 @@ interface StartCase {
   readonly messagesEach: number;
 }
 
-export function freePort(): Promise<number> {
-  const { promise, resolve, reject } = Promise.withResolvers<number>();
-  const server = createServer();
-  server.on("error", reject);
-  server.listen(0, "127.0.0.1", () => {
-    const address = server.address();
-    server.close(() => resolve(typeof address === "object" ? (address?.port ?? 0) : 0));
-  });
-  return promise;
-}
-
 export class Program implements AsyncDisposable {
   readonly port: number;
   readonly #child: Bun.Subprocess;
@@ -37,8 +27,8 @@ export class Program implements AsyncDisposable {
     this.port = port;
   }
 
-  static async start(command: readonly string[], store: string): Promise<Program> {
-    const port = await freePort();
+  static start(command: readonly string[], store: string): Program {
+    const [port = 0] = freePorts(1);
     const flags = ["-a", "127.0.0.1", "-p", String(port), "-js", "-sd", store];
     const stdio: ["ignore", "ignore", "ignore"] = ["ignore", "ignore", "ignore"];
     return new Program(Bun.spawn([...command, ...flags], { stdio }), port);
@@ -119,13 +109,13 @@ async function measure(
   store: string,
 ): Promise<Figures> {
   {
-    await using maker = await Program.start(command, store);
+    await using maker = Program.start(command, store);
     const client = await maker.client();
     await fill(client, one);
     client.close();
   }
   const began = performance.now();
-  await using program = await Program.start(command, store);
+  await using program = Program.start(command, store);
   const client = await program.client();
   const firstAnswer = performance.now() - began;
   await readiness(client, one);

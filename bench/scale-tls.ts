@@ -3,8 +3,9 @@
 
 import { certificateFiles as files, serverFiles } from "../test/support/certificate-files.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
-import { processMicros } from "./load-generator.ts";
-import type { Figures, ScaleRow } from "./scale-rows.ts";
+import type { Figures } from "./harness.ts";
+import { processMicros } from "./processes.ts";
+import type { ScaleRow } from "./scale-rows.ts";
 
 type Measure = (server: ServerProcess) => Promise<Figures>;
 

@@ -7,9 +7,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { freePorts } from "../test/support/held-ports.ts";
 import { defaultMidge } from "./arguments.ts";
-import { processMicros } from "./load-generator.ts";
-import { freePort, Program } from "./scale-start.ts";
+import { processMicros } from "./processes.ts";
+import { Program } from "./scale-start.ts";
 
 const messageBytes = 1024;
 const batchMessages = 4096;
@@ -28,7 +29,7 @@ const { values } = parseArgs({
 const command = values.server === undefined ? defaultMidge() : [values.server];
 
 async function fill(store: string): Promise<void> {
-  await using program = await Program.start(command, store);
+  await using program = Program.start(command, store);
   const client = await program.client();
   await client.call("STREAM.CREATE.S", { name: "S", subjects: ["s"], storage: "file" });
   const batch = `PUB s ${messageBytes}\r\n${"x".repeat(messageBytes)}\r\n`.repeat(batchMessages);
@@ -45,9 +46,9 @@ async function scrubbedBytes(port: number): Promise<number> {
 }
 
 async function measure(name: string, setting: string): Promise<void> {
-  const [config, port] = [join(directory, "server.conf"), await freePort()];
+  const [config, port] = [join(directory, "server.conf"), freePorts(1)[0] ?? 0];
   writeFileSync(config, `http: "127.0.0.1:${port}"\njetstream { ${setting} }\n`);
-  await using program = await Program.start([...command, "-c", config], join(directory, "store"));
+  await using program = Program.start([...command, "-c", config], join(directory, "store"));
   const client = await program.client();
   const bytesBefore = await scrubbedBytes(port);
   const started = performance.now();

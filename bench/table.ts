@@ -24,12 +24,16 @@ export function amount(value: number): string {
 }
 
 function digits(value: number): string {
-  return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toPrecision(3);
+  return value >= 100 || value === 0
+    ? value.toFixed(0)
+    : value >= 10
+      ? value.toFixed(1)
+      : value.toPrecision(3);
 }
 
 export function ratio(mine: number, other: number): string {
   const value = mine / other;
-  return Number.isNaN(value) ? "-" : `${value.toFixed(2)}x`;
+  return Number.isFinite(value) ? `${value.toFixed(2)}x` : "-";
 }
 
 /** A markdown table whose columns line up. */

@@ -9,11 +9,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { freePorts } from "../test/support/held-ports.ts";
 import { defaultMidge } from "./arguments.ts";
 import type { ObjectCounters } from "./object-server.ts";
 import { publish } from "./publishing.ts";
 import { Pulling } from "./pulling.ts";
-import { freePort, Program } from "./scale-start.ts";
+import { Program } from "./scale-start.ts";
 import { amount, median, ratio, table } from "./table.ts";
 import { type JetStreamClient, Wire } from "./wire.ts";
 
@@ -160,7 +161,7 @@ class TieredBench {
   }
 
   async #with<T>(work: (program: Program, client: JetStreamClient) => Promise<T>): Promise<T> {
-    await using program = await Program.start(this.#command, this.#store);
+    await using program = Program.start(this.#command, this.#store);
     const client = await program.client();
     try {
       await until("JetStream responds", () => client.call("INFO", null).then(Boolean, () => false));
@@ -284,7 +285,7 @@ if (values.probe !== undefined) {
 }
 const directory = mkdtempSync(join(values.directory, "midge-tiered-"));
 try {
-  const [port, objects] = [await freePort(), join(directory, "objects")];
+  const [port, objects] = [freePorts(1)[0] ?? 0, join(directory, "objects")];
   mkdirSync(objects);
   await using _ = Bun.spawn([
     process.execPath,

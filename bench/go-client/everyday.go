@@ -136,37 +136,44 @@ var rows = []row{
 	}},
 }
 
-// everyday runs each row on the same servers: `seconds` to warm up, then `seconds` measured. ROWS=a,b selects rows.
+// everyday runs each row on the same servers: `seconds` to warm up, then `seconds` measured. ROWS=a,b selects rows and their order.
+// WARM_UP=3s sets another warm-up. Zero seconds only check that the rows work.
 func everyday(seconds int) {
 	stream(client(0), jetstream.StreamConfig{Name: "READY"})
-	for _, r := range rows {
-		if only := os.Getenv("ROWS"); only != "" && !slices.Contains(strings.Split(only, ","), r.name) {
-			continue
-		}
+	for _, r := range selectedRows() {
 		step := r.prepare()
-		span := time.Duration(seconds) * time.Second
+		span := max(time.Duration(seconds)*time.Second, 50*time.Millisecond)
 		// Connecting under load would outlast the warm-up, and the CPU time would then miss part of the measured span.
 		clients := make([]jetstream.JetStream, r.clients)
 		for c := range clients {
 			clients[c] = client(c + nearLeader(r))
 		}
 		from := time.Now().Add(span)
+		if warmUp := os.Getenv("WARM_UP"); warmUp != "" {
+			from = time.Now().Add(must(time.ParseDuration(warmUp)))
+		}
 		var mu sync.Mutex
 		var waits []float64
+		var rate float64
 		var group sync.WaitGroup
 		for c, js := range clients {
 			group.Add(1)
 			go func() {
 				defer group.Done()
 				defer js.Conn().Close()
-				for n := 0; time.Now().Before(from.Add(span)); n++ {
+				// A step that crosses either end of the span counts with its whole duration, so that slow steps are not undercounted.
+				var own []float64
+				var busy time.Duration
+				for n := 0; len(own) == 0 || time.Now().Before(from.Add(span)); n++ {
 					began := time.Now()
-					if step(js, c, n); began.After(from) {
-						mu.Lock()
-						waits = append(waits, time.Since(began).Seconds()*1e6)
-						mu.Unlock()
+					step(js, c, n)
+					if took := time.Since(began); began.Add(took).After(from) {
+						own, busy = append(own, took.Seconds()*1e6), busy+took
 					}
 				}
+				mu.Lock()
+				defer mu.Unlock()
+				waits, rate = append(waits, own...), rate+float64(len(own))/busy.Seconds()
 			}()
 		}
 		time.Sleep(time.Until(from))
@@ -175,11 +182,22 @@ func everyday(seconds int) {
 		cpu, rss := usage()
 		sort.Float64s(waits)
 		n := len(waits)
-		if n == 0 {
-			fail(r.name, "completed no step")
-		}
-		fmt.Printf("%s: rate %.1f /s, p50 %.0f us, p99 %.0f us, cpu %.1f us, rss %.0f MiB\n", r.name, float64(n)/time.Since(from).Seconds(), waits[n/2], waits[n*99/100], (cpu-cpu0)*1e6/float64(n), rss)
+		fmt.Printf("%s: rate %.1f /s, p50 %.0f us, p99 %.0f us, cpu %.1f us, rss %.0f MiB\n", r.name, rate, waits[n/2], waits[n*99/100], (cpu-cpu0)*1e6/float64(n), rss)
 	}
+}
+
+func selectedRows() (selected []row) {
+	if os.Getenv("ROWS") == "" {
+		return rows
+	}
+	for name := range strings.SplitSeq(os.Getenv("ROWS"), ",") {
+		at := slices.IndexFunc(rows, func(r row) bool { return r.name == name })
+		if at < 0 {
+			fail("unknown row", name)
+		}
+		selected = append(selected, rows[at])
+	}
+	return selected
 }
 
 // nearLeader connects a lone publisher to its stream's leader, so that the row does not depend on where the leader happens to be.
