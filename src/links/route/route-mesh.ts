@@ -2,12 +2,10 @@
 // duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
 import type { Account } from "../../accounts/account.ts";
-import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { Timer } from "../../base/timer.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
-import type { ClusterOptions } from "../../config/options/cluster-options.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
@@ -17,7 +15,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { isAddress } from "../../tls/dial-security.ts";
-import { type Fabric, noSlot, type SlotIndex, type SlotOptions } from "../../wasm/fabric.ts";
+import { type SlotIndex, type SlotOptions } from "../../wasm/fabric.ts";
 import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { MissingLink } from "../missing-links.ts";
@@ -25,6 +23,7 @@ import type { PeerIdentities } from "../peer-identities.ts";
 import { PeerLiveness } from "../peer-liveness.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
+import { DedicatedAccounts, type DedicatedAccountsDeps } from "./dedicated-accounts.ts";
 import {
   directAddress,
   gossipMode,
@@ -70,12 +69,6 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly knownClusters: () => readonly LinkInfo[];
   /** Handles gossip about another cluster. Returns false if this server has no gateway configuration. */
   readonly onGateway: (info: LinkInfo) => boolean;
-}
-
-interface DedicatedAccountsDeps {
-  readonly fabric: Fabric;
-  readonly accounts: AccountRegistry;
-  readonly options: () => ClusterOptions;
 }
 
 export class RouteMesh implements RouteManager, MeshView, AccountListener, Disposable {
@@ -673,60 +666,6 @@ function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): b
   // confirmed the holder before then, it has lost the holder since.
   const requestsIndexAfterInfo = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
   return requestsIndexAfterInfo && holder.provenMillis < added.connection.startMillis;
-}
-
-/**
- * Tracks the accounts that have dedicated routes: the system account, the configured ones, and those that another server gave
- * dedicated routes at run time.
- */
-class DedicatedAccounts {
-  readonly #deps: DedicatedAccountsDeps;
-  readonly #moved: Set<string> = new Set();
-
-  constructor(deps: DedicatedAccountsDeps) {
-    this.#deps = deps;
-  }
-
-  /** Empty if route pooling is disabled. */
-  get names(): readonly string[] {
-    const { accounts, options } = this.#deps;
-    const { poolSize, accounts: configured } = options();
-    const system = accounts.system?.name;
-    const names = [...configured, ...this.#moved, ...(system === undefined ? [] : [system])];
-    return poolSize > 0 ? [...new Set(names)] : [];
-  }
-
-  has({ name }: Account): boolean {
-    return this.names.includes(name);
-  }
-
-  /** Resets the set to the current configuration. */
-  apply(): void {
-    this.#moved.clear();
-    for (const account of this.#deps.accounts.all) {
-      if (account.isOpen) {
-        this.#deps.fabric.links.setDedicatedRoute(account.index, this.has(account));
-      }
-    }
-  }
-
-  /** Gives an account dedicated routes, and removes the interest received for it over the shared ones. */
-  move(name: string, shared: readonly RouteSession[]): void {
-    const { accounts, fabric } = this.#deps;
-    this.#moved.add(name);
-    const account = accounts.find(name);
-    if (!account?.isOpen) {
-      return;
-    }
-    fabric.links.setDedicatedRoute(account.index, true);
-    const slots = new Set(shared.map(({ connection }) => connection.slot));
-    const subscriptions = [...fabric.subscriptionsIn(account.index, Number.POSITIVE_INFINITY)];
-    for (const { ref, slot } of subscriptions) {
-      if (slot !== noSlot && slots.has(slot)) {
-        fabric.unsubscribe(ref);
-      }
-    }
-  }
 }
 
 /** Builds the INFO that asks another server to give the account a dedicated route too. */
