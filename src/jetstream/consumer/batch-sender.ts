@@ -120,7 +120,7 @@ export class BatchSender {
     const { cursor, ledger } = core;
     const { sent } = batch;
     const awaitsAcks = core.config.ackPolicy !== "none";
-    core.lastDelivered = now;
+    core.noteDelivered(now);
     for (let range = 0; range < sent.count; range++) {
       const first = sent.first(range);
       const count = sent.length(range);

@@ -5,7 +5,6 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
-import type { LostDeliveries } from "./ack/lost-deliveries.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
@@ -43,7 +42,10 @@ export interface CoreOrder {
   retry(sequence: number): void;
 }
 
-export class ConsumerCore implements RemovalObserver {
+/** The view of the components. They change the core only through its methods, and `Consumer` alone assigns its fields. */
+export type ConsumerCore = Readonly<OwnedCore>;
+
+export class OwnedCore implements RemovalObserver {
   readonly deps: ConsumerDeps;
   readonly owner: CoreOwner;
   readonly accountClient: AccountClient;
@@ -61,8 +63,6 @@ export class ConsumerCore implements RemovalObserver {
   lastAcknowledged = 0;
   /** Whether a message was acknowledged in this turn. */
   hasAcknowledged = false;
-  /** Set while acknowledgements wait for the consumer to reach their messages. */
-  lostDeliveries: LostDeliveries | null = null;
   /** True once the consumer has stopped. It then receives and sends nothing. */
   hasEnded = false;
   /** The ticket of the stream's last change that removed a pending message. */
@@ -173,6 +173,14 @@ export class ConsumerCore implements RemovalObserver {
   }
 
   // --- shared operations
+
+  noteDelivered(now: number): void {
+    this.lastDelivered = now;
+  }
+
+  noteAcknowledged(): void {
+    this.hasAcknowledged = true;
+  }
 
   warn(text: string): void {
     this.deps.log.warn(`JetStream consumer ${this.where} ${text}`);

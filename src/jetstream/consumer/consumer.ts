@@ -17,11 +17,12 @@ import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
 import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
+import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
-import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
+import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { startSequenceOf } from "./cursor.ts";
@@ -54,9 +55,6 @@ const beginAtLatestMillis = 1000;
 const graceMillis = 100;
 const graceRangeMillis = 900;
 
-/** The most due messages handled when the timer fires. The rest are left for a later turn. */
-const dueBatchSize = 8192;
-
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
   readonly createdNanos: bigint;
@@ -64,7 +62,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly offlineReason = "";
   deadLetters: DeadLetters | null = null;
   readonly #deps: ConsumerDeps;
-  readonly #core: ConsumerCore;
+  readonly #core: OwnedCore;
   readonly #acks: AckHandler;
   readonly #requests: NextHandler;
   readonly #delivery: Delivery;
@@ -95,7 +93,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.createdNanos = deps.createdNanos;
     this.#deps = deps;
     this.#filter = new SubjectFilter(filtersOf(deps.config));
-    const core = new ConsumerCore(deps, this);
+    const core = new OwnedCore(deps, this);
     this.#core = core;
     this.#turn = deps.stream.guarded(() => this.#endTurn());
     this.#pull = deps.config.deliverSubject === "" ? new PullReceiver(core) : null;
@@ -104,7 +102,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const receiver = this.#pull ?? new PushReceiver(core, this.#acks);
     this.#push = receiver instanceof PushReceiver ? receiver : null;
     this.#receiver = receiver;
-    this.#delivery = new Delivery(core, receiver);
+    this.#delivery = new Delivery(core, receiver, this.#acks);
     this.#redeliveryTimer = new RedeliveryTimer(core);
   }
 
@@ -386,7 +384,7 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /** The current state, as the consumer log needs it. */
-  get logged(): ConsumerCore["logged"] {
+  get logged(): OwnedCore["logged"] {
     return this.#core.logged;
   }
 
@@ -693,7 +691,7 @@ function sortedPatterns(filter: SubjectFilter): string {
  * Returns the start sequence for a reset, or the reason why the deliver policy forbids it. Sequence 0 means just after the ack
  * floor.
  */
-function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
+function startOfReset(core: OwnedCore, sequence: bigint): number | string {
   if (sequence === 0n) {
     return core.ledger.floorStream + 1;
   }
@@ -715,50 +713,5 @@ function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
     }
     default:
       return "not allowed";
-  }
-}
-
-/**
- * Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the messages that are due for
- * redelivery.
- */
-class RedeliveryTimer {
-  readonly #core: ConsumerCore;
-  readonly #timer: OneShotTimer;
-
-  constructor(core: ConsumerCore) {
-    this.#core = core;
-    this.#timer = new OneShotTimer(core.deps);
-  }
-
-  /** Must be called after deliveries, acknowledgements and changes to the ack wait. */
-  arm(): void {
-    const { redelivery, pending } = this.#core.ledger;
-    const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
-    // An earlier timer is kept. It re-arms itself when it fires.
-    if (due < this.#timer.due) {
-      this.#timer.at(due, this.#fire.bind(this));
-    }
-  }
-
-  stop(): void {
-    this.#timer.stop();
-  }
-
-  #fire(): void {
-    const core = this.#core;
-    const { redelivery, pending } = core.ledger;
-    const wasFull = core.isFull;
-    const due = redelivery.takeDue(core.now, dueBatchSize);
-    for (const sequence of due) {
-      const index = pending.find(sequence);
-      if (index !== -1) {
-        core.redeliver(index);
-      }
-    }
-    if (due.length > 0 && (redelivery.queued > 0 || wasFull)) {
-      core.owner.wantPump();
-    }
-    this.arm();
   }
 }

@@ -8,6 +8,7 @@
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { ReadRetry } from "../store/read-waits.ts";
+import type { AckHandler } from "./ack/ack-handler.ts";
 import { BatchSender } from "./batch-sender.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
@@ -42,6 +43,7 @@ const view: MessageView = new MessageView("ahead");
 export class Delivery {
   readonly #core: ConsumerCore;
   readonly #receiver: Receiver;
+  readonly #acks: AckHandler;
   /** Created when the consumer first has several messages to send. */
   #batches: BatchSender | null = null;
   /** The number of messages that the last step sent. */
@@ -61,9 +63,10 @@ export class Delivery {
   /** True while the consumer is paused. */
   isPaused = false;
 
-  constructor(core: ConsumerCore, receiver: Receiver) {
+  constructor(core: ConsumerCore, receiver: Receiver, acks: AckHandler) {
     this.#core = core;
     this.#receiver = receiver;
+    this.#acks = acks;
     core.cursor.onScanned = (): void => core.owner.wantPump();
   }
 
@@ -192,7 +195,7 @@ export class Delivery {
     let bytes = 0;
     let passed = 0;
     for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
-      core.lostDeliveries?.restore();
+      this.#acks.lostDeliveries?.restore();
       if (!receiver.isReady) {
         return outcome.noReceiver;
       }
@@ -261,7 +264,7 @@ export class Delivery {
 
   /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
   #sendBatch(max: number, pending: number, now: number): number {
-    if (pending < 2 || this.#isDeferring || this.#core.lostDeliveries !== null) {
+    if (pending < 2 || this.#isDeferring || this.#acks.lostDeliveries !== null) {
       return 0;
     }
     this.#batches ??= new BatchSender(this.#core, this.#receiver);
@@ -311,7 +314,7 @@ export class Delivery {
     const core = this.#core;
     const { ledger } = core;
     const { sequence } = view;
-    core.lastDelivered = now;
+    core.noteDelivered(now);
     if (index !== -1) {
       ledger.redeliver(index, now);
     } else {

@@ -4,12 +4,9 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
+import { ChangeWriter } from "../consumer/state/consumer-changes.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
-import {
-  ChangeWriter,
-  snapshotOf,
-  writeSnapshotInSteps,
-} from "../consumer/state/consumer-state.ts";
+import { snapshotOf, writeSnapshotInSteps } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
 import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";

@@ -6,10 +6,10 @@ import { Pending } from "../consumer/ack/pending.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { Cursor } from "../consumer/cursor.ts";
+import { Replay } from "../consumer/state/consumer-changes.ts";
 import { ConsumerLedger } from "../consumer/state/consumer-ledger.ts";
 import {
   type ConsumerActivity,
-  Replay,
   readSnapshot,
   readSnapshotInSteps,
   type StateClock,

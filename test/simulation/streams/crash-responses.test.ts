@@ -1,7 +1,7 @@
 // Checks the responses that clients get when the server that has their stream fails.
 
 import { expect, spyOn, test } from "bun:test";
-import { ChangeWriter } from "../../../src/jetstream/consumer/state/consumer-state.ts";
+import { ChangeWriter } from "../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { untilHealthy } from "./server-health.ts";

@@ -7,7 +7,7 @@ import { Fields } from "../../../src/formats/json-fields.ts";
 import { StreamHost } from "../../../src/jetstream/assets/stream-host.ts";
 import { AckHandler } from "../../../src/jetstream/consumer/ack/ack-handler.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
-import { ConsumerCore } from "../../../src/jetstream/consumer/consumer-core.ts";
+import { OwnedCore } from "../../../src/jetstream/consumer/consumer-core.ts";
 import { PullReceiver } from "../../../src/jetstream/consumer/receive/pull-receiver.ts";
 import { ConsumerReplica } from "../../../src/jetstream/replica/consumer-replica.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
@@ -213,8 +213,8 @@ test.each<[string, number, object, string]>([
   ["a pull request", 1, PullReceiver.prototype, "take"],
   ["an acknowledgement", 1, AckHandler.prototype, "acknowledge"],
   ["a consumer's end of turn", 1, AckHandler.prototype, "settle"],
-  ["the ack wait timer", 1, ConsumerCore.prototype, "redeliver"],
-  ["the ack wait timer", 3, ConsumerCore.prototype, "redeliver"],
+  ["the ack wait timer", 1, OwnedCore.prototype, "redeliver"],
+  ["the ack wait timer", 3, OwnedCore.prototype, "redeliver"],
 ])("an exception in %s halts the stream, with %d replicas", (_, servers, prototype, method) =>
   play(servers, { num_replicas: servers }, async (stage) => {
     const client = stage.cluster.client(0);

@@ -35,6 +35,7 @@ const otherVerbs = [
 
 export class AckHandler {
   readonly #core: ConsumerCore;
+  #lost: LostDeliveries | null = null;
   readonly #requests: NextHandler;
   #onAcknowledged: ((sequence: number) => boolean) | undefined;
   #removalsLeft = 0;
@@ -153,8 +154,13 @@ export class AckHandler {
   expectLostDeliveries(movedMillis: number): void {
     const { now } = this.#core;
     this.#movedMillis = movedMillis;
-    this.#core.lostDeliveries = null;
+    this.#lost = null;
     this.#restoresUntil = now - movedMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
+  }
+
+  /** Set while acknowledgements wait for the consumer to reach their messages. */
+  get lostDeliveries(): LostDeliveries | null {
+    return this.#lost?.isEmpty === false ? this.#lost : null;
   }
 
   /** Whether `numbers` may be those of a first delivery that the previous leader did not replicate. */
@@ -174,13 +180,13 @@ export class AckHandler {
     const core = this.#core;
     const { streamSequence, consumerSequence } = numbers;
     const reply = message.hasReply ? replyOf(message) : null;
-    core.lostDeliveries ??= new LostDeliveries(core, this.#restoresUntil, (ack) => {
+    this.#lost ??= new LostDeliveries(core, this.#restoresUntil, (ack) => {
       core.acknowledge(ack.streamSequence);
       if (ack.reply !== null) {
         this.#replies.push(ack.reply);
       }
     });
-    core.lostDeliveries.add({ subject: message.subject, streamSequence, consumerSequence, reply });
+    this.#lost.add({ subject: message.subject, streamSequence, consumerSequence, reply });
   }
 
   /** Returns whether the acknowledgement may be confirmed. */
@@ -205,7 +211,7 @@ export class AckHandler {
   #acknowledgeAll(sequence: number, consumerSequence: number): void {
     const core = this.#core;
     const { ledger } = core;
-    core.hasAcknowledged = true;
+    core.noteAcknowledged();
     const wasFull = core.isFull;
     const { stream } = core.deps;
     const { floorStream } = ledger;
@@ -357,7 +363,7 @@ export class AckHandler {
     if (index === -1) {
       return this.acknowledge(sequence, consumerSequence, false);
     }
-    core.hasAcknowledged = true;
+    core.noteAcknowledged();
     if (core.isFull) {
       core.owner.wantPump();
     }

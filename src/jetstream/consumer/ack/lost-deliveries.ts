@@ -19,7 +19,6 @@ interface RestoredConsumer {
   readonly ledger: ConsumerLedger;
   readonly cursor: Cursor;
   readonly now: number;
-  lostDeliveries: LostDeliveries | null;
 }
 
 export class LostDeliveries {
@@ -33,6 +32,10 @@ export class LostDeliveries {
     this.#consumer = consumer;
     this.#untilMillis = untilMillis;
     this.#apply = apply;
+  }
+
+  get isEmpty(): boolean {
+    return this.#acks.size === 0;
   }
 
   add(ack: EarlyAck): void {
@@ -69,9 +72,6 @@ export class LostDeliveries {
         ledger.deliver(view.sequence, now);
         this.#apply(ack);
       }
-    }
-    if (this.#acks.size === 0) {
-      this.#consumer.lostDeliveries = null;
     }
   }
 }

@@ -5,7 +5,8 @@ import type { Gradual } from "../../../base/gradual.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import { stepPending } from "../ack/pending.ts";
-import { ChangeWriter, replay, SnapshotEncoder, snapshotOf } from "./consumer-state.ts";
+import { ChangeWriter, replay } from "./consumer-changes.ts";
+import { SnapshotEncoder, snapshotOf } from "./consumer-state.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
 /** Below this size, replaying the changes is cheaper than writing a snapshot. */

@@ -14,11 +14,10 @@ import {
   flowControlPrefix,
 } from "../../../../src/jetstream/consumer/ack/ack-subject.ts";
 import { parsePullRequest } from "../../../../src/jetstream/consumer/receive/pull-request.ts";
+import { ChangeWriter, replay } from "../../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {
-  ChangeWriter,
   readSnapshot,
-  replay,
   snapshotOf,
 } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";

@@ -1,7 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { consumerConfigKind } from "../../../../src/jetstream/consumer/config/consumer-config-json.ts";
+import { ChangeWriter } from "../../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consumer-ledger.ts";
-import { ChangeWriter } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
 import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
 import { olderLedgerEntry } from "../../../../src/jetstream/replica/older-replicas.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../../src/base/gradual.ts";
+import { replay } from "../../../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {
   readSnapshot,
-  replay,
   snapshotOf,
 } from "../../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { JournalConsumerStore } from "../../../../../src/jetstream/consumer/state/journal-consumer-store.ts";

@@ -1,12 +1,12 @@
 // Tests that a replay, which joins consecutive deliveries and acknowledgements, gives the state of a ledger that took them one by one.
 
 import { expect, test } from "bun:test";
-import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {
   ChangeWriter,
   Replay,
-  snapshotOf,
-} from "../../../../../src/jetstream/consumer/state/consumer-state.ts";
+} from "../../../../../src/jetstream/consumer/state/consumer-changes.ts";
+import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
+import { snapshotOf } from "../../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 
 const clock = { now: 1000, wallMillis: 5000, streamDurable: 0 };
