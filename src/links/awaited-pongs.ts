@@ -1,6 +1,8 @@
 // Matches the PONGs of a link with its PINGs. The peer answers in order, so a PONG also proves that everything which the peer had
 // written before that PING was sent has arrived.
 
+import { assert } from "../base/assert.ts";
+
 /** Further PINGs are only counted. */
 const maxAwaitedPongs = 1024;
 /** PINGs without a callback leave the rest of `maxAwaitedPongs` to the others. */
@@ -43,6 +45,7 @@ export class AwaitedPongs {
     if (first !== undefined) {
       const { onPong, sentMillis } = first;
       first.onPong = null;
+      assert(first.count > 0, "a PING is answered once");
       first.count -= 1;
       if (first.count === 0) {
         this.#queue.shift();

@@ -2,6 +2,7 @@
 // the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
 // interest. Servers further away thus see only a delay, and need not know about the move.
 
+import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -73,6 +74,7 @@ export class LinkMove implements Disposable {
 
   /** Resumes the clients. */
   [Symbol.dispose](): void {
+    assert(this.#pause !== null || this.#backlog === undefined, "a backlog needs paused clients");
     for (const kept of this.#keptInterest.splice(0)) {
       kept[Symbol.dispose]();
     }

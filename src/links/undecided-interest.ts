@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { Permissions } from "../accounts/permissions.ts";
+import { assert } from "../base/assert.ts";
 import { readableText } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type Fabric, noSlot, type SlotIndex } from "../wasm/fabric.ts";
@@ -118,6 +119,7 @@ export class UndecidedInterest {
     this.#kept.delete(name);
     for (const [route, kept] of ofAccount) {
       this.#count -= kept.size;
+      assert(this.#count >= 0, "all buffered interest is counted");
       for (const [key, weight] of kept) {
         this.#apply(route, account, { isWanted: true, key, weight });
       }

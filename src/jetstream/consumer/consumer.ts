@@ -1,5 +1,6 @@
 // Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
+import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
@@ -108,6 +109,7 @@ export class Consumer implements StreamListener, CoreOwner {
 
   *recover(): Gradual<void> {
     const [core, deps] = [this.#core, this.#deps];
+    assert(!this.#isRunning, "a consumer recovers before it starts");
     if (core.stateStore.recover !== undefined) {
       this.#recovered = yield* core.stateStore.recover((problem) =>
         deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
@@ -137,6 +139,7 @@ export class Consumer implements StreamListener, CoreOwner {
   /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
   start(copied?: CopiedPending): void {
     const core = this.#core;
+    assert(!this.#isRunning && !core.hasEnded, "a consumer starts once");
     if (copied !== undefined) {
       core.ledger.pending.adopt(copied.pending);
     }

@@ -5,6 +5,7 @@
 // A replaced stream leader must not deliver a message whose acknowledgement the new leader has confirmed. Without a valid lease,
 // deliveries are therefore deferred until they are committed. With ordering per key they always are, so that no clock is trusted.
 
+import { assert } from "../../base/assert.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { ReadRetry } from "../store/read-waits.ts";
@@ -71,6 +72,7 @@ export class Delivery {
   }
 
   start(): void {
+    assert(!this.#isRunning && !this.#core.hasEnded, "delivery begins once, before the end");
     this.#isRunning = true;
   }
 

@@ -2,6 +2,7 @@
 // result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
 // declines keeps nothing, so no request runs long after its client has received an error, and only an idempotent one can run twice.
 
+import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -257,6 +258,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
   #finish(owned: Owned, result: DispatchResult): void {
     this.#requests--;
+    assert(this.#waiting.length + this.#offered.size <= this.#requests, "a request ends once");
     this.#requestBytes -= sizeOf(owned.request);
     owned.onResult(result);
   }

@@ -2,6 +2,7 @@
 // the applied state and its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to
 // reply with. Changes to one stream run serially.
 
+import { assert } from "../../base/assert.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
@@ -574,6 +575,7 @@ class MetaWaits {
       group.applied >= index || group.log.termAt(group.applied) > term;
     this.#uncommitted++;
     const decided = (isMet: boolean): void => {
+      assert(this.#uncommitted > 0, "a proposal is decided once");
       this.#uncommitted--;
       const found = group.applied >= index ? group.log.termAt(index) : term + 1;
       if (!isMet || (found < 0 && group.term !== term)) {

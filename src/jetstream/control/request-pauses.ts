@@ -1,6 +1,7 @@
 // Pauses the API requests of a stream that is about to stop on this server, and waits for those that are running. A request that the stop
 // interrupted would have an unknown outcome. The owners of paused requests offer them again (cluster-dispatch.ts).
 
+import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -37,6 +38,7 @@ export class RequestPauses {
   count(stream: StreamLocation, change: 1 | -1): void {
     const key = keyOf(stream);
     const count = (this.#running.get(key) ?? 0) + change;
+    assert(count >= 0, "only a running request ends");
     count === 0 ? this.#running.delete(key) : this.#running.set(key, count);
   }
 

@@ -15,7 +15,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { isAddress } from "../../tls/dial-security.ts";
-import { type SlotIndex, type SlotOptions } from "../../wasm/fabric.ts";
+import type { SlotIndex, SlotOptions } from "../../wasm/fabric.ts";
 import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { MissingLink } from "../missing-links.ts";

@@ -1,6 +1,7 @@
 // Keeps the session log short. When the log is several times as large as the state, a server writes a snapshot into it and purges
 // the messages before. If two servers do that at once, only the first head is stored.
 
+import { assert } from "../../base/assert.ts";
 import type { LogWriterDeps } from "./log-writer.ts";
 import { encode } from "./record-codec.ts";
 import { headCodec, type SnapshotHead, snapshotChunks } from "./snapshot.ts";
@@ -68,6 +69,7 @@ export class LogCompaction {
       reader.logBytes > minCompactionBytes + growthFactor * bytes &&
       clock.monotonicMillis() >= this.#notBeforeMillis;
     if ((isDue || isUrgent) && !this.#isWriting) {
+      assert(this.#onSettled === null, "no caller still waits for an earlier snapshot");
       this.#isWriting = true;
       this.#isUrgent = isUrgent;
       this.#isFull = false;

@@ -1,6 +1,7 @@
 // Appends this server's operations to the session log, one entry at a time, so that all operations of a sync interval share one
 // write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
 
+import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { QueueLimits } from "../message/delivery-queue.ts";
@@ -184,6 +185,7 @@ export class LogWriter {
       this.#dropped.clear();
       this.#appending = [];
       this.#byOperation = [];
+      assert(this.#isWanted || this.#waiting.length === 0, "a waiting operation gets a step");
       if (this.#isWanted) {
         this.wake();
       }

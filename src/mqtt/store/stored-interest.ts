@@ -1,5 +1,6 @@
 // Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the sessions that receive a message.
 
+import { assert } from "../../base/assert.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { Message } from "../message/message.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
@@ -84,6 +85,7 @@ export class StoredInterest {
       this.#index.remove(group.subject, group);
       this.#matches.clear();
       this.#sharedGroups -= group.queue === "" ? 0 : 1;
+      assert(this.#sharedGroups <= this.#groups.size, "only existing groups count as shared");
       this.#onGroup(group, false);
     }
   }

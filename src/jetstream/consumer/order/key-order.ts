@@ -1,6 +1,7 @@
 // Orders a consumer's first deliveries per key. A message whose key is busy is held back, and a key is freed only when the change
 // that ended its message is durable. The ledger persists which messages are held back; their keys are read from the stream.
 
+import { assert } from "../../../base/assert.ts";
 import { readableText } from "../../../base/byte-text.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
 import {
@@ -401,6 +402,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     this.#core.stateStore.moved();
     this.#core.whenDurable(() => {
       if (queues === this.#queues) {
+        assert(this.#phase !== "claiming", "delivery by key begins after all keys are claimed");
         this.#phase = "running";
         this.#core.owner.wantPump();
       }

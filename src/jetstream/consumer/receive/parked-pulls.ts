@@ -1,6 +1,7 @@
 // Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
 // is reconnecting. A request returns to the queue when its time has come and its reply subject has a subscriber.
 
+import { assert } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
@@ -67,6 +68,7 @@ export class ParkedPulls {
         }
       }
     }
+    assert(this.size >= this.#byReply.size, "every parked reply subject has a request");
     if (this.size > 0) {
       const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
       this.#timer.after(waitMillis, () => this.#poll(attempt + 1));
