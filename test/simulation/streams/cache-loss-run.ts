@@ -12,6 +12,8 @@ import { idOf, sequenceOf, success } from "./workload.ts";
 const keys = 5;
 /** No simulated disk takes this long for the writes in its queue. */
 const maxLostMillis = 2500;
+/** A journal overlaps its writes only on a disk that has always been this slow. */
+const steadySyncMillis = 60;
 const limits = [
   {},
   { max_msgs_per_subject: 1 },
@@ -61,6 +63,9 @@ export class CacheLossRun {
   run(): Promise<void> {
     const cluster = this.#cluster;
     return cluster.play(async () => {
+      for (const at of this.#recycles ? this.#servers : []) {
+        cluster.machine(at).disk.extraSyncMillis = steadySyncMillis;
+      }
       await createStream(cluster, "S", {
         ...this.#limit,
         storage: this.#storage,
@@ -120,7 +125,9 @@ export class CacheLossRun {
     const { random, time } = cluster.simulation;
     const seen = this.#servers.map((at) => cluster.complaintsOf(at).length);
     for (const at of this.#servers) {
-      cluster.machine(at).disk.extraSyncMillis = random.pick([0, 30, 30, 60, 300]);
+      cluster.machine(at).disk.extraSyncMillis = this.#recycles
+        ? steadySyncMillis
+        : random.pick([0, 30, 30, 60, 300]);
     }
     this.#isBusy = true;
     const padding = "x".repeat(random.pick([0, 0, 0, 30_000]));
