@@ -1,6 +1,7 @@
 // Composes the route listener, the dials and the route mesh of a server, applies reloads to them, and builds the INFO that
 // other servers of the cluster receive.
 
+import { meshVersion } from "../formats/peer-features.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -20,7 +21,6 @@ import {
   type JetStreamInfo,
   type LinkInfo,
   linkProtocol,
-  meshVersion,
 } from "../protocol/server-info.ts";
 import { acceptMeshPeer, meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";

@@ -1,5 +1,6 @@
 // Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node link.
 
+import { linkFields } from "../formats/peer-features.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
@@ -61,14 +62,14 @@ const table: WireTable<LinkConnect> = {
   takesLeafOrigin: ["lnoc", false],
   takesLeafOriginBack: ["lnocu", false],
   gateway: ["gateway", ""],
-  isSystemGateway: ["midge_system_gateway", false],
+  isSystemGateway: linkFields.systemGateway,
   serverId: ["server_id", ""],
   domain: ["domain", ""],
   isHub: ["is_hub", false],
   jetstream: ["jetstream", false],
-  streamGroup: ["midge_group", ""],
-  movesLinks: ["midge_moves", false],
-  takesHolds: ["midge_holds", false],
+  streamGroup: linkFields.group,
+  movesLinks: linkFields.moves,
+  takesHolds: linkFields.holds,
   denyPublish: ["deny_pub", []],
   isIsolated: ["isolate", false],
   compression: ["compress_mode", ""],

@@ -1,6 +1,7 @@
 // Encodes and decodes INFO, for clients and between servers. The field order and the omission of empty fields match nats-server
 // byte for byte, because clients and their tests depend on them.
 
+import { linkFields } from "../formats/peer-features.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
@@ -46,11 +47,6 @@ export interface ServerInfo {
 /** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */
 export const linkProtocol = 3;
 
-/** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
-export const meshVersion = 2;
-/** From this version on, a server knows the standby queue groups of stopping servers. */
-export const standbyMeshVersion = 2;
-
 /** The INFO of routes, gateways and leaf node links. */
 export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" | "xkey"> {
   /** Midge only: the server can replicate streams with other servers that also set this. */
@@ -77,7 +73,7 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly routeAccountRequestId: string;
   /** 0: gossip this server; 1: do not; 2: gossip it even if it was itself discovered by gossip. */
   readonly gossipMode: number;
-  /** Midge only: the route protocol extensions that the server supports. See `meshVersion`. */
+  /** Midge only: the route protocol extensions that the server supports. See `hasMeshFeature`. */
   readonly meshVersion: number;
   /** Midge only: this INFO carries nothing but `peers`. */
   readonly isPeerList: boolean;
@@ -124,10 +120,10 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   tlsAvailable: ["tls_available", false],
   maxPayload: ["max_payload", 0],
   jetstream: ["jetstream", false],
-  hasReplicas: ["midge_replicas", false],
-  peer: ["midge_peer", ""],
-  streamGroup: ["midge_group", ""],
-  holdsMessages: ["midge_holds", false],
+  hasReplicas: linkFields.replicas,
+  peer: linkFields.peer,
+  streamGroup: linkFields.group,
+  holdsMessages: linkFields.holds,
   ip: ["ip", ""],
   clientId: ["client_id", 0],
   clientIp: ["client_ip", ""],
@@ -141,7 +137,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   compression: ["compression", ""],
   import: ["import", null],
   export: ["export", null],
-  responses: ["midge_responses", null],
+  responses: linkFields.responses,
   takesLeafOrigin: ["lnoc", false],
   takesLeafOriginBack: ["lnocu", false],
   takesNoLeafCluster: ["ln", false],
@@ -150,9 +146,9 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   routeAccount: ["route_account", ""],
   routeAccountRequestId: ["route_acc_add_reqid", ""],
   gossipMode: ["gossip_mode", 0],
-  meshVersion: ["midge_mesh", 0],
-  isPeerList: ["midge_peer_list", false],
-  peers: ["midge_peers", []],
+  meshVersion: linkFields.mesh,
+  isPeerList: linkFields.peerList,
+  peers: linkFields.peers,
   gatewayUrl: ["gateway_url", ""],
   leafnodeUrls: ["leafnode_urls", []],
   gateway: ["gateway", ""],
@@ -161,10 +157,10 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   gatewayCommandPayload: ["gateway_cmd_payload", ""],
   gatewayNewReply: ["gateway_nrp", false],
   gatewayInterestOnly: ["gateway_iom", false],
-  takesSystemGateway: ["midge_system_gateway", false],
+  takesSystemGateway: linkFields.systemGateway,
   infoOnConnect: ["info_on_connect", false],
-  movesLinks: ["midge_moves", false],
-  negotiatesImports: ["midge_imports", false],
+  movesLinks: linkFields.moves,
+  negotiatesImports: linkFields.imports,
   connectInfo: ["connect_info", false],
   remoteAccount: ["remote_account", ""],
   isSystemAccount: ["acc_is_sys", false],

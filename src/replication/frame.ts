@@ -24,6 +24,10 @@ const maxFitnessNumbers = 32;
 /** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
 const minBorrowedBytes = 32 * 1024;
 
+/**
+ * A server ignores the rest of a frame after an unknown item, so newer items go only to peers that have their feature. Heartbeats
+ * carry the protocol level as an entry for a group without a name, which servers of level 0 skip.
+ */
 const itemKind = {
   heartbeat: 1,
   message: 2,
@@ -39,25 +43,6 @@ const itemKind = {
   snapshotRequest: 12,
   snapshotStatus: 13,
 } as const;
-
-/**
- * A server ignores the rest of a frame after an unknown item, so newer items go only to peers of a sufficient level. Heartbeats
- * carry the level as an entry for a group without a name, which servers of level 0 skip.
- */
-export const protocolLevel = 7;
-export const readIndexLevel = 1;
-/** From this level on, servers honour the metadata keys `midge.order.*` and `midge.reads`. Older ones ignore them. */
-export const guaranteesLevel = 2;
-/** From this level on, servers apply the `limits` of an entry in the MQTT session log. Older ones ignore them. */
-export const mqttLimitsLevel = 3;
-/** From this level on, servers can apply the log entries of tiered storage. */
-export const tierLevel = 4;
-/** From this level on, servers answer pings, join fragments, and pipeline and resume snapshots. */
-export const pacingLevel = 5;
-/** From this level on, replicas keep the waiting pull requests that their leader reports, and continue them. */
-export const handoverLevel = 6;
-/** From this level on, servers honour the metadata key `midge.write_caching`. Older ones sync before they acknowledge. */
-export const cachingLevel = 7;
 
 /** Identifies the group and the sending and receiving replicas of an item. */
 export interface Address {

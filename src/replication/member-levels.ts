@@ -4,11 +4,11 @@
 // counts towards the quorum, but would halt if it applied them. The leader therefore hides the commit index from it until it has
 // installed a snapshot that covers them.
 
+import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import { entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import { cachingLevel, protocolLevel } from "./frame.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /** The parts of a `ReplicaGroup` that are used here. */
@@ -86,7 +86,7 @@ export class MemberLevels {
     if (message.kind === "requestPreVote" && message.hasPartialCopy === true) {
       const { hasPartialCopy: _, ...plain } = message;
       const known = this.#owner.currentLevelOf(to);
-      return known === null ? null : known < cachingLevel ? plain : message;
+      return known === null ? null : hasFeature(known, "caching") ? message : plain;
     }
     if (message.kind !== "append" || this.#needed === 0) {
       return message;

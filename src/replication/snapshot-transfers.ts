@@ -1,12 +1,12 @@
 // Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
+import { hasFeature } from "../formats/peer-features.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
 import {
   type ChunkRequest,
   type GroupItem,
-  pacingLevel,
   type SnapshotChunk,
   type SnapshotRequest,
   type SnapshotStatus,
@@ -57,7 +57,7 @@ export class SnapshotTransfers {
       const snapshot = new IncomingSnapshot({
         address: { group: group.name, from: group.id, to: from },
         snapshotId: owner.draw.below(2 ** 32),
-        isPipelined: (owner.levelOf(from) ?? 0) >= pacingLevel,
+        isPipelined: hasFeature(owner.levelOf(from), "pacing"),
         state: group.state,
         path: group.paths.to(from),
         send: (request) => owner.post(from, request),

@@ -10,7 +10,6 @@ import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Listener } from "../ports/network.ts";
-import { mqttLimitsLevel } from "../replication/frame.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
 import type { ServerParts, Service } from "./service.ts";
@@ -126,10 +125,10 @@ export class MqttService implements Service {
 
   #peersKnowLimits(): boolean | null {
     const status = this.#deps.jetStream.engine?.cluster;
-    if (!status || status.serversBelow(mqttLimitsLevel)?.length === 0) {
+    if (!status || status.serversWithout("mqttLimits")?.length === 0) {
       return true;
     }
-    return status.serversKnownBelow(mqttLimitsLevel).length > 0 ? false : null;
+    return status.serversKnownWithout("mqttLimits").length > 0 ? false : null;
   }
 
   /** One PING on each route serves all subscriptions of this turn. */

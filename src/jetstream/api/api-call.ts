@@ -56,7 +56,7 @@ export class ApiCall {
   onAnswered: () => void = () => undefined;
   #isEnded = false;
   /**
-   * True if a meta leader of the previous release makes the change, and this server only reports the result. That leader sends
+   * True if a meta leader before 1.0 makes the change, and this server only reports the result. That leader sends
    * any error reply, so `refuse` sends none.
    */
   isObserved = false;

@@ -242,7 +242,7 @@ export interface StreamChange {
   readonly isPedantic: boolean;
   /** Cluster names, the nearest to the client first. */
   readonly near: readonly string[];
-  /** A meta leader of the previous release makes the change; the catalog only reports the result. */
+  /** A meta leader before 1.0 makes the change; the catalog only reports the result. */
   readonly isObserved: boolean;
 }
 
@@ -251,7 +251,7 @@ export type ChangeResult<T> =
   | { readonly kind: "refused"; readonly error: ApiError }
   /** Nothing was changed, and this server is no longer the one to make the change. */
   | { readonly kind: "retry" }
-  /** A server of the previous release replies. */
+  /** A server before 1.0 replies. */
   | { readonly kind: "none" };
 
 export type OnChange<T> = (result: ChangeResult<T>) => void;

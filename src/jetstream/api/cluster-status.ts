@@ -1,5 +1,6 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
+import { type PeerFeature } from "../../formats/peer-features.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
@@ -96,12 +97,12 @@ export interface ClusterStatus {
   /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
   /**
-   * The names of the JetStream servers that are not known to have this protocol level. A server that is down counts with the level
+   * The names of the JetStream servers that are not known to have this feature. A server that is down counts with the level
    * that it last reported. Null while a running server has not reported its level yet, which takes less than a second.
    */
-  serversBelow(level: number): readonly string[] | null;
-  /** The names of the JetStream servers that last reported a lower protocol level. */
-  serversKnownBelow(level: number): readonly string[];
+  serversWithout(feature: PeerFeature): readonly string[] | null;
+  /** The names of the JetStream servers that last reported a protocol level without this feature. */
+  serversKnownWithout(feature: PeerFeature): readonly string[];
   /** The names of the servers that can hold replicas but lack this server's bucket, or have it with an unrelated JetStream key. */
   serversWithAnother(setting: "bucket" | "key"): readonly string[];
   /** The replicas on this server that are not up to date. */

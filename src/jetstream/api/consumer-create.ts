@@ -1,7 +1,6 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { guaranteesLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
@@ -159,7 +158,7 @@ function createOn(
  */
 export function refusalForOlderServers(context: ApiContext, text: string): ApiError | null {
   const status = text.includes(orderKey) ? context.cluster?.status : undefined;
-  const older = status?.serversKnownBelow(guaranteesLevel) ?? [];
+  const older = status?.serversKnownWithout("guarantees") ?? [];
   const request = older.length === 0 ? null : decodeConsumerRequest(text, context.settings);
   return request?.ok && request.value.config.metadata?.[orderKey] !== undefined
     ? apiErrors.consumerInvalidPolicy(unsupportedBy(orderKey, older))

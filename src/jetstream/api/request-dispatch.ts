@@ -66,7 +66,7 @@ export type ExecutionResult =
 
 /**
  * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of the stream is down. "legacy": the
- * leader runs the previous release, which receives every client request directly and replies by itself.
+ * leader runs a release before 1.0, which receives every client request directly and replies by itself.
  */
 export type DispatchResult =
   | Reply

@@ -1,7 +1,7 @@
 // Rejects a setting that an older server of the cluster would ignore, because that server could not keep its guarantee.
 
+import { type PeerFeature } from "../../formats/peer-features.ts";
 import type { Result } from "../../base/result.ts";
-import { cachingLevel, guaranteesLevel, tierLevel } from "../../replication/frame.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { orderKey } from "../consumer/config/key-order-config.ts";
@@ -22,10 +22,10 @@ export function isSupportedEverywhere(
   call: ApiCall,
   key: string,
   errorOf: (description: string) => ApiError,
-  level: number = guaranteesLevel,
+  feature: PeerFeature = "guarantees",
 ): boolean {
   const status = call.context.cluster?.status;
-  const older = status ? status.serversBelow(level) : [];
+  const older = status ? status.serversWithout(feature) : [];
   if (older === null) {
     call.decline();
   } else if (older.length > 0) {
@@ -36,17 +36,17 @@ export function isSupportedEverywhere(
 
 /** The settings of a stream that need more than every release offers. */
 const streamSettings = [
-  { key: cachingKey, name: cachingKey, level: cachingLevel, isUsedBy: requestsCaching },
+  { key: cachingKey, name: cachingKey, feature: "caching", isUsedBy: requestsCaching },
   {
     key: readsKey,
     name: readsKey,
-    level: guaranteesLevel,
+    feature: "guarantees",
     isUsedBy: (config: StreamConfig): boolean => readModeOf(config) === "linearizable",
   },
   {
     key: tierPrefix,
     name: "tiered storage",
-    level: tierLevel,
+    feature: "tier",
     isUsedBy: (config: StreamConfig): boolean => tierConfigOf(config) !== null,
   },
 ] as const;
@@ -55,12 +55,12 @@ const streamSettings = [
 export function isStreamSupported(call: ApiCall, config: StreamConfig): boolean {
   const { context, account } = call;
   const errorOf = apiErrors.streamInvalidConfig;
-  return streamSettings.every(({ key, name, level, isUsedBy }) => {
+  return streamSettings.every(({ key, name, feature, isUsedBy }) => {
     const hasIt = (one: StreamConfig): boolean => one.name === config.name && isUsedBy(one);
     if (!isUsedBy(config) || context.catalog.configs(account.name).some(hasIt)) {
       return true;
     }
-    if (!isSupportedEverywhere(call, name, errorOf, level)) {
+    if (!isSupportedEverywhere(call, name, errorOf, feature)) {
       return false;
     }
     const problem = key === tierPrefix ? bucketProblem(context) : null;
@@ -92,13 +92,13 @@ function bucketProblem({ tieredStorage, cluster, serverName }: ApiContext): stri
  * and would place their replicas on servers that cannot read the objects.
  */
 export function tierObstacle(context: ApiContext): string | null {
-  const older = context.cluster?.status.serversKnownBelow(tierLevel) ?? [];
+  const older = context.cluster?.status.serversKnownWithout("tier") ?? [];
   return older.length > 0 ? unsupportedBy("tiered storage", older) : bucketProblem(context);
 }
 
 /** Rejects a request about the bucket before it can reach a server that does not know the request, and would never reply. */
 export function tierRefusalForOlderServers({ cluster }: ApiContext): ApiError | null {
-  const older = cluster?.status.serversKnownBelow(tierLevel) ?? [];
+  const older = cluster?.status.serversKnownWithout("tier") ?? [];
   return older.length === 0
     ? null
     : apiErrors.streamGeneral(unsupportedBy("tiered storage", older));
@@ -117,9 +117,9 @@ export function configRefusalForOlderServers(
   text: string,
   decode: () => Result<{ readonly config: StreamConfig }, unknown>,
 ): ApiError | null {
-  for (const { key, name, level, isUsedBy } of streamSettings) {
+  for (const { key, name, feature, isUsedBy } of streamSettings) {
     const status = text.includes(key) ? context.cluster?.status : undefined;
-    const older = status?.serversKnownBelow(level) ?? [];
+    const older = status?.serversKnownWithout(feature) ?? [];
     const request = older.length === 0 ? null : decode();
     if (request?.ok) {
       const { config } = request.value;
@@ -138,6 +138,6 @@ export function restoredConsumerRefusal(
 ): string | null {
   const status = config.metadata?.[orderKey] === undefined ? undefined : context.cluster?.status;
   const older =
-    status?.serversBelow(guaranteesLevel) ?? status?.serversKnownBelow(guaranteesLevel) ?? [];
+    status?.serversWithout("guarantees") ?? status?.serversKnownWithout("guarantees") ?? [];
   return older.length === 0 ? null : unsupportedBy(orderKey, older);
 }

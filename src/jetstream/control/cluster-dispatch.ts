@@ -19,7 +19,7 @@ import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";
 
-/** Followed by a peer id. Servers of the previous release do not subscribe, which is how they are recognised. */
+/** Followed by a peer id. Servers before 1.0 do not subscribe, which is how they are recognised. */
 const peerPrefix = "$MIDGE.API.PEER.";
 /** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
 const ownerPrefix = "$MIDGE.API.OWNER.";
@@ -175,7 +175,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
         this.#settle(owned, response),
       );
     } else if (destination.kind === "peers") {
-      // A server of the previous release cannot name the leader, so it is the last choice.
+      // A server before 1.0 cannot name the leader, so it is the last choice.
       const current = destination.peers.filter((one) => this.#takesOffers(one));
       const peer = current[owned.attempts++ % current.length];
       if (peer === undefined) {

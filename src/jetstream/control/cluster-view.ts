@@ -1,6 +1,12 @@
 // Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
 // Only a leader knows the lag; a follower knows only which peers are reachable.
 
+import {
+  hasFeature,
+  lacksFeature,
+  type PeerFeature,
+  protocolLevel,
+} from "../../formats/peer-features.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
@@ -354,24 +360,25 @@ export class ClusterView implements ClusterStatus {
     return this.#deps.hashOf(this.nameOf(id));
   }
 
-  serversBelow(level: number): readonly string[] | null {
+  serversWithout(feature: PeerFeature): readonly string[] | null {
     const { meta, replicator } = this.#deps;
     const names = new Set<string>();
     for (const id of meta.group?.peers ?? []) {
-      const reported = peerOf(id) === replicator.peer ? level : replicator.levelOf(id);
+      const reported = peerOf(id) === replicator.peer ? protocolLevel : replicator.levelOf(id);
       if (reported === null && !replicator.silenceOf(peerOf(id)).isSilent) {
         return null;
       }
-      if ((reported ?? 0) < level) {
+      if (!hasFeature(reported, feature)) {
         names.add(this.nameOf(id));
       }
     }
     return [...names].sort();
   }
 
-  serversKnownBelow(level: number): readonly string[] {
+  serversKnownWithout(feature: PeerFeature): readonly string[] {
     const { meta, replicator } = this.#deps;
-    const older = meta.group?.peers.filter((id) => (replicator.levelOf(id) ?? level) < level) ?? [];
+    const older =
+      meta.group?.peers.filter((id) => lacksFeature(replicator.levelOf(id), feature)) ?? [];
     return [...new Set(older.map((id) => this.nameOf(id)))].sort();
   }
 

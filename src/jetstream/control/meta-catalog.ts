@@ -331,7 +331,7 @@ export class MetaCatalog implements StreamCatalog {
     };
   }
 
-  /** A meta leader of the previous release leaves the reply to a successful change to the stream's leader. */
+  /** A meta leader before 1.0 leaves the reply to a successful change to the stream's leader. */
   #observe(change: StreamChange, form: Form, onDone: OnChange<string>): void {
     const [account, stream] = [change.account.name, change.config.name];
     const isApplied = (): boolean => {

@@ -1,9 +1,10 @@
 // Keeps a new watch alive if its leader fails before the consumer is in the log. The leader announces the consumer to the other
 // replicas without a log entry or a sync, and they hand it to the next leader.
 
+import { hasFeature } from "../../formats/peer-features.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type ReplicaMessage, tierLevel } from "../../replication/frame.ts";
+import { type ReplicaMessage } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import {
   type ConsumerDescription,
@@ -58,7 +59,7 @@ export class AnnouncedConsumers {
   #send(name: string, parts: readonly Uint8Array[]): void {
     const group = this.#deps.group();
     // The oldest releases would take the message for a request for lost messages.
-    if (group === null || group.commonLevel < tierLevel) {
+    if (group === null || !hasFeature(group.commonLevel, "announcedConsumers")) {
       return;
     }
     writer.clear();

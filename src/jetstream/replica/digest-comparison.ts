@@ -50,7 +50,7 @@ interface Round {
   readonly id: number;
   readonly pass: Pass;
   readonly own: Inventory;
-  /** Null for a peer that runs the previous release, and cannot compare. */
+  /** Null for a peer that runs a release before 1.0, and cannot compare. */
   readonly replies: Map<ReplicaId, Compared | null>;
   readonly beganMillis: number;
 }
@@ -132,7 +132,7 @@ export class DigestComparison {
     }
   }
 
-  /** `reply` is null for a peer that runs the previous release. */
+  /** `reply` is null for a peer that runs a release before 1.0. */
   take(peer: ReplicaId, reply: Compared | null): void {
     if (reply === null || reply.round === this.#round?.id) {
       this.#round?.replies.set(peer, reply);

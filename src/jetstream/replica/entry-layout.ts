@@ -42,9 +42,9 @@ export const entryKind = {
   consumer: 8,
   origins: 9,
   run: 10,
-  /** Requires `changesLevel` of every replica. */
+  /** Requires the feature `changes` of every replica. */
   changes: 11,
-  /** These three require `tierLevel` of every replica. */
+  /** These three require the feature `tier` of every replica. */
   epoch: 12,
   object: 13,
   adopt: 14,
@@ -70,9 +70,6 @@ export function isOfTier(entry: Uint8Array): boolean {
   const kind = entry[1] ?? 0;
   return kind >= entryKind.epoch && kind <= entryKind.adopt && entry[0] === entryVersion;
 }
-
-/** The protocol level from which a server can read entries of kind `changes`. */
-export const changesLevel = 2;
 
 export const changeKind = { run: 1, remove: 2, acknowledged: 3, evict: 4, ledger: 5 } as const;
 

@@ -19,7 +19,7 @@ const maxWantedRuns = 500;
 /** A reply ends after this many messages and ranges, or after the message that reaches this size. */
 const maxReplyItems = 500;
 const maxReplyBytes = 256 * 1024;
-/** The previous release takes sequences one by one. */
+/** A release before 1.0 takes sequences one by one. */
 const maxLegacyWanted = 4096;
 /** Unconfirmed messages that no replica calls removed within this many ticks are kept. */
 const confirmTicks = 60;
@@ -30,11 +30,11 @@ export class LostMessageRepair {
   readonly #lacking: Map<ReplicaId, SequenceSet> = new Map();
   /** The awaited messages that at least one peer calls removed. */
   readonly #removed: SequenceSet = new SequenceSet();
-  /** Sequences that a snapshot of the previous release called removed, although its sender may only have lost them. */
+  /** Sequences that a snapshot of a release before 1.0 called removed, although its sender may only have lost them. */
   readonly #unconfirmed: SequenceSet = new SequenceSet();
   #confirmTicks = 0;
   readonly #pipelines: Map<ReplicaId, FetchPipeline> = new Map();
-  /** Peers of the previous release that are partway through the list of wanted messages, and replied since the last tick. */
+  /** Peers before 1.0 that are partway through the list of wanted messages, and replied since the last tick. */
   readonly #busy: Set<ReplicaId> = new Set();
   #restored = 0;
 
@@ -200,7 +200,7 @@ export class LostMessageRepair {
     return { kind: "fetched", ...reply, next: (wanted.at(-1) ?? 0) + 1 };
   }
 
-  // --- the format of the previous release: a request lists sequences, and a reply lists log entries
+  // --- the format of a release before 1.0: a request lists sequences, and a reply lists log entries
 
   /** Sends messages only, because the requester would give up a message if a single replica reported it as removed. */
   answerLegacy(question: Uint8Array): Uint8Array | null {

@@ -1,7 +1,7 @@
 // Keeps a replica's copy of the receiver state that the stream's leader reports. It is in memory only, and the replica continues from
 // it if it becomes the leader.
 
-import { handoverLevel } from "../../replication/frame.ts";
+import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { Inheritance, ReceiverState } from "../stream/receiver-state.ts";
 import { encodeReport, type Report } from "./receiver-report.ts";
@@ -45,7 +45,7 @@ export class ReceiverCopy {
     if ((this.#term === term && this.#quality !== "incomplete") || !peers.includes(leader)) {
       return;
     }
-    if ((group.levelOf(leader) ?? 0) >= handoverLevel) {
+    if (hasFeature(group.levelOf(leader), "handover")) {
       group.sendToReplica("response", leader, encodeReport({ kind: "incomplete" }, 0));
     } else {
       this.#states.clear();

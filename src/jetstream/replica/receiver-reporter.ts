@@ -1,10 +1,10 @@
 // Reports the receiver state of a leader's consumers to the other replicas, outside the Raft log, so that no pull request waits for a disk.
 // It sends changes while it leads, and the whole state when a follower lacks it or the leadership is handed over.
 
+import { hasFeature, lacksFeature } from "../../formats/peer-features.ts";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { handoverLevel } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { Reportable, Reporter } from "../stream/receiver-state.ts";
@@ -37,11 +37,11 @@ interface Listing {
 
 /** Whether all followers that are up can continue from the reports. */
 export function canHandOver(group: ReplicaGroup): boolean {
-  return group.peers.every((peer) => (group.levelOf(peer) ?? handoverLevel) >= handoverLevel);
+  return group.peers.every((peer) => !lacksFeature(group.levelOf(peer), "handover"));
 }
 
 function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
-  return (group.levelOf(peer) ?? 0) >= handoverLevel;
+  return hasFeature(group.levelOf(peer), "handover");
 }
 
 export class ReceiverReporter implements Reporter {

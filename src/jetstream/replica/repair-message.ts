@@ -1,7 +1,7 @@
 // Defines the messages with which the replicas of a stream fetch lost messages and compare their contents, and encodes them with
 // MessagePack. They travel as the questions and answers of a replica group.
 //
-// Every message starts with eight bytes 0xff. A server of the previous release reads a question as a list of varint sequences, stops
+// Every message starts with eight bytes 0xff. A server before 1.0 reads a question as a list of varint sequences, stops
 // at those bytes, and answers that sequence 0 is removed. That answer is harmless, and identifies the server as an old one.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
@@ -100,7 +100,7 @@ export function encodeRepair(message: RepairMessage): Uint8Array {
   return bytes;
 }
 
-/** False for a question or answer in the format of the previous release. */
+/** False for a question or answer in the format of a release before 1.0. */
 export function isRepairMessage(bytes: Uint8Array): boolean {
   const prefix = bytes.subarray(0, prefixBytes);
   return prefix.length === prefixBytes && prefix.every((byte) => byte === prefixByte);

@@ -2,13 +2,14 @@
 // appends them to the log before applying them. Leader-only state is discarded when the leadership ends, so the next leader
 // continues from the log alone.
 
+import { featureLevels, hasFeature } from "../../formats/peer-features.ts";
 import { assert, required } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type ReplicaMessage, tierLevel } from "../../replication/frame.ts";
+import { type ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {
@@ -26,7 +27,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
-import { changesLevel, isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
+import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
 import {
@@ -234,10 +235,10 @@ export class ReplicatedStream implements ReplicatedState {
       memoryBytes: () => this.group?.memoryBytes ?? 0,
       wantAppend: () => this.group?.wantFlush(),
       get takesChanges() {
-        return commonLevel() >= changesLevel;
+        return hasFeature(commonLevel(), "changes");
       },
       get takesTier() {
-        return commonLevel() >= tierLevel;
+        return hasFeature(commonLevel(), "tier");
       },
       get refusal() {
         return refusalNow();
@@ -266,7 +267,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   levelOf(entry: Uint8Array): number {
-    return isChanges(entry) ? changesLevel : isOfTier(entry) ? tierLevel : 0;
+    return isChanges(entry) ? featureLevels.changes : isOfTier(entry) ? featureLevels.tier : 0;
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {

@@ -14,7 +14,7 @@ import { readEntry } from "./entry-reader.ts";
 import { recordKind, snapshotTag } from "./stream-snapshot.ts";
 
 /**
- * A snapshot of the previous release calls everything before its first readable message removed, including lost messages. This many
+ * A snapshot of a release before 1.0 calls everything before its first readable message removed, including lost messages. This many
  * sequences, the most that it could list as lost, are checked with the other replicas before they are dropped.
  */
 const maxUnconfirmed = 65_536;

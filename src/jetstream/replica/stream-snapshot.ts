@@ -316,7 +316,7 @@ export const recordKind = {
   gap: 1,
   /** The ids of removed messages, which still count as duplicates. */
   ids: 2,
-  /** 0, 0, from, below: the sender has lost these messages. The previous release reads the zeros as an empty gap. */
+  /** 0, 0, from, below: the sender has lost these messages. A release before 1.0 reads the zeros as an empty gap. */
   lost: 3,
   /** From, below: the sender has lost these messages in the range of the last object. */
   lostRemote: 4,

@@ -1,6 +1,7 @@
 // Tracks which servers of the cluster this server has routes to, and over which connections. It admits connections, resolves
 // duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
+import { hasMeshFeature } from "../../formats/peer-features.ts";
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { Timer } from "../../base/timer.ts";
@@ -166,7 +167,11 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const text = peers.join();
     for (const server of this.#servers.values()) {
       const route = server.shared.find(({ isProven }) => isProven);
-      if (route !== undefined && server.info.meshVersion > 0 && server.sentPeers !== text) {
+      if (
+        route !== undefined &&
+        hasMeshFeature(server.info, "peerLists") &&
+        server.sentPeers !== text
+      ) {
         server.sentPeers = text;
         route.sendInfo({ ...emptyLinkInfo, serverId: own.serverId, isPeerList: true, peers });
       }
@@ -307,7 +312,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       return;
     }
     // Without a pool, another Midge server's dial competes for the only index, so that simultaneous dials have one winner.
-    const unpooled = info.meshVersion > 0 ? 0 : server.freePoolIndex();
+    const unpooled = hasMeshFeature(info, "orderedDials") ? 0 : server.freePoolIndex();
     const requested = server.hasPool ? info.routePoolIndex : unpooled;
     const wanted = route.isDialled ? server.freePoolIndex() : requested;
     const other = server.at(Math.max(wanted, 0));
@@ -656,15 +661,16 @@ function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): b
     // The other server has not been sent an INFO on it, so it can be closed without any effect there.
     return false;
   }
-  const { meshVersion, serverId, routePoolSize, routeAccount } = added.info;
+  const ordersDials = hasMeshFeature(added.info, "orderedDials");
+  const { serverId, routePoolSize, routeAccount } = added.info;
   if (holder.provenMillis === null) {
     // Both servers dialled at once. The connection dialled by the server with the lower id wins. nats-server and older
     // Midge versions always keep the connection that they dialled, so this server yields to them.
-    return holder.isDialled && (meshVersion === 0 || serverId < own.serverId);
+    return holder.isDialled && (!ordersDials || serverId < own.serverId);
   }
   // The other server requests a pool index only if that index is free on its side when it receives our INFO. If it had
   // confirmed the holder before then, it has lost the holder since.
-  const requestsIndexAfterInfo = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
+  const requestsIndexAfterInfo = ordersDials || (routePoolSize > 0 && routeAccount === "");
   return requestsIndexAfterInfo && holder.provenMillis < added.connection.startMillis;
 }
 

@@ -1,8 +1,12 @@
 // Tests how shared groups divide their messages among members, and how the limits of session queues are applied and reported.
 
+import {
+  featureLevels,
+  lacksFeature,
+  type PeerFeature,
+} from "../../../src/formats/peer-features.ts";
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
-import { mqttLimitsLevel } from "../../../src/replication/frame.ts";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
 import { ack, type Hello, MqttWorld, shapes, type Wire } from "./mqtt-world.ts";
 
@@ -132,9 +136,10 @@ test("configured limits do not apply while a JetStream peer has an earlier relea
   const world = await MqttWorld.start("a cluster", "max_session_queue: 1");
   await abandon(world, "away");
   const from = await world.connect("from", { level: 5 }, 0);
-  const older = (level: number): string[] => (level >= mqttLimitsLevel ? ["old"] : []);
+  const older = (feature: PeerFeature): string[] =>
+    lacksFeature(featureLevels.mqttLimits - 1, feature) ? ["old"] : [];
   const status = world.servers.at(0).jetStream.engine?.cluster ?? {};
-  Object.assign(status, { serversBelow: older, serversKnownBelow: older });
+  Object.assign(status, { serversWithout: older, serversKnownWithout: older });
   expect(await fill(world, from, "away", 2)).toEqual([0, 0]);
   expect(queuesOf(world, "away")).toEqual(Array(3).fill([2, 0]));
 });

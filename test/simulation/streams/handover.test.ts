@@ -1,9 +1,9 @@
 // Checks that a consumer's pin, flow control, heartbeats and sequences continue at the next leader.
 
+import { featureLevels } from "../../../src/formats/peer-features.ts";
 import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
-import { handoverLevel } from "../../../src/replication/frame.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { leaderOf, prepare, stream } from "./maintained-stream.ts";
@@ -150,7 +150,9 @@ test.each([...planned])(
 test.each([...all])(
   "a pull request continues after %s among servers that take no reports",
   async (name) => {
-    using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(handoverLevel - 1);
+    using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(
+      featureLevels.handover - 1,
+    );
     await play(patient, async (scene) => {
       const received = pull(scene.client, "in", { batch: 3 });
       await publish(scene, "a");

@@ -170,7 +170,7 @@ test("invalid settings are not passed on to a meta leader that may be older", as
   await world.cluster.play(async () => {
     await world.api("INFO");
     const status = world.cluster.server(0)?.jetStream.engine?.cluster ?? {};
-    Object.assign(status, { serversKnownBelow: () => ["old"] });
+    Object.assign(status, { serversKnownWithout: () => ["old"] });
     const config = { ...stream, retention: "workqueue" };
     expect(await world.refusal("STREAM.CREATE.S", config)).toContain(
       "upgrade, start or remove old",
