@@ -132,11 +132,11 @@ export class Leadership {
 
   /** The number of committed entries that the follower lacks, as far as its responses show. */
   lagOf(id: MemberId): number {
-    return Math.max(0, this.#store.committed - (this.#progressOf(id)?.estimatedIndex ?? 0));
+    return Math.max(0, this.#store.committed - (this.#progressOf(id)?.lag.estimatedIndex ?? 0));
   }
 
   lateTicksOf(id: MemberId): number {
-    return this.#progressOf(id)?.lateTicks ?? 0;
+    return this.#progressOf(id)?.lag.lateTicks ?? 0;
   }
 
   stalledTicksOf(id: MemberId): number {
@@ -150,7 +150,7 @@ export class Leadership {
 
   /** Reports that the follower has received this share of what it still lacked of the snapshot. */
   snapshotConfirmed(id: MemberId, index: number, share: number): void {
-    this.#progressOf(id)?.snapshotConfirmed(index, share);
+    this.#progressOf(id)?.lag.snapshotConfirmed(index, share);
   }
 
   /** Whether every reachable and fit follower has applied the log up to `index`. */
@@ -179,7 +179,7 @@ export class Leadership {
     for (const progress of this.#followers) {
       if (this.#isUnfinished(progress)) {
         progress.tick();
-        progress.timeAgainst(this.#store.committed, 1);
+        progress.lag.timeAgainst(this.#store.committed, 1);
       }
     }
     const isLost = this.#silent.has(this.#transferee) && !this.transferLeadership(noMember);
@@ -410,7 +410,7 @@ export class Leadership {
       progress.advancedAt = ++this.#advances;
     }
     progress.answered(message);
-    progress.timeAgainst(this.#store.committed, 0);
+    progress.lag.timeAgainst(this.#store.committed, 0);
     if (message.isAccepted) {
       this.commitAgreed();
       return;

@@ -2,6 +2,7 @@
 // probed with one message at a time. A follower that needs compacted entries must install a snapshot first.
 
 import { assert } from "../base/assert.ts";
+import { FollowerLag } from "./follower-lag.ts";
 import type { MemberId } from "./members.ts";
 import type { Appended } from "./message.ts";
 import { localPaths, type Paths } from "./paths.ts";
@@ -24,10 +25,9 @@ interface Sent {
 
 export class Progress {
   readonly id: MemberId;
+  readonly lag: FollowerLag;
   /** The follower's durable log matches the leader's up to this index. */
   match = 0;
-  /** Where its log probably ends, from its last rejection. Only for reporting the lag before anything has matched. */
-  #hintedIndex = 0;
   /** The index of the next entry to send: match < next <= the leader's last index + 1. */
   next: number;
   mode: "probing" | "replicating" | "snapshot" = "probing";
@@ -51,18 +51,13 @@ export class Progress {
   #idleTicks = 0;
   /** The index of the last snapshot that the follower was sent a part of. */
   #snapshotIndex = 0;
-  /** The index that the confirmed parts of snapshots are worth. Only for reporting the lag. */
-  #receivedIndex = 0;
-  /** A commit index that the follower is timed against, the ticks since then, and the ticks that it needed for the previous one. */
-  #timedIndex = 0;
-  #timedTicks = 0;
-  #lastTimedTicks = 0;
   readonly #paths: Paths;
 
   constructor(id: MemberId, next: number, paths: Paths = localPaths) {
     this.id = id;
     this.#paths = paths;
     this.next = next;
+    this.lag = new FollowerLag(this, paths);
   }
 
   /** The follower's applied index, as far as its responses show. */
@@ -80,34 +75,6 @@ export class Progress {
     return this.#idleTicks >= stallTicks + 2 * this.#paths.delayTicks(this.id)
       ? this.#idleTicks
       : 0;
-  }
-
-  /** How much of the log the follower has, as far as its responses show. */
-  get estimatedIndex(): number {
-    return Math.max(this.match || this.#hintedIndex, Math.floor(this.#receivedIndex));
-  }
-
-  /** How long the follower takes to store a committed entry, beyond the round trip. */
-  get lateTicks(): number {
-    const ticks = Math.max(this.#timedTicks, this.#lastTimedTicks);
-    return Math.max(0, ticks - this.#paths.distanceTicks(this.id));
-  }
-
-  /** Called on each tick, and with 0 ticks after each response. */
-  timeAgainst(committed: number, ticks: number): void {
-    if (this.match < this.#timedIndex) {
-      this.#timedTicks += ticks;
-    } else {
-      this.#lastTimedTicks = this.match < committed ? this.#timedTicks : 0;
-      this.#timedTicks = 0;
-      this.#timedIndex = committed;
-    }
-  }
-
-  /** The last entry counts as missing until the snapshot is installed. */
-  snapshotConfirmed(index: number, share: number): void {
-    const from = Math.max(this.estimatedIndex, this.#receivedIndex);
-    this.#receivedIndex = from + share * Math.max(0, index - 1 - from);
   }
 
   snapshotAdvanced(index: number): void {
@@ -201,12 +168,12 @@ export class Progress {
     }
     if (previous <= this.match) {
       this.match = 0;
-      this.#receivedIndex = 0;
+      this.lag.entriesLost();
       this.#knownCommitted = 0;
     }
     this.probe();
     this.next = Math.max(this.match, Math.min(common, previous - 1)) + 1;
-    this.#hintedIndex = this.next - 1;
+    this.lag.hintedIndex = this.next - 1;
   }
 
   /** Returns to probing, because the messages in flight may have been lost. */

@@ -44,14 +44,14 @@ test.each([1, 15])(
   (ticks) => {
     const progress = matchedUpTo(0);
     const seen = Array.from({ length: 100 }, (_, committed) => {
-      progress.timeAgainst(committed, 1);
+      progress.lag.timeAgainst(committed, 1);
       progress.match = Math.max(0, committed - ticks);
-      progress.timeAgainst(committed, 0);
-      return progress.lateTicks;
+      progress.lag.timeAgainst(committed, 0);
+      return progress.lag.lateTicks;
     });
     expect(new Set(seen.slice(20))).toEqual(new Set([ticks]));
     progress.match = 99;
-    progress.timeAgainst(99, 0);
-    expect(progress.lateTicks).toBe(0);
+    progress.lag.timeAgainst(99, 0);
+    expect(progress.lag.lateTicks).toBe(0);
   },
 );
