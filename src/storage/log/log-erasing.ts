@@ -16,6 +16,8 @@ import { eraseMessage, fieldOffset, recordKind } from "./record.ts";
 
 /** The delay before a record that could not be read is tried again. */
 const retryMillis = 500;
+/** After an erasure, the log stays out of the redo log for this long, so that further erasures need not wait for it. */
+const unsharedMillis = 10_000;
 
 /** "failed": a segment could not be rewritten. "interrupted": the log was closed or has failed. */
 export type ErasureResult = "erased" | "failed" | "interrupted";
@@ -25,6 +27,7 @@ export interface ErasingLog {
   readonly directory: string;
   /** The ticket of the last accepted change. */
   readonly written: number;
+  flush(): void;
   /** Appends nothing more to this segment. */
   finish(segment: Segment): void;
   /** Makes a change whose sync also covers the file at `path`, if one is given. */
@@ -59,6 +62,9 @@ export class LogErasing {
   readonly #pending: Set<Erasure> = new Set();
   readonly #waiters: Set<Waiter> = new Set();
   readonly #retry = new Timer();
+  /** Set while an erasure waits for the redo log to delete its copies of the log's records. Nothing is written until then. */
+  releasing: Promise<void> | null = null;
+  #erasedAtMillis = Number.NEGATIVE_INFINITY;
   #lastId = 0;
   #isInterrupted = false;
 
@@ -81,6 +87,39 @@ export class LogErasing {
     return this.#waiters.size > 0;
   }
 
+  noteErasure(): void {
+    this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
+  }
+
+  /** True while an erasure is pending, and for a while after it began. */
+  get isRecent(): boolean {
+    if (this.#erasedAtMillis === Number.NEGATIVE_INFINITY) {
+      return false;
+    }
+    const sinceMillis = this.#deps.clock.monotonicMillis() - this.#erasedAtMillis;
+    return sinceMillis < unsharedMillis || this.isPending;
+  }
+
+  /** Holds back the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
+  #leaveRedoLog(): void {
+    const { group, log } = this.#deps;
+    const { directory } = this.#log;
+    const { redo } = group;
+    if (this.releasing !== null || redo?.holds(directory) !== true) {
+      return;
+    }
+    this.releasing = new Promise((resolve) => {
+      redo.release(directory, () => {
+        if (redo.holds(directory)) {
+          log.warn(`JetStream: ${directory}: the redo log may still hold an erased message`);
+        }
+        this.releasing = null;
+        this.#log.flush();
+        resolve();
+      });
+    });
+  }
+
   /** Returns the block with the message's record, or null if it is in no segment or has been erased. Throws DiskError. */
   blockWith(sequence: number): Block | null {
     const block = this.#log.list.blockOf(sequence);
@@ -90,6 +129,7 @@ export class LogErasing {
 
   /** Begins to erase a message whose removal is among the changes so far. */
   want(sequence: number): void {
+    this.#leaveRedoLog();
     const block = this.#attemptRead(sequence)?.block;
     const at = block?.find(sequence) ?? -1;
     if (block?.isAsOnDisk && at >= block.written) {

@@ -6,13 +6,12 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { failureReasonOf } from "../contained-bug.ts";
 import type { Sealer } from "../crypto/sealing.ts";
-import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
+import type { Committed } from "../file/group-commit.ts";
 import { maxSharedWriteBytes, type RedoBatch } from "../redo/redo.ts";
-import { headerOf, Segment, segmentName } from "../segment/segment.ts";
+import { headerOf, type Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
-import { isSegmentFull, type SegmentLimits } from "../segment/segment-size.ts";
-import { SegmentTable } from "../segment/segment-table.ts";
+import type { SegmentLimits } from "../segment/segment-size.ts";
 import { type ClosedBatch, finishSegment } from "./closed-batch.ts";
 import { type CompactedLog, LogCompaction, type RemoteHead } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
@@ -25,25 +24,19 @@ import { type LogEnd, LogWriter } from "./log-writer.ts";
 import { PendingRemovals } from "./pending-removals.ts";
 import type { MessageContent } from "./record.ts";
 import { RedoPreference } from "./redo-preference.ts";
+import { WriteSchedule } from "./write-schedule.ts";
+import { ActiveSegment } from "./active-segment.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
 /** The approximate memory use of a log's objects. */
 const logBytes = 1500;
-/** After an erasure, the log stays out of the redo log for this long, so that further erasures need not wait for it. */
-const unsharedMillis = 10_000;
-
-/** A delayed batch of this size is written without further delay, but after the replies that its entries caused have been sent. */
-const maxDelayedBytes = 256 * 1024;
 
 export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly directory: string;
   readonly sealer: Sealer | null;
   readonly #deps: LogDeps;
   readonly #isRelaxed: boolean;
-  readonly #isReplayable: boolean;
-  #batchMillis = Number.NEGATIVE_INFINITY;
-  /** True while the pending batch waits for `GroupCommit.markLater`. */
-  #isDelayed = false;
+  readonly #schedule: WriteSchedule;
   readonly #owner: LogOwner;
   readonly list: SegmentList;
   readonly #writer: LogWriter;
@@ -52,19 +45,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #erasing: LogErasing;
   readonly compaction: LogCompaction;
-  /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
-  #active: Segment;
-  /** True until the active segment's first batch is closed. */
-  #isActiveNew: boolean;
-  /** The previous active segment, while the active one is new. */
-  #finished: Segment | null = null;
+  readonly #active: ActiveSegment;
   /** The batches of `closeBatch` that are not written yet, oldest first. The Raft log's limit of unsynced bytes bounds them. */
   readonly #closed: ClosedBatch[] = [];
-  #begunAtMillis: number;
   /** True while there are changes in no written or closed batch. */
   #hasBatch = false;
-  /** True if the active segment must be rewritten, so that the next batch must start a new one. */
-  #mustRoll = false;
   #isMarked = false;
   readonly #removals: PendingRemovals = new PendingRemovals();
   /** The first live sequence, which is stored in the header of each new segment. */
@@ -90,9 +75,6 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** Set if the owner keeps the oldest messages elsewhere. The owner then decides when segments are dropped. */
   remote: RemoteHead | null = null;
   segmentLimits: SegmentLimits;
-  /** Set while an erasure waits for the redo log to delete its copies of the log's records. Nothing is written until then. */
-  #releasing: Promise<void> | null = null;
-  #erasedAtMillis = Number.NEGATIVE_INFINITY;
 
   constructor(context: SegmentedLogContext, owner: LogOwner) {
     const { deps, directory, sealer, list } = context;
@@ -100,42 +82,27 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.directory = directory;
     this.sealer = sealer;
     this.#isRelaxed = context.isRelaxed;
-    this.#isReplayable = context.isReplayable === true;
+    const isReplayable = context.isReplayable === true;
+    this.#schedule = new WriteSchedule(deps, this, isReplayable);
     this.#owner = owner;
     this.list = list;
     this.firstSequence = context.firstSequence;
     this.segmentLimits = deps.segmentLimits;
     this.compaction = new LogCompaction(deps, this);
     this.#erasing = new LogErasing(deps, this, this.compaction);
-    this.#begunAtMillis = deps.clock.monotonicMillis();
     deps.assets.opened();
-    const { last } = list;
     this.liveBytes = list.liveBytes;
-    // Sealed frames and plain records are never mixed in one file.
-    if (
-      last === undefined ||
-      last.isSealed !== (sealer !== null) ||
-      last.lastNumber > last.number
-    ) {
-      this.#isActiveNew = true;
-      this.#active = this.#begin(
-        last?.lastNumber ?? Math.max(0, (context.firstSegment ?? 0) - 1),
-        context.nextSequence,
-      );
-    } else {
-      this.#isActiveNew = false;
-      this.#active = last;
-    }
+    this.#active = new ActiveSegment(context);
     const { reader } = list;
     // Most replicas are followers, which read little of what they write.
-    this.#writer = new LogWriter(deps, reader, sealer, this.#active, context, !this.#isReplayable);
+    this.#writer = new LogWriter(deps, reader, sealer, this.active, context, !isReplayable);
     this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => this.#attempt(() => this.#onSynced(ticket)),
       onWritten: (ticket) => this.#attempt(() => this.#becomeDurable(ticket)),
       onFailed: (reason) => this.fail(reason),
     });
     this.#preference = new RedoPreference(deps, this.#sync);
-    this.#sync.setEnd(this.#active.number, this.#active.end, context.tail);
+    this.#sync.setEnd(this.active.number, this.active.end, context.tail);
     this.compaction.start();
   }
 
@@ -150,9 +117,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#hasBatch &&
       !this.#isRelaxed &&
       (this.#writer.pendingBytes <= maxSharedWriteBytes || this.prefersRedo) &&
-      this.#sync.canShare(this.#active.path) &&
+      this.#sync.canShare(this.active.path) &&
       !this.#sync.isBehind &&
-      !this.#active.isCompacted &&
+      !this.active.isCompacted &&
       !this.isErasing
     );
   }
@@ -162,7 +129,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   get active(): Segment {
-    return this.#active;
+    return this.#active.segment;
   }
 
   nextPresent(from: number): number {
@@ -174,12 +141,14 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   isUnfinished(segment: Segment): boolean {
-    return segment === this.#active || segment === this.#finished || this.#isInClosedBatch(segment);
+    return (
+      segment === this.active || segment === this.#active.finished || this.#isInClosedBatch(segment)
+    );
   }
 
   /** Whether the segment has a file with everything up to its `end`. */
   hasFile(segment: Segment): boolean {
-    return (segment !== this.#active || !this.#isActiveNew) && !this.#isInClosedBatch(segment);
+    return (segment !== this.active || !this.#active.isNew) && !this.#isInClosedBatch(segment);
   }
 
   #isInClosedBatch(segment: Segment): boolean {
@@ -188,7 +157,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** True if the log has at least one file. */
   get isBegun(): boolean {
-    return !this.#isActiveNew || this.list.segments.length > 1;
+    return !this.#active.isNew || this.list.segments.length > 1;
   }
 
   /** The log's memory use, excluding cached blocks and tables. */
@@ -198,8 +167,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Returns the log's state up to its end, or null if there are unwritten changes. */
   checkpoint(): LogCheckpoint | null {
-    const active = this.#active;
-    if (this.#isActiveNew || this.#hasBatch || active.table === null) {
+    const { active } = this;
+    if (this.#active.isNew || this.#hasBatch || active.table === null) {
       return null;
     }
     return {
@@ -229,14 +198,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#change();
     }
     const length = this.#writer.message(content, subject, previous);
-    const active = this.#active;
+    const { active } = this;
     active.live++;
     active.liveBytes += length;
     this.liveBytes += length;
-    if (this.#isDelayed && this.#writer.pendingBytes >= maxDelayedBytes) {
-      this.#isDelayed = false;
-      this.#deps.group.soon(this);
-    }
+    this.#schedule.batchGrown(this.#writer.pendingBytes);
     if (this.#writer.hasBecomeLong(length) && !this.#isRelaxed) {
       this.#deps.group.soon(this);
     }
@@ -275,9 +241,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Overwrites a removed message on disk once its removal is durable. */
   erase(sequence: number): void {
-    this.#erasedAtMillis = this.#deps.clock.monotonicMillis();
+    this.#erasing.noteErasure();
     this.#owner.onErasing();
-    this.#leaveRedoLog();
     this.#erasing.want(sequence);
   }
 
@@ -344,7 +309,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Appends nothing more to this segment. Also causes a sync, which a rewrite waits for. */
   finish(segment: Segment): void {
-    this.#mustRoll ||= segment === this.#active;
+    this.#active.mustRoll ||= segment === this.active;
     this.touch(null);
   }
 
@@ -420,8 +385,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.failure === null &&
       (this.#hasBatch || this.#sync.isRunning || !this.#sync.isSelfContained)
     ) {
-      if (this.#releasing !== null) {
-        await this.#releasing;
+      if (this.#erasing.releasing !== null) {
+        await this.#erasing.releasing;
       }
       if (!this.#sync.isRunning) {
         this.flush();
@@ -429,8 +394,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       }
       await this.#sync.ended();
     }
-    if (this.failure === null && !this.#isActiveNew) {
-      this.#attempt(() => this.#cutAhead(this.#active));
+    if (this.failure === null && !this.#active.isNew) {
+      this.#attempt(() => this.#cutAhead(this.active));
     }
   }
 
@@ -506,7 +471,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   // segment; and only if no erase is pending, because a message to erase must precede the sync marker of the batch that removed
   // it. `canShareSync` implies both.
   #mayWrite(isShared: boolean): boolean {
-    const mayOverlap = !this.#isActiveNew && !this.#erasing.needsMarker && this.#sync.hasRoom;
+    const mayOverlap = !this.#active.isNew && !this.#erasing.needsMarker && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
     const maySync =
       !this.#sync.isRunning || isShared || (mayOverlap && isLong && !this.prefersRedo);
@@ -514,34 +479,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   get #isStopped(): boolean {
-    return this.isHeld || this.isBlocked || this.#releasing !== null;
+    return this.isHeld || this.isBlocked || this.#erasing.releasing !== null;
   }
 
   get isErasing(): boolean {
-    if (this.#erasedAtMillis === Number.NEGATIVE_INFINITY) {
-      return false;
-    }
-    const sinceMillis = this.#deps.clock.monotonicMillis() - this.#erasedAtMillis;
-    return sinceMillis < unsharedMillis || this.#erasing.isPending;
-  }
-
-  /** Holds back the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
-  #leaveRedoLog(): void {
-    const { group, log } = this.#deps;
-    const { redo } = group;
-    if (this.#releasing !== null || redo?.holds(this.directory) !== true) {
-      return;
-    }
-    this.#releasing = new Promise((resolve) => {
-      redo.release(this.directory, () => {
-        if (redo.holds(this.directory)) {
-          log.warn(`JetStream: ${this.directory}: the redo log may still hold an erased message`);
-        }
-        this.#releasing = null;
-        this.flush();
-        resolve();
-      });
-    });
+    return this.#erasing.isRecent;
   }
 
   #change(): void {
@@ -555,62 +497,18 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   #beginBatch(): void {
     this.#hasBatch = true;
     this.#preference.onBatchBegun();
-    if (this.#isFull()) {
-      this.#roll();
+    if (this.#active.isFull(this.segmentLimits, this.liveBytes)) {
+      this.#writer.moveTo(this.#active.roll(this.#writer.nextSequence));
     }
     this.#isMarked = !this.#isRelaxed || this.#sync.hasMoved;
     if (this.#isMarked) {
       this.#writer.reserveMarker();
     }
-    if (this.#isActiveNew) {
+    if (this.#active.isNew) {
       // Earlier segments may be deleted, so each segment records the next sequence and the last timestamp itself.
       this.#writer.skip(this.#writer.nextSequence);
     }
-    this.#scheduleWrite();
-  }
-
-  #scheduleWrite(): void {
-    const { group, clock } = this.#deps;
-    const nowMillis = this.#isReplayable ? clock.monotonicMillis() : 0;
-    this.#isDelayed =
-      this.#isReplayable &&
-      !this.#isActiveNew &&
-      nowMillis - this.#batchMillis < 2 * maxWriteDelayMillis;
-    this.#batchMillis = nowMillis;
-    if (this.#isDelayed) {
-      group.markLater(this);
-    } else {
-      group.mark(this);
-    }
-  }
-
-  #isFull(): boolean {
-    const age = this.#deps.clock.monotonicMillis() - this.#begunAtMillis;
-    const isFull = isSegmentFull(this.segmentLimits, this.#active, this.liveBytes, age);
-    return !this.#isActiveNew && (isFull || this.#mustRoll);
-  }
-
-  #roll(): void {
-    this.#mustRoll = false;
-    this.#finished = this.#active;
-    this.#active = this.#begin(this.#active.lastNumber, this.#writer.nextSequence);
-    this.#isActiveNew = true;
-    this.#begunAtMillis = this.#deps.clock.monotonicMillis();
-    this.#writer.moveTo(this.#active);
-  }
-
-  #begin(previousNumber: number, nextSequence: number): Segment {
-    const number = previousNumber + 1;
-    const segment = new Segment({
-      number,
-      lastNumber: number,
-      path: `${this.directory}/${segmentName(number)}`,
-      isSealed: this.sealer !== null,
-      firstSequence: nextSequence,
-    });
-    segment.table = new SegmentTable();
-    this.list.add(segment);
-    return segment;
+    this.#schedule.batchBegun(this.#active.isNew);
   }
 
   #write(batch?: RedoBatch): void {
@@ -624,20 +522,19 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   #close(): ClosedBatch {
     assertTickets(this, this.#flushed, this.#isRelaxed);
-    assertAppendable(this, this.#isActiveNew, this.#sync, this.#closed.at(-1)?.records.end);
+    assertAppendable(this, this.#active.isNew, this.#sync, this.#closed.at(-1)?.records.end);
     this.#owner.beforeWrite();
     const { active, firstSequence } = this;
     const { checksum, isAudited } = this.#deps;
-    const finished = this.#finished;
+    const { finished } = this.#active;
     this.#removals.write(this.#writer, active);
     const log = { salt: this.list.reader.salt, firstSequence, previousEnd: finished?.end ?? 0 };
-    const header = this.#isActiveNew ? headerOf(active, log, checksum) : null;
+    const header = this.#active.isNew ? headerOf(active, log, checksum) : null;
     const { segment, offset } = this.#sync;
     const durable = { segment, offset, isRelaxed: this.#isRelaxed };
     const records = this.#writer.takeParts(active.end, durable);
     this.#hasBatch = false;
-    this.#isActiveNew = false;
-    this.#finished = null;
+    this.#active.batchClosed();
     if (isAudited) {
       auditWrite(this, records.parts, records.end, checksum);
     }
@@ -735,7 +632,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     if (this.failure !== null) {
       return;
     }
-    if (this.#erasing.isPending || this.#mustRoll) {
+    if (this.#erasing.isPending || this.#active.mustRoll) {
       this.#erase();
     }
     // Reschedule data that was written during this sync and missed its own sync because this one was running.
@@ -750,7 +647,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   #erase(): void {
     const marked = this.#isRelaxed ? this.#sync.marked : this.synced;
     this.#attempt(() => this.#erasing.advance(marked, this.synced));
-    if ((this.#erasing.needsMarker || this.#mustRoll) && !this.#hasBatch) {
+    if ((this.#erasing.needsMarker || this.#active.mustRoll) && !this.#hasBatch) {
       this.#beginBatch();
     }
   }
