@@ -1,7 +1,6 @@
 // Composes the route listener, the dials and the route mesh of a server, applies reloads to them, and builds the INFO that
 // other servers of the cluster receive.
 
-import { meshVersion } from "../formats/peer-features.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -12,6 +11,7 @@ import { type ClusterOptions, defaultClusterOptions } from "../config/options/cl
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
+import { meshVersion } from "../formats/peer-features.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";

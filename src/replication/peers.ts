@@ -1,10 +1,10 @@
 // Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per server, not per group.
 
-import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
+import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import type { ServerFitness } from "./fitness.ts";
-import { type Heartbeat, type NotLeading } from "./frame.ts";
+import type { Heartbeat, NotLeading } from "./frame.ts";
 import { PeerChannel } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";

@@ -1,11 +1,11 @@
 // Raft's ReadIndex for any replica: finds an index that covers every entry committed before the request. A replica that has applied
 // that index can serve a read that misses no acknowledged write.
 
-import { hasFeature } from "../formats/peer-features.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import { hasFeature } from "../formats/peer-features.ts";
 import type { RaftLog } from "../raft/log.ts";
 import { isQuorum, type MemberId, type Members, noMember } from "../raft/members.ts";
-import { type ReadIndexItem } from "./frame.ts";
+import type { ReadIndexItem } from "./frame.ts";
 import type { PeerLevels } from "./member-levels.ts";
 
 /** The part of a replica group that ReadIndex uses. */

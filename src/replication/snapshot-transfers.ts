@@ -1,15 +1,15 @@
 // Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
-import { hasFeature } from "../formats/peer-features.ts";
 import type { IntegerSource } from "../base/ids.ts";
+import { hasFeature } from "../formats/peer-features.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
-import {
-  type ChunkRequest,
-  type GroupItem,
-  type SnapshotChunk,
-  type SnapshotRequest,
-  type SnapshotStatus,
+import type {
+  ChunkRequest,
+  GroupItem,
+  SnapshotChunk,
+  SnapshotRequest,
+  SnapshotStatus,
 } from "./frame.ts";
 import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import { OutgoingSnapshot } from "./outgoing-snapshot.ts";

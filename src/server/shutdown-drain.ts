@@ -1,10 +1,10 @@
 // Empties a server that is linked to others before it stops: first its clients, then the replies that pass through it, then the links
 // that it has accepted, and last the other links. Every step ends as soon as nothing is in flight, and has a time limit.
 
-import { hasMeshFeature } from "../formats/peer-features.ts";
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
 import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
+import { hasMeshFeature } from "../formats/peer-features.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { LinkSession } from "../links/link-session.ts";

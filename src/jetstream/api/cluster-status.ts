@@ -1,7 +1,7 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
-import { type PeerFeature } from "../../formats/peer-features.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import type { PeerFeature } from "../../formats/peer-features.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";

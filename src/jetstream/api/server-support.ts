@@ -1,7 +1,7 @@
 // Rejects a setting that an older server of the cluster would ignore, because that server could not keep its guarantee.
 
-import { type PeerFeature } from "../../formats/peer-features.ts";
 import type { Result } from "../../base/result.ts";
+import type { PeerFeature } from "../../formats/peer-features.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { orderKey } from "../consumer/config/key-order-config.ts";

@@ -1,16 +1,16 @@
 // Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
 // Only a leader knows the lag; a follower knows only which peers are reachable.
 
+import type { Gradual } from "../../base/gradual.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
+import { omitEmpty } from "../../formats/go-json.ts";
+import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
 import {
   hasFeature,
   lacksFeature,
   type PeerFeature,
   protocolLevel,
 } from "../../formats/peer-features.ts";
-import type { Gradual } from "../../base/gradual.ts";
-import { nanosPerMilli } from "../../base/time-units.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
-import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import { raftTickMillis } from "../../replication/ticker.ts";

@@ -4,7 +4,7 @@
 import { hasFeature } from "../../formats/peer-features.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type ReplicaMessage } from "../../replication/frame.ts";
+import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import {
   type ConsumerDescription,

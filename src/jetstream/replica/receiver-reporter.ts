@@ -1,8 +1,8 @@
 // Reports the receiver state of a leader's consumers to the other replicas, outside the Raft log, so that no pull request waits for a disk.
 // It sends changes while it leads, and the whole state when a follower lacks it or the leadership is handed over.
 
-import { hasFeature, lacksFeature } from "../../formats/peer-features.ts";
 import { assert } from "../../base/assert.ts";
+import { hasFeature, lacksFeature } from "../../formats/peer-features.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";

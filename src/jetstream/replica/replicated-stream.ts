@@ -2,14 +2,14 @@
 // appends them to the log before applying them. Leader-only state is discarded when the leadership ends, so the next leader
 // continues from the log alone.
 
-import { featureLevels, hasFeature } from "../../formats/peer-features.ts";
 import { assert, required } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
+import { featureLevels, hasFeature } from "../../formats/peer-features.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import { type ReplicaMessage } from "../../replication/frame.ts";
+import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {

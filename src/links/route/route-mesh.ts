@@ -1,7 +1,6 @@
 // Tracks which servers of the cluster this server has routes to, and over which connections. It admits connections, resolves
 // duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
-import { hasMeshFeature } from "../../formats/peer-features.ts";
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import { Timer } from "../../base/timer.ts";
@@ -11,6 +10,7 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { hasMeshFeature } from "../../formats/peer-features.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";

@@ -12,6 +12,7 @@ import { headerOf, type Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import type { SegmentLimits } from "../segment/segment-size.ts";
+import { ActiveSegment } from "./active-segment.ts";
 import { type ClosedBatch, finishSegment } from "./closed-batch.ts";
 import { type CompactedLog, LogCompaction, type RemoteHead } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
@@ -24,9 +25,8 @@ import { type LogEnd, LogWriter } from "./log-writer.ts";
 import { PendingRemovals } from "./pending-removals.ts";
 import type { MessageContent } from "./record.ts";
 import { RedoPreference } from "./redo-preference.ts";
-import { WriteSchedule } from "./write-schedule.ts";
-import { ActiveSegment } from "./active-segment.ts";
 import { WriteAhead } from "./write-ahead.ts";
+import { WriteSchedule } from "./write-schedule.ts";
 
 /** The approximate memory use of a log's objects. */
 const logBytes = 1500;

@@ -1,12 +1,12 @@
 // Tests how shared groups divide their messages among members, and how the limits of session queues are applied and reported.
 
+import { describe, expect, test } from "bun:test";
+import { encode } from "@msgpack/msgpack";
 import {
   featureLevels,
   lacksFeature,
   type PeerFeature,
 } from "../../../src/formats/peer-features.ts";
-import { describe, expect, test } from "bun:test";
-import { encode } from "@msgpack/msgpack";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
 import { ack, type Hello, MqttWorld, shapes, type Wire } from "./mqtt-world.ts";
 

@@ -1,8 +1,8 @@
 // Checks that a consumer's pin, flow control, heartbeats and sequences continue at the next leader.
 
-import { featureLevels } from "../../../src/formats/peer-features.ts";
 import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
+import { featureLevels } from "../../../src/formats/peer-features.ts";
 import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
