@@ -15,6 +15,7 @@ import { deadLettersCommand } from "./dead-letters-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { scanFlags, UsageError } from "./flag-scanner.ts";
 import { importCommand } from "./import-command.ts";
+import { migrateCommand } from "./migrate-command.ts";
 import { oidcCommand } from "./oidc-command.ts";
 import { rebalanceCommand } from "./rebalance-command.ts";
 import { tierCommand } from "./tier-command.ts";
@@ -26,6 +27,7 @@ export const commands: readonly Command[] = [
   configCommand,
   doctorCommand,
   importCommand,
+  migrateCommand,
   verifyCommand,
   tierCommand,
   deadLettersCommand,

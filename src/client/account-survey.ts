@@ -269,7 +269,7 @@ export class AccountSurvey {
   }
 }
 
-function fieldsIn(parent: Fields, name: string): Fields {
+export function fieldsIn(parent: Fields, name: string): Fields {
   return new Fields(parent.object(name) ?? {});
 }
 

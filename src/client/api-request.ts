@@ -13,6 +13,10 @@ export const apiErrorCode = {
   notEnabled: 10_039,
   noStream: 10_059,
   subjectOverlap: 10_065,
+  wrongLastSequence: 10_071,
+  storeFailed: 10_077,
+  restoredNameInUse: 10_130,
+  incrementMissing: 10_169,
 } as const;
 
 export interface ApiFailure {
@@ -25,12 +29,13 @@ export interface ApiFailure {
 export async function requestApi(
   client: Pick<ClientConnection, "request">,
   request: Request,
+  parse: typeof parseJsonObject = parseJsonObject,
 ): Promise<Result<JsonObject, ApiFailure>> {
   const outcome = await client.request(request);
   if (!outcome.ok) {
     return refused({ code: null, description: outcome.refusal });
   }
-  const parsed = parseJsonObject(utf8Text(outcome.value[0]?.payload ?? new Uint8Array(0)));
+  const parsed = parse(utf8Text(outcome.value[0]?.payload ?? new Uint8Array(0)));
   if (!parsed.ok) {
     return refused({ code: null, description: "the reply is not from JetStream" });
   }

@@ -12,7 +12,7 @@ import { type ServerLine, WireReader } from "./wire-reader.ts";
 
 /** Size limit of one reply. */
 const maxReplyBytes: number = 16 * 1024 * 1024;
-const maxPending = 32;
+export const maxPending = 32;
 /** Leaves space for the rest of the line within the default max_control_line. */
 export const maxSubjectLength = 3900;
 const maxReplies = 1000;
@@ -22,6 +22,7 @@ const tokenBytes = 12;
 const noResponders = 503;
 /** This also happens during a stream leader change, so a retry may reach the new leader. */
 export const timeoutError = "the request timed out";
+export const noRespondersError = "no responders for this subject";
 
 const closedError = "the server closed the connection";
 const inboxSid = "1";
@@ -188,6 +189,19 @@ export class ClientConnection {
     return promise;
   }
 
+  /** Publishes a small message without waiting for the server. The subjects must be valid. */
+  post(message: Publication, reply = ""): void {
+    if (!this.#isClosed) {
+      this.#publish(message, reply);
+    }
+  }
+
+  /** A new subject to subscribe to, under the connection's inbox prefix. */
+  newInbox(): string {
+    this.#next += 1;
+    return `${this.#inbox}s.${this.#next}`;
+  }
+
   /** The subject must be valid. */
   subscribe(subject: string, handlers: SubscriptionHandlers): Subscription {
     this.#next += 1;
@@ -228,6 +242,10 @@ export class ClientConnection {
 
   get maxPayload(): number {
     return Number(this.#info?.["max_payload"]);
+  }
+
+  get serverInfo(): JsonObject {
+    return this.#info ?? {};
   }
 
   get isClosed(): boolean {
@@ -339,7 +357,7 @@ export class ClientConnection {
     }
     const status = header.length === 0 ? 0 : statusOf(header).code;
     if (status === noResponders && payload.length === 0) {
-      this.#pending.take(reply)?.finish(refused("no responders for this subject"));
+      this.#pending.take(reply)?.finish(refused(noRespondersError));
       return;
     }
     const headers = header.length === 0 ? [] : headerEntries(header);

@@ -1,14 +1,10 @@
-// Reads and writes the archive format of version 2 backups: a sequence of entries, each with a name, a time, a sequence number
-// and content. Which entries a backup contains is decided by the caller.
-//
-//   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
+// Reads the entries of a version 2 backup, whose format is described in `formats/archive-head.ts`.
 
-import { equalBytes, utf8Bytes } from "../../base/bytes.ts";
-import { fromZigzag, readVarint, toZigzag, writeVarint } from "../../formats/wide-varint.ts";
+import { equalBytes } from "../../base/bytes.ts";
+import { type ArchiveHead, archiveMagic } from "../../formats/archive-head.ts";
+import { fromZigzag, readVarint } from "../../formats/wide-varint.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
-
-export const archiveMagic: Uint8Array = utf8Bytes("NATSARC1");
 
 const headFields = 5;
 const maxHeadBytes = headFields * 10;
@@ -16,32 +12,11 @@ const maxNameBytes = 1 << 20;
 /** Larger than any valid message. */
 const maxContentBytes = 2 ** 30;
 
-export interface ArchiveHead {
-  readonly timeNanos: bigint;
-  readonly sequence: number;
-  readonly headerLength: number;
-  readonly bodyLength: number;
-}
-
 export interface ArchiveEntry extends ArchiveHead {
   /** Raw bytes, because a subject need not be UTF-8. */
   readonly name: Uint8Array;
   /** The headers followed by the body. */
   readonly content: Uint8Array;
-}
-
-/** Encodes an entry up to, but not including, its content. */
-export function archiveHead(name: Uint8Array, head: ArchiveHead): Uint8Array {
-  const bytes: number[] = [];
-  writeVarint(bytes, BigInt(name.length));
-  writeVarint(bytes, toZigzag(head.timeNanos));
-  writeVarint(bytes, BigInt(head.sequence));
-  writeVarint(bytes, BigInt(head.headerLength));
-  writeVarint(bytes, BigInt(head.bodyLength));
-  const whole = new Uint8Array(bytes.length + name.length);
-  whole.set(bytes);
-  whole.set(name, bytes.length);
-  return whole;
 }
 
 type EntryHead = ArchiveHead & { readonly nameLength: number };

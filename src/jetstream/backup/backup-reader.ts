@@ -3,10 +3,11 @@
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { archiveMagic } from "../../formats/archive-head.ts";
 import { decodeText, flag, integer, sequence, shape } from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
-import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
+import { type ArchiveEntry, ArchiveReader } from "./archive.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { readConsumerRecord } from "./consumer-record.ts";

@@ -3,6 +3,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
+import { type ArchiveHead, archiveHead, archiveMagic } from "../../formats/archive-head.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { unreadableNow } from "../api-error.ts";
@@ -12,7 +13,6 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import { type ArchiveHead, archiveHead, archiveMagic } from "./archive.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { consumerRecordJson } from "./consumer-record.ts";
 

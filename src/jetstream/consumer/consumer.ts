@@ -4,6 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
+import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -715,6 +716,7 @@ function startOfReset(core: OwnedCore, sequence: bigint): number | string {
       return wanted < first ? "below start time" : wanted;
     }
     default:
-      return "not allowed";
+      // No other request could give such a consumer the position that it had at the origin of a migration.
+      return isMigrationCopy(core.deps.stream.config.metadata) ? wanted : "not allowed";
   }
 }

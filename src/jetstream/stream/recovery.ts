@@ -5,6 +5,7 @@ import type { ByteSource } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { collectsSchedules } from "../../protocol/migration-copy.ts";
 import { RecoveryProgress } from "../../storage/recovery-progress.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -75,9 +76,10 @@ export function* recoverStreamState(
       `JetStream stream '${config.name}': some message IDs cannot be read: duplicates may be stored`,
     );
   }
-  const schedules = config.allowSchedules
-    ? yield* recoverSchedules(store, nowMicros)
-    : new ScheduleTimes();
+  const schedules =
+    config.allowSchedules || collectsSchedules(config.metadata)
+      ? yield* recoverSchedules(store, nowMicros)
+      : new ScheduleTimes();
   const unfinishedRollups = isReplicated ? [] : yield* findUnfinishedRollups(store, config);
   store.checkpoints?.attach({
     sectionBytes: () => duplicates.size * writtenIdBytes + schedules.size * scheduleEntryBytes,

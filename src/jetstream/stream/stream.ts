@@ -10,6 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { collectsSchedules } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -331,7 +332,7 @@ export class Stream implements StreamCore {
     this.#limits.enforceAll();
     this.#subscribe();
     this.batches.start();
-    this.schedules?.start();
+    this.#openSchedules();
     this.origins.start();
     this.#configureTiering();
     // Last, because sources read their positions from messages that may have expired while the server was down.
@@ -616,11 +617,12 @@ export class Stream implements StreamCore {
 
   /** An update cannot disallow schedules again, so the table stays once it exists. */
   #openSchedules(): void {
-    if (this.config.allowSchedules && this.schedules === null) {
-      this.#removal.schedules = new ScheduleTable(this, this.#scheduleTimes);
-      if (this.#isRunning) {
-        this.#removal.schedules.start();
-      }
+    const { allowSchedules, metadata } = this.config;
+    if (allowSchedules || collectsSchedules(metadata)) {
+      this.#removal.schedules ??= new ScheduleTable(this, this.#scheduleTimes);
+    }
+    if (allowSchedules && this.#isRunning) {
+      this.schedules?.start();
     }
   }
 

@@ -2,6 +2,7 @@
 // not know the option can set it and see no unknown field in responses.
 
 import { byteTextOf } from "../../../base/byte-text.ts";
+import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -49,7 +50,10 @@ export function checkDeadLetters(
     subjects.some((pattern) => isSubset(subject, pattern)),
   );
   if (capturing === undefined) {
-    return refused("is not covered by any stream of the account");
+    // During a migration, the capturing stream gets its subjects only when it opens.
+    return isMigrationCopy(own.metadata)
+      ? null
+      : refused("is not covered by any stream of the account");
   }
   const filters = filtersOf(config);
   const isWanted = filters.length === 0 || filters.some((filter) => collide(subject, filter));

@@ -5,6 +5,7 @@ import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import { withHeader } from "../../../protocol/headers.ts";
+import { collectsSchedules } from "../../../protocol/migration-copy.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -71,6 +72,13 @@ export function scheduleRefusal(
   const refusal = draft.isFromOrigin
     ? null
     : (creationRefusal(draft, stream) ?? endRefusal(draft, view, stream));
+  if (
+    draft.isFromOrigin &&
+    collectsSchedules(stream.config.metadata) &&
+    isSpec(readSchedule(headers))
+  ) {
+    draft.tags |= messageTag.schedule;
+  }
   const ends = headers.text(natsHeader.scheduleNext) === endsSchedule;
   if (refusal === null && ends && mayRollUp(stream.config)) {
     draft.purgesSchedule = headers.text(natsHeader.scheduler);

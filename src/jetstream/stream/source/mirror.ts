@@ -3,6 +3,7 @@
 
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
+import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import type { ApiError } from "../../api-error.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
@@ -58,6 +59,9 @@ export class Mirror implements OriginSink {
   configured(current: StreamConfig): void {
     if (current.mirror === null) {
       this.reader.abandon();
+    } else if (isMigrationCopy(current.metadata)) {
+      // The command that feeds this mirror has started again, and writes may be paused until the mirror responds.
+      this.reader.linked();
     }
     if (current.mirror === null || !current.mirrorDirect) {
       this.#endDirect();

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
+import { archiveHead, archiveMagic } from "../../../../src/formats/archive-head.ts";
 import type {
   ApiConsumer,
   ApiStream,
   StreamRestore,
 } from "../../../../src/jetstream/api/api-context.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
-import { archiveHead, archiveMagic } from "../../../../src/jetstream/backup/archive.ts";
 import { BackupReader } from "../../../../src/jetstream/backup/backup-reader.ts";
 import { BackupWriter } from "../../../../src/jetstream/backup/backup-writer.ts";
 import type { RestoredConsumer } from "../../../../src/jetstream/backup/restored-messages.ts";

@@ -1,0 +1,229 @@
+// Moves the consumers of one stream. Each continues at its oldest unacknowledged message, because no API reports which later
+// messages are acknowledged.
+
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { fieldsIn } from "../account-survey.ts";
+import { apiErrorCode } from "../api-request.ts";
+import type { Sides } from "./copy-check.ts";
+import { eachConcurrently, type Side } from "./side.ts";
+import { ownMetadata } from "./stream-configs.ts";
+
+const maxConcurrentConsumers = 16;
+/** Identifies the pauses that a migration has set. */
+const pausedUntil = "2200-01-01T00:00:00Z";
+/** Workers get this long to acknowledge the messages that they have. */
+const maxDrainMillis = 500;
+
+export interface Consumer {
+  readonly name: string;
+  readonly config: JsonObject;
+  readonly unacknowledged: number;
+  readonly info: Fields;
+}
+
+/** Omits the ephemeral consumers without acknowledgements, such as those of watches, which their clients recreate. */
+export async function movingConsumers(side: Side, stream: string): Promise<readonly Consumer[]> {
+  return (await side.consumers(stream))
+    .map((info) => ({
+      name: info.string("name", ""),
+      config: info.object("config") ?? {},
+      unacknowledged: info.number("num_ack_pending", 0),
+      info,
+    }))
+    .filter(
+      ({ config }) =>
+        config["durable_name"] || config["ack_policy"] !== "none" || isLongLived(config),
+    );
+}
+
+/** Client libraries give their ordered consumers five minutes at most. */
+function isLongLived({ inactive_threshold: nanos }: JsonObject): boolean {
+  return Number(JSON.stringify(nanos)) > 300e9;
+}
+
+export class ConsumerMove {
+  readonly #origin: Side;
+  readonly #target: Side;
+  readonly #stream: string;
+  /** The configuration, as JSON, of each consumer that this run has created at the target. */
+  readonly #created: Map<string, string> = new Map();
+
+  constructor({ origin, target }: Sides, stream: string) {
+    this.#origin = origin;
+    this.#target = target;
+    this.#stream = stream;
+  }
+
+  /** Gives the copy the origin's consumers, paused, and no others. Returns their state at the origin. */
+  async create(): Promise<readonly Consumer[]> {
+    const consumers = await movingConsumers(this.#origin, this.#stream);
+    const wanted = new Map(consumers.map((one) => [one.name, JSON.stringify(pausedConfig(one))]));
+    const existing = (await this.#target.consumers(this.#stream)).map((info) =>
+      info.string("name", ""),
+    );
+    const current = new Set(
+      existing.filter((name) => wanted.has(name) && wanted.get(name) === this.#created.get(name)),
+    );
+    await each(
+      existing.filter((name) => !current.has(name)),
+      (name) => this.#delete(name),
+    );
+    await each(
+      consumers.filter(({ name }) => !current.has(name)),
+      (one) => this.#create(one.name, pausedConfig(one)),
+    );
+    return consumers;
+  }
+
+  /** The copy must be complete. `last` is its last sequence. */
+  position(consumers: readonly Consumer[], last: number): Promise<void> {
+    return each(consumers, async (consumer) => {
+      const { name, config, info, unacknowledged } = consumer;
+      // With order per key or dead letters, a message may be unfinished although no acknowledgement is awaited.
+      const isSettled =
+        unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
+      const done =
+        fieldsIn(info, isSettled ? "delivered" : "ack_floor").number("stream_seq", 0) ||
+        (await this.#sequenceBeforeStart(consumer, last));
+      const seq = Math.max(Math.min(done, last) + 1, new Fields(config).number("opt_start_seq", 0));
+      const request = `CONSUMER.RESET.${this.#stream}.${name}`;
+      const reply = await this.#target.attempt(request, { seq });
+      if (reply.ok || reply.refusal.description.endsWith("below start time")) {
+        return;
+      }
+      if (!reply.refusal.description.endsWith("not allowed")) {
+        throw this.#target.failure(request, reply.refusal);
+      }
+      // nats-server cannot reset a consumer with this deliver policy.
+      const isAtEnd =
+        config["deliver_policy"] === "new" && isSettled && info.number("num_pending", 0) === 0;
+      const start = isAtEnd ? {} : { deliver_policy: "by_start_sequence", opt_start_seq: seq };
+      await this.#delete(name);
+      await this.#create(name, { ...pausedConfig(consumer), ...start });
+    });
+  }
+
+  /**
+   * Until its first acknowledgement, a consumer of nats-server may not report where it began. That is found by counting back its
+   * deliveries, or else its pending messages. Redeliveries and removals make the result too low, which loses nothing.
+   */
+  async #sequenceBeforeStart({ config, info }: Consumer, last: number): Promise<number> {
+    const delivered = fieldsIn(info, "delivered");
+    const count = delivered.number("consumer_seq", 0) || info.number("num_pending", 0);
+    const end = Math.min(last, delivered.number("stream_seq", 0) || last);
+    if (!["new", "last"].includes(String(config["deliver_policy"]))) {
+      return 0;
+    }
+    const fields = new Fields(config);
+    const filters = [
+      fields.string("filter_subject", ""),
+      ...fields.strings("filter_subjects"),
+    ].filter(Boolean);
+    // The server counts the pending messages of a trial consumer, which is much faster than reading them.
+    const countAfter = async (sequence: number): Promise<number> => {
+      const name = `migrate-${this.#target.deps.random.bytes(6).toHex()}`;
+      const trial = {
+        name,
+        deliver_policy: "by_start_sequence",
+        opt_start_seq: sequence + 1,
+        filter_subjects: filters,
+        ack_policy: "none",
+        num_replicas: 1,
+        mem_storage: true,
+      };
+      const created = await this.#target.api(`CONSUMER.CREATE.${this.#stream}.${name}`, {
+        stream_name: this.#stream,
+        config: trial,
+      });
+      await this.#delete(name);
+      return created.number("num_pending", 0);
+    };
+    const needed = count + (await countAfter(end));
+    let [low, high] = [0, end - count];
+    for (let middle = high; low < high; middle = Math.ceil((low + high) / 2)) {
+      [low, high] = (await countAfter(middle)) >= needed ? [middle, high] : [low, middle - 1];
+    }
+    return low;
+  }
+
+  async #create(name: string, config: JsonObject): Promise<void> {
+    await this.#target.api(`CONSUMER.CREATE.${this.#stream}.${name}`, {
+      stream_name: this.#stream,
+      config,
+    });
+    this.#created.set(name, JSON.stringify(config));
+  }
+
+  async #delete(name: string): Promise<void> {
+    await this.#target.api(
+      `CONSUMER.DELETE.${this.#stream}.${name}`,
+      null,
+      apiErrorCode.noConsumer,
+    );
+  }
+}
+
+/** The pauses that the consumers' owners have set, by consumer. */
+export function pausesOf(consumers: readonly Consumer[]): JsonObject {
+  const paused = consumers.filter(
+    ({ config, info }) => info.boolean("paused", false) && config["pause_until"] !== pausedUntil,
+  );
+  return Object.fromEntries(paused.map(({ name, config }) => [name, config["pause_until"]]));
+}
+
+export function canPause(side: Side): boolean {
+  return side.isAtLeast(11);
+}
+
+export async function pauseConsumers(
+  side: Side,
+  stream: string,
+  consumers: readonly Consumer[],
+): Promise<void> {
+  await each(canPause(side) ? consumers : [], ({ name }) => pause(side, stream, name, pausedUntil));
+}
+
+/** Waits briefly for the acknowledgements that are outstanding in these streams. */
+export async function drainConsumers(side: Side, streams: readonly string[]): Promise<void> {
+  const busy = new Set(streams);
+  await side.waitFor(maxDrainMillis, async () => {
+    await each(busy, async (stream) => {
+      if (
+        (await movingConsumers(side, stream)).every(({ unacknowledged }) => unacknowledged === 0)
+      ) {
+        busy.delete(stream);
+      }
+    });
+    return busy.size === 0;
+  });
+}
+
+export async function resumeConsumers(
+  side: Side,
+  stream: string,
+  pauses: JsonObject,
+): Promise<void> {
+  const paused = (await movingConsumers(side, stream)).filter(
+    ({ config }) => config["pause_until"] === pausedUntil,
+  );
+  await each(paused, ({ name }) =>
+    pause(side, stream, name, Object.hasOwn(pauses, name) ? pauses[name] : undefined),
+  );
+}
+
+async function pause(side: Side, stream: string, name: string, until: unknown): Promise<void> {
+  await side.api(
+    `CONSUMER.PAUSE.${stream}.${name}`,
+    { pause_until: until },
+    apiErrorCode.noConsumer,
+  );
+}
+
+function pausedConfig({ name, config }: Consumer): JsonObject {
+  const { pause_until: _, metadata: __, ...settings } = config;
+  return { ...settings, name, metadata: ownMetadata(config), pause_until: pausedUntil };
+}
+
+function each<Item>(items: Iterable<Item>, work: (item: Item) => Promise<void>): Promise<void> {
+  return eachConcurrently(items, maxConcurrentConsumers, work);
+}

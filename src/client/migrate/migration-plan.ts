@@ -1,0 +1,409 @@
+// Examines both sides without changing them: how far each stream has moved, what prevents its move, and what will differ afterwards.
+
+import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import { fieldsIn } from "../account-survey.ts";
+import { type Consumer, canPause, movingConsumers } from "./consumer-move.ts";
+import type { Sides } from "./copy-check.ts";
+import { isReopened } from "./origin-fence.ts";
+import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
+import {
+  closedMarkerOf,
+  closedSubject,
+  copyMarkerOf,
+  isMirror,
+  originalConfig,
+  ownMetadata,
+  sourcesOf,
+  subjectPrefix,
+  temporaryPrefix,
+} from "./stream-configs.ts";
+
+export const maxConcurrentStreams = 16;
+
+export interface Selection {
+  /** Empty for all streams. */
+  readonly included: readonly string[];
+  readonly excluded: readonly string[];
+  /** Whether to delete the closed streams that an earlier migration has left at the target. */
+  readonly replaces: boolean;
+}
+
+/** The origin accepts writes in the first two stages, and the target in "moved". "elsewhere" has moved, but not to this target. */
+export type Stage = "new" | "copying" | "closed" | "committed" | "moved" | "elsewhere";
+
+export interface StreamPair {
+  readonly stream: StreamInfo;
+  /** The target's stream of the same name. */
+  readonly copy: StreamInfo | null;
+  readonly stage: Stage;
+}
+
+export interface PlannedStream extends StreamPair {
+  readonly consumers: number;
+  /** The reasons why the stream cannot move. */
+  readonly errors: readonly string[];
+  readonly notes: readonly string[];
+  readonly needsMaxBytes: boolean;
+  readonly temporaryReplicas: number;
+}
+
+export interface Plan {
+  readonly streams: readonly PlannedStream[];
+  /** What concerns the whole migration. */
+  readonly errors: readonly string[];
+  readonly notes: readonly string[];
+}
+
+export async function selectedNames(
+  origin: Side,
+  { included, excluded }: Selection,
+): Promise<readonly string[]> {
+  const names = (await origin.streamNames()).filter((name) => !name.startsWith(temporaryPrefix));
+  const unknown = [...included, ...excluded].find((name) => !names.includes(name));
+  if (unknown !== undefined) {
+    throw migrationError(`the origin has no stream ${unknown}`);
+  }
+  return names.filter(
+    (name) => (included.length === 0 || included.includes(name)) && !excluded.includes(name),
+  );
+}
+
+export async function streamPairs(
+  { origin, target }: Sides,
+  selection: Selection,
+): Promise<readonly StreamPair[]> {
+  const existing = new Set(await target.streamNames());
+  const pairs: StreamPair[] = [];
+  await eachConcurrently(
+    (await selectedNames(origin, selection)).entries(),
+    maxConcurrentStreams,
+    async ([at, name]) => {
+      const stream = await origin.stream(name);
+      const copy = existing.has(name) ? await target.stream(name) : null;
+      pairs[at] = { stream, copy, stage: stageOf(stream, copy) };
+    },
+  );
+  return pairs;
+}
+
+function stageOf(stream: StreamInfo, copy: StreamInfo | null): Stage {
+  const closed = closedMarkerOf(stream.config);
+  const marker = copy && copyMarkerOf(copy.config);
+  if (closed === null) {
+    return marker === null ? "new" : "copying";
+  }
+  if (closed.movedTo === "") {
+    return "closed";
+  }
+  if (marker?.id === closed.movedTo) {
+    return "committed";
+  }
+  return copy !== null && marker === null && !isRetired(copy) ? "moved" : "elsewhere";
+}
+
+/** Whether an earlier migration has left this stream behind, and it has stayed closed. */
+export function isRetired(stream: StreamInfo | null): boolean {
+  return (
+    stream !== null && Boolean(closedMarkerOf(stream.config)?.movedTo) && !isReopened(stream.config)
+  );
+}
+
+export async function planMigration(sides: Sides, selection: Selection): Promise<Plan> {
+  const { origin, target } = sides;
+  const account = await target.api("INFO");
+  const pairs = await streamPairs(sides, selection);
+  const streams: PlannedStream[] = [];
+  await eachConcurrently(pairs.entries(), maxConcurrentStreams, async ([at, pair]) => {
+    const config = originalConfig(pair.stream.config);
+    const consumers = await movingConsumers(origin, pair.stream.name);
+    const needsMaxBytes = fieldsIn(tierOf(account, config), "limits").boolean(
+      "max_bytes_required",
+      false,
+    );
+    const isDecided = pair.stage === "committed" || pair.stage === "moved";
+    const errors = isDecided
+      ? []
+      : [
+          ...settingErrors(config, consumers, pairs),
+          ...(await targetErrors(target, config, needsMaxBytes)),
+        ];
+    streams[at] = {
+      ...pair,
+      consumers: consumers.length,
+      errors: [...stageErrors(pair, selection), ...errors],
+      notes: isDecided ? [] : [...streamNotes(config), ...consumerNotes(config, consumers)],
+      needsMaxBytes,
+      temporaryReplicas:
+        account.has("tiers") && !fieldsIn(account, "tiers").has("R1") ? replicasOf(config) : 1,
+    };
+  });
+  const errors = those([
+    [
+      !origin.isAtLeast(10),
+      `the origin is nats-server ${origin.version}, and must be 2.10 or later`,
+    ],
+    [
+      !target.isAtLeast(15),
+      `the target is nats-server ${target.version}, and must be 2.15 or later`,
+    ],
+  ]);
+  const notes = those([
+    [
+      true,
+      "the target may store a message again that was published before the cutover and is retried after it, if the target is nats-server or the message was removed",
+    ],
+    [
+      !canPause(origin),
+      "the origin cannot pause consumers: stop the workers before the cutover, or the jobs that they finish after it come again",
+    ],
+    [
+      target.client.maxPayload < origin.client.maxPayload,
+      "the target has a lower max_payload: a larger message stops the copy",
+    ],
+  ]);
+  return {
+    streams,
+    errors: [...errors, ...limitErrors(account, streams), ...(await permissionErrors(sides))],
+    notes,
+  };
+}
+
+export function replicasOf(config: JsonObject): number {
+  return Number(config["num_replicas"]) || 1;
+}
+
+function those(rules: readonly (readonly [applies: unknown, text: string])[]): readonly string[] {
+  return rules.flatMap(([applies, text]) => (applies ? [text] : []));
+}
+
+function stageErrors(
+  { stream, copy, stage }: StreamPair,
+  { replaces }: Selection,
+): readonly string[] {
+  const marker = copy && copyMarkerOf(copy.config);
+  const isTaken = copy !== null && marker === null && stage !== "moved";
+  return those([
+    [
+      copyMarkerOf(stream.config),
+      "it is the unfinished copy of another migration: finish or undo that one",
+    ],
+    [
+      isReopened(stream.config),
+      "another client has opened it at the origin again, by updating its subjects",
+    ],
+    [stage === "elsewhere", "it has already moved to another target"],
+    [isTaken && !isRetired(copy), "the target has a stream of this name"],
+    [
+      isTaken && !replaces,
+      "the target has the closed stream that an earlier migration left: --replace deletes it",
+    ],
+    [
+      stage === "copying" && marker?.origin !== stream.reply.string("created", ""),
+      "the target has a copy of another stream of this name: undo that migration",
+    ],
+  ]).slice(0, 1);
+}
+
+function inputsOf(config: JsonObject): readonly JsonObject[] {
+  return [config["mirror"], ...sourcesOf(config)].filter(isJsonObject);
+}
+
+function settingErrors(
+  config: JsonObject,
+  consumers: readonly Consumer[],
+  pairs: readonly StreamPair[],
+): readonly string[] {
+  const inputs = inputsOf(config);
+  const local = inputs.filter((input) => !input["external"]).map((input) => String(input["name"]));
+  const inputErrors = local.flatMap((name) => {
+    const retention = pairs.find(({ stream }) => stream.name === name)?.stream.config["retention"];
+    return those([
+      [retention === undefined, `it reads the stream ${name}, which is not part of this migration`],
+      [
+        retention !== undefined && retention !== "limits",
+        `it consumes the messages of the ${retention} stream ${name}`,
+      ],
+    ]);
+  });
+  return those([
+    [
+      String(config["name"]).startsWith("$MQTT"),
+      "it holds MQTT state, whose format depends on the server",
+    ],
+    [
+      sourcesOf(config).length > 0 && config["retention"] !== "limits",
+      "it has sources and removes finished messages, so it would read them all again",
+    ],
+    [
+      inputs.some((input) => input["consumer"]),
+      "it reads through a durable consumer, which the two sides would share",
+    ],
+    [
+      consumers.some((one) => one.config["ack_policy"] === "flow_control"),
+      "a mirror or source consumes it through a durable consumer",
+    ],
+    [
+      new Fields(config).strings("subjects").some((subject) => /^[*>](?:\.|$)/.test(subject)),
+      `a subject begins with a wildcard, so it could capture the migration's subjects ${subjectPrefix}.>`,
+    ],
+    [
+      config["allow_msg_counter"] &&
+        config["deny_delete"] &&
+        !config["sealed"] &&
+        replicasOf(config) > 1,
+      "a replicated counter stream with deny_delete cannot confirm that its writes have ended",
+    ],
+  ]).concat(inputErrors);
+}
+
+async function targetErrors(
+  target: Side,
+  config: JsonObject,
+  needsMaxBytes: boolean,
+): Promise<readonly string[]> {
+  const overlapping = new Set<string>();
+  for (const subject of new Fields(config).strings("subjects")) {
+    for (const name of await target.streamNames(subject)) {
+      overlapping.add(name);
+    }
+  }
+  overlapping.delete(String(config["name"]));
+  const isNatsServer = String(target.client.serverInfo["go"]).startsWith("go");
+  const isStandalone = !target.client.serverInfo["cluster"] && target.prefix === "$JS.API";
+  return those([
+    [
+      overlapping.size > 0,
+      `its subjects overlap those of ${[...overlapping].join(", ")} at the target`,
+    ],
+    [
+      replicasOf(config) > 1 && isStandalone,
+      `it has ${replicasOf(config)} replicas, and the target is not a cluster`,
+    ],
+    [
+      isNatsServer && config["allow_msg_schedules"] && config["storage"] === "file",
+      "nats-server would not run the schedules of a copy in file storage: back it up and restore it instead",
+    ],
+    [needsMaxBytes && config["max_bytes"] === -1, "the target's account requires max_bytes"],
+  ]);
+}
+
+function tierOf(account: Fields, config: JsonObject): Fields {
+  return account.has("tiers")
+    ? fieldsIn(fieldsIn(account, "tiers"), `R${replicasOf(config)}`)
+    : account;
+}
+
+/** Without tiers, an account's limit counts every replica. The limit of a tier counts one, and its usage all of them. */
+function limitErrors(account: Fields, streams: readonly PlannedStream[]): readonly string[] {
+  const waiting = streams.filter(({ stage }) => stage === "new" || stage === "copying");
+  const groups = Map.groupBy(waiting, ({ stream }) =>
+    account.has("tiers") ? replicasOf(stream.config) : 1,
+  );
+  return [...groups].flatMap(([replicas, group]) => {
+    const tier = tierOf(account, { num_replicas: replicas });
+    const exceeds = (
+      key: string,
+      added: (pair: StreamPair) => number,
+      scale = 1,
+    ): readonly string[] => {
+      const more = group.reduce((sum, pair) => sum + added(pair), 0);
+      const needed = Math.ceil((tier.number(key, 0) + more) / scale);
+      const limit = fieldsIn(tier, "limits").number(`max_${key}`, -1);
+      return those([
+        [
+          limit > 0 && needed > limit,
+          `the target's account has a max_${key} of ${limit}, and the migration needs ${needed}`,
+        ],
+      ]);
+    };
+    const bytesIn =
+      (storage: string) =>
+      ({ stream, copy }: StreamPair): number =>
+        stream.config["storage"] === storage
+          ? (stream.bytes - (copy?.bytes ?? 0)) * replicasOf(stream.config)
+          : 0;
+    let temporaries = maxConcurrentStreams;
+    return [
+      ...exceeds("storage", bytesIn("file"), replicas),
+      ...exceeds("memory", bytesIn("memory"), replicas),
+      ...exceeds("streams", ({ copy }) => (copy === null ? 1 : 0) + (temporaries-- > 0 ? 1 : 0)),
+    ];
+  });
+}
+
+/** Nothing subscribes to the subject, and a stream that captures it would prevent closing. */
+async function permissionErrors({ origin, target }: Sides): Promise<readonly string[]> {
+  const errors: string[] = [];
+  const subject = closedSubject({ name: temporaryPrefix });
+  for (const side of [origin, target]) {
+    const [capturing] = await side.streamNames(subject);
+    const error =
+      capturing === undefined
+        ? await side.client.publish({ subject, payload: new Uint8Array(0) })
+        : `the stream ${capturing} captures them`;
+    if (error !== null) {
+      errors.push(`the subjects ${subjectPrefix}.> cannot be used at the ${side.role}: ${error}`);
+    }
+  }
+  return errors;
+}
+
+function streamNotes(config: JsonObject): readonly string[] {
+  const extensions = Object.keys(ownMetadata(config, "midge."));
+  return those([
+    [
+      config["allow_msg_counter"],
+      "a counter stream is copied while writes are paused, so its size adds to the pause",
+    ],
+    [isMirror(config), "a mirror is copied after the other streams have opened"],
+    [
+      sourcesOf(config).length > 0,
+      "each source continues after its last message that the stream still has, so removed messages may come again",
+    ],
+    [
+      inputsOf(config).some((input) => input["external"]),
+      "it reads from another account or domain, which the target must reach too",
+    ],
+    [
+      config["placement"],
+      `the target needs servers that match the placement ${JSON.stringify(config["placement"])}`,
+    ],
+    [
+      config["first_seq"],
+      "its sequences are kept, but Midge no longer reports the setting first_seq",
+    ],
+    [
+      config["no_ack"],
+      "its publishers get no acknowledgements, so they do not notice that the origin has closed",
+    ],
+    [
+      config["subject_delete_marker_ttl"],
+      "a message whose TTL ends during the pause may leave no delete marker",
+    ],
+    [extensions.length > 0, `nats-server ignores ${extensions.join(", ")}`],
+  ]);
+}
+
+function consumerNotes(
+  { retention }: JsonObject,
+  consumers: readonly Consumer[],
+): readonly string[] {
+  const repeated =
+    retention === "workqueue"
+      ? "a finished job may come again if it is acknowledged after the cutover, and so does a job that has reached max_deliver"
+      : "finished jobs may come again, from the oldest unacknowledged one on";
+  return consumers
+    .toSorted((one, other) => one.name.localeCompare(other.name))
+    .flatMap(({ name, config, unacknowledged }) => {
+      const policy = String(config["deliver_policy"]);
+      const extensions = Object.keys(ownMetadata(config, "midge."));
+      return those([
+        [config["ack_policy"] !== "none", `${repeated} (${unacknowledged} unacknowledged now)`],
+        [
+          policy === "new" || policy.startsWith("last"),
+          `if the target is nats-server, the deliver policy ${policy} may become by_start_sequence`,
+        ],
+        [extensions.length > 0, `nats-server ignores ${extensions.join(", ")}`],
+      ]).map((text) => `consumer ${name}: ${text}`);
+    });
+}

@@ -1,0 +1,242 @@
+// Sends JetStream API requests to one side of a migration, the origin or the target, and repeats those that meet an election.
+
+import { utf8Bytes } from "../../base/bytes.ts";
+import { pushAll } from "../../base/lists.ts";
+import type { Result } from "../../base/result.ts";
+import { ServerError } from "../../base/server-error.ts";
+import {
+  Fields,
+  type JsonObject,
+  parseJsonObject,
+  parseRelayedObject,
+} from "../../formats/json-fields.ts";
+import type { Host } from "../../ports/host.ts";
+import { fieldsIn } from "../account-survey.ts";
+import { type ApiFailure, apiErrorCode, requestApi } from "../api-request.ts";
+import {
+  type ClientConnection,
+  maxPending,
+  noRespondersError,
+  type Request,
+  timeoutError,
+} from "../client-connection.ts";
+
+/** The timeout of the first attempt. Each further attempt waits this much longer. */
+const timeoutMillis = 2000;
+const retryMillis = 100;
+const maxRetryMillis = 30_000;
+/** Keeps the replies in transit below a server's default `max_pending`. */
+const maxBytesInTransit: number = 32 * 1024 * 1024;
+
+export type SideDeps = Pick<Host, "timers" | "clock" | "random">;
+export type ApiReply = Result<JsonObject, ApiFailure>;
+
+export interface StreamInfo {
+  readonly name: string;
+  /** Integers beyond 2^53 are kept as raw JSON, so that they are sent back exactly. */
+  readonly config: JsonObject;
+  readonly messages: number;
+  readonly bytes: number;
+  readonly first: number;
+  readonly last: number;
+  readonly reply: Fields;
+}
+
+export function migrationError(message: string): ServerError {
+  return new ServerError("migrate", message);
+}
+
+/** Starts no further item after a failure, and rejects only when the running ones have ended. */
+export async function eachConcurrently<Item>(
+  items: Iterable<Item>,
+  maxRunning: number,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const waiting = [...items].reverse();
+  const failures: unknown[] = [];
+  const run = async (): Promise<void> => {
+    for (
+      let item = waiting.pop();
+      item !== undefined && failures.length === 0;
+      item = waiting.pop()
+    ) {
+      await work(item).catch((failure: unknown) => failures.push(failure));
+    }
+  };
+  await Promise.all(Array.from({ length: maxRunning }, run));
+  if (failures.length > 0) {
+    throw failures[0];
+  }
+}
+
+/** The methods reject with ServerError, unless they return an ApiReply. */
+export class Side {
+  readonly deps: SideDeps;
+  readonly role: "origin" | "target";
+  readonly client: ClientConnection;
+  readonly prefix: string;
+  /** Requests that wait for a free slot. The callers' concurrency bounds their number. */
+  readonly #waiting: (() => void)[] = [];
+  #freeSlots: number;
+
+  constructor(
+    deps: SideDeps,
+    role: Side["role"],
+    { client, prefix }: Pick<Side, "client" | "prefix">,
+  ) {
+    this.deps = deps;
+    this.role = role;
+    this.client = client;
+    this.prefix = prefix;
+    this.#freeSlots = Math.min(
+      maxPending,
+      Math.max(4, Math.floor(maxBytesInTransit / client.maxPayload)),
+    );
+  }
+
+  get version(): string {
+    return String(this.client.serverInfo["version"]);
+  }
+
+  /** Whether the server has the API of nats-server 2.`minor`. */
+  isAtLeast(minor: number): boolean {
+    const [major = 0, own = 0] = this.version.split(".").map(Number);
+    return major > 2 || (major === 2 && own >= minor);
+  }
+
+  sleep(millis: number): Promise<void> {
+    return new Promise((resolve) => this.deps.timers.after(millis, resolve));
+  }
+
+  /** Checks at growing intervals. Returns false if the condition did not hold in time. */
+  async waitFor(maxMillis: number, condition: () => Promise<boolean>): Promise<boolean> {
+    const start = this.deps.clock.monotonicMillis();
+    while (!(await condition())) {
+      const elapsed = this.deps.clock.monotonicMillis() - start;
+      if (elapsed > maxMillis) {
+        return false;
+      }
+      await this.sleep(Math.min(retryMillis, 5 + Math.floor(elapsed / 4)));
+    }
+    return true;
+  }
+
+  /** Sends one request to any subject. An empty reply counts as an empty object. */
+  async send(request: Request): Promise<ApiReply> {
+    if (--this.#freeSlots < 0) {
+      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
+    const reply = await requestApi(this.client, request, (text) =>
+      text.includes('"config":') && !text.includes('"deleted":[')
+        ? parseRelayedObject(text)
+        : parseJsonObject(text || "{}"),
+    );
+    this.#freeSlots++;
+    this.#waiting.shift()?.();
+    return reply;
+  }
+
+  /** The request must be idempotent. */
+  async attempt(name: string, body: JsonObject | null = null): Promise<ApiReply> {
+    const subject = `${this.prefix}.${name}`;
+    const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
+    const end = this.deps.clock.monotonicMillis() + maxRetryMillis;
+    for (let timeouts = 1; ; ) {
+      const reply = await this.send({ subject, payload, timeoutMillis: timeouts * timeoutMillis });
+      if (reply.ok || this.deps.clock.monotonicMillis() > end) {
+        return reply;
+      }
+      const { code, description } = reply.refusal;
+      // On nats-server, only a consumer's leader subscribes to its reset subject.
+      const isElecting = description === noRespondersError && name.startsWith("CONSUMER.RESET.");
+      if (description === timeoutError) {
+        timeouts++;
+      } else if (
+        !isElecting &&
+        code !== apiErrorCode.unavailable &&
+        code !== apiErrorCode.restoredNameInUse
+      ) {
+        return reply;
+      }
+      await this.sleep(retryMillis);
+    }
+  }
+
+  /** The reply has no fields after an error with the code `tolerated`. */
+  async api(name: string, body: JsonObject | null = null, tolerated = 0): Promise<Fields> {
+    const reply = await this.attempt(name, body);
+    if (!reply.ok && reply.refusal.code !== tolerated) {
+      throw this.failure(name, reply.refusal);
+    }
+    return new Fields(reply.ok ? reply.value : {});
+  }
+
+  failure(request: string, { description }: ApiFailure): ServerError {
+    return migrationError(`${request} failed at the ${this.role}: ${description}`);
+  }
+
+  /** Asks the stream's leader, because a replica that responds during an election may lag. */
+  async stream(name: string, request: JsonObject | null = null): Promise<StreamInfo> {
+    let reply = new Fields({});
+    const isLed = await this.waitFor(maxRetryMillis, async () => {
+      reply = await this.api(`STREAM.INFO.${name}`, request);
+      const cluster = fieldsIn(reply, "cluster");
+      return cluster.string("leader", "") !== "" || cluster.array("replicas").length === 0;
+    });
+    if (!isLed) {
+      throw migrationError(`stream ${name} has no leader at the ${this.role}`);
+    }
+    const state = fieldsIn(reply, "state");
+    const [messages = 0, bytes = 0, first = 0, last = 0] = [
+      "messages",
+      "bytes",
+      "first_seq",
+      "last_seq",
+    ].map((key) => state.number(key, 0));
+    if (state.problem !== null) {
+      throw migrationError(`stream ${name} has sequences above 2^53, so it cannot move`);
+    }
+    return { name, config: reply.object("config") ?? {}, messages, bytes, first, last, reply };
+  }
+
+  async update(config: JsonObject): Promise<void> {
+    await this.api(`STREAM.UPDATE.${config["name"]}`, config);
+  }
+
+  async deleteStream(name: string): Promise<void> {
+    await this.api(`STREAM.DELETE.${name}`, null, apiErrorCode.noStream);
+  }
+
+  /** With `subject`, lists only the streams whose subjects overlap it. */
+  streamNames(subject?: string): Promise<readonly string[]> {
+    return this.#pages("STREAM.NAMES", { subject }, (page) => page.strings("streams"));
+  }
+
+  /** A list omits the consumers that have no leader, so each is requested by name. */
+  async consumers(stream: string): Promise<readonly Fields[]> {
+    const names = await this.#pages(`CONSUMER.NAMES.${stream}`, {}, (page) =>
+      page.strings("consumers"),
+    );
+    const found: Fields[] = [];
+    await eachConcurrently(new Set(names), maxPending, async (name) =>
+      found.push(await this.api(`CONSUMER.INFO.${stream}.${name}`, null, apiErrorCode.noConsumer)),
+    );
+    return found.filter((info) => info.has("config"));
+  }
+
+  async #pages(
+    name: string,
+    request: JsonObject,
+    itemsOf: (page: Fields) => readonly string[],
+  ): Promise<string[]> {
+    const items: string[] = [];
+    for (;;) {
+      const reply = await this.api(name, { ...request, offset: items.length });
+      const page = itemsOf(reply);
+      pushAll(items, page);
+      if (page.length === 0 || items.length >= reply.number("total", 0)) {
+        return items.sort();
+      }
+    }
+  }
+}

@@ -1,0 +1,189 @@
+// Derives the configurations that a stream has during a migration. All progress is recorded in their metadata, so each step and
+// its record are one atomic update, and the command keeps no state of its own.
+
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseRelayedObject,
+} from "../../formats/json-fields.ts";
+import { migrationCopyKey, migrationSchedulesKey } from "../../protocol/migration-copy.ts";
+import { fieldsIn } from "../account-survey.ts";
+
+export const subjectPrefix = "_MIGRATE";
+export const temporaryPrefix = "_MIGRATE_";
+export const feedConsumer = "migrate";
+const closedKey = "midge.migrate.closed";
+/** Servers add these keys to the metadata that they report. */
+const reportedKey =
+  /^(?:_nats\.|midge\.(?:migrate\.|tier\.status\.|dead_letter\.(?:problem|waiting)$|order\.(?:blocked_keys|held|keys_in_flight|limit|longest_blocked|status)$))/;
+
+/** Marks the target's stream until it opens. */
+export interface CopyMarker {
+  readonly id: string;
+  /** The creation time of the origin's stream, which tells it from another of the same name. */
+  readonly origin: string;
+  /** The messages up to this sequence have been compared with the origin's. */
+  readonly verified: number;
+}
+
+/** Marks the origin's stream while it accepts no writes. */
+export interface ClosedMarker {
+  /** The settings that closing has replaced. */
+  readonly settings: JsonObject;
+  /** The `pause_until` of each consumer that was paused already. */
+  readonly pauses: JsonObject;
+  /** The ID of the verified copy that may open; "" before that decision. */
+  readonly movedTo: string;
+}
+
+export function copyMarkerOf(config: JsonObject): CopyMarker | null {
+  const fields = markerIn(config, migrationCopyKey);
+  return (
+    fields && {
+      id: fields.string("id", ""),
+      origin: fields.string("origin", ""),
+      verified: fields.number("verified", 0),
+    }
+  );
+}
+
+export function closedMarkerOf(config: JsonObject): ClosedMarker | null {
+  const fields = markerIn(config, closedKey);
+  return (
+    fields && {
+      settings: fields.object("settings") ?? {},
+      pauses: fields.object("pauses") ?? {},
+      movedTo: fields.string("movedTo", ""),
+    }
+  );
+}
+
+function markerIn(config: JsonObject, key: string): Fields | null {
+  const parsed = parseRelayedObject(fieldsIn(new Fields(config), "metadata").string(key, ""));
+  return parsed.ok ? new Fields(parsed.value) : null;
+}
+
+/** The metadata of a stream or consumer as its owner set it, limited to the keys with this prefix. */
+export function ownMetadata(config: JsonObject, prefix = ""): JsonObject {
+  const entries = Object.entries(new Fields(config).object("metadata") ?? {});
+  return Object.fromEntries(
+    entries.filter(([key]) => key.startsWith(prefix) && !reportedKey.test(key)),
+  );
+}
+
+/** The configuration that the origin's stream had before the migration. */
+export function originalConfig(config: JsonObject): JsonObject {
+  return { ...config, ...closedMarkerOf(config)?.settings, metadata: ownMetadata(config) };
+}
+
+export function sourcesOf(config: JsonObject): readonly JsonObject[] {
+  return new Fields(config).array("sources").filter(isJsonObject);
+}
+
+/** Neither a counter stream nor a mirror can be promoted from a mirror, so they are restored in one piece. */
+export function isRestoredWhole(config: JsonObject): boolean {
+  return config["allow_msg_counter"] === true || isMirror(config);
+}
+
+export function isMirror(config: JsonObject): boolean {
+  return isJsonObject(config["mirror"]);
+}
+
+export function closedSubject(config: JsonObject): string {
+  return `${subjectPrefix}.closed.${config["name"]}`;
+}
+
+/** Sources within the account stay, because they close too. A mirror has no subjects, and only gets the marker. */
+export function closedConfig(
+  original: JsonObject,
+  marker: Omit<ClosedMarker, "settings">,
+  dropsRepublish: boolean,
+): JsonObject {
+  const replaced = isMirror(original)
+    ? {}
+    : {
+        subjects: [closedSubject(original)],
+        // The message that confirms the closing must reach the check of its expected sequence.
+        ...(Number(original["max_msg_size"]) > 0 && {
+          max_msg_size: Math.max(128, Number(original["max_msg_size"])),
+        }),
+        sources: sourcesOf(original).filter((source) => !source["external"]),
+        ...(dropsRepublish && { republish: null }),
+      };
+  const settings = Object.fromEntries(
+    Object.keys(replaced).map((key) => [key, original[key] ?? null]),
+  );
+  return {
+    ...original,
+    ...replaced,
+    metadata: { ...ownMetadata(original), [closedKey]: JSON.stringify({ ...marker, settings }) },
+  };
+}
+
+export function feedPrefix(id: string): string {
+  return `${subjectPrefix}.${id}`;
+}
+
+/**
+ * The copy learns of removals late, so its limits could evict a message that the origin still has. They are lifted, except where
+ * the oldest message of a subject is always removed first, as in a bucket.
+ */
+export function copyConfig(
+  original: JsonObject,
+  marker: CopyMarker,
+  needsMaxBytes: boolean,
+): JsonObject {
+  const { retention, max_msgs_per_subject: perSubject } = original;
+  const common = {
+    ...original,
+    sealed: false,
+    deny_delete: false,
+    deny_purge: false,
+    republish: undefined,
+    metadata: {
+      ...ownMetadata(original, "midge.tier."),
+      [migrationCopyKey]: JSON.stringify(marker),
+      [migrationSchedulesKey]: original["allow_msg_schedules"] ? "true" : undefined,
+    },
+    retention: retention === "interest" ? "limits" : retention,
+    max_consumers: -1,
+    max_msg_size: -1,
+  };
+  if (isMirror(original)) {
+    return common;
+  }
+  const unlimited = {
+    ...common,
+    sources: undefined,
+    subject_transform: undefined,
+    max_age: 0,
+    max_msgs: -1,
+    max_bytes: needsMaxBytes ? original["max_bytes"] : -1,
+    max_msgs_per_subject:
+      perSubject === 1 || (retention === "limits" && original["deny_delete"]) ? perSubject : -1,
+    discard_new_per_subject: undefined,
+    // Otherwise an application that connects too early could read outdated values.
+    allow_direct: false,
+  };
+  if (isRestoredWhole(original)) {
+    return { ...unlimited, subjects: [closedSubject(original)] };
+  }
+  const prefix = feedPrefix(marker.id);
+  return {
+    ...unlimited,
+    subjects: undefined,
+    first_seq: undefined,
+    discard: "new",
+    allow_atomic: undefined,
+    allow_batched: undefined,
+    allow_msg_schedules: undefined,
+    subject_delete_marker_ttl: undefined,
+    mirror_direct: false,
+    mirror: {
+      name: original["name"],
+      external: { api: `${prefix}.api` },
+      consumer: { name: feedConsumer, deliver_subject: `${prefix}.deliver` },
+    },
+  };
+}

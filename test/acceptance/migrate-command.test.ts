@@ -1,0 +1,229 @@
+// Tests the `migrate` command between Midge servers. `test/compare/migrate.ts` runs it against nats-server.
+
+import { afterAll, beforeAll, beforeEach, expect, spyOn, test } from "bun:test";
+import { ClientConnection, type Request } from "../../src/client/client-connection.ts";
+import {
+  type Deployment,
+  isOpen,
+  migrate,
+  publishMany,
+  requireMigrate,
+  startDeployment,
+} from "../support/migrate/deployment.ts";
+import { moveLive } from "../support/migrate/live-move.ts";
+import {
+  addConsumer,
+  addStream,
+  consume,
+  contentsOf,
+  moveVariedAccount,
+} from "../support/migrate/varied-account.ts";
+
+let from: Deployment;
+let to: Deployment;
+
+beforeAll(async () => {
+  [from, to] = await Promise.all([startDeployment(1), startDeployment(1)]);
+});
+afterAll(() => Promise.all([from, to].map((side) => side[Symbol.asyncDispose]())));
+beforeEach(clear);
+
+async function clear(): Promise<void> {
+  for (const { session } of [from, to]) {
+    for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
+      await session.require(`STREAM.DELETE.${name}`);
+    }
+  }
+}
+
+async function addJobs(): Promise<void> {
+  await addStream(from, "S", { retention: "interest" });
+  await addConsumer(from, "S", "worker");
+  await publishMany(from, 5, () => "S.a");
+  await consume(from, "S", "worker", "+");
+  await from.session.require("STREAM.MSG.DELETE.S", { seq: 5 });
+}
+
+/** Calls `before` for each request of the command. If it returns true, the command loses its connections, as if it were killed. */
+async function intercepted(
+  words: string,
+  before: (request: Request) => boolean | Promise<boolean>,
+): Promise<string> {
+  const { request } = ClientConnection.prototype;
+  let isKilled = false;
+  using _spy = spyOn(ClientConnection.prototype, "request").mockImplementation(async function (
+    this: ClientConnection,
+    wanted,
+  ) {
+    isKilled ||= await before(wanted);
+    return isKilled ? { ok: false, refusal: "killed" } : request.call(this, wanted);
+  });
+  return await migrate(from, to, words);
+}
+
+function atChange(step: number): (request: Request) => boolean {
+  let changes = 0;
+  return ({ subject }) =>
+    /\.(?:CREATE|UPDATE|DELETE|RESTORE|PURGE|PAUSE|RESET)\./.test(subject) && ++changes === step;
+}
+
+test("every kind of stream keeps its settings, messages and consumers", () =>
+  moveVariedAccount(from, to, true));
+
+test("applications lose nothing on the way there and back", async () => {
+  expect(await moveLive(from, to, false)).toContain("none lost");
+});
+
+test.each(["cutover", "undo"])(
+  "%s completes after a cutover was killed before any of its changes",
+  async (action) => {
+    let step = 1;
+    for (; ; step++) {
+      await clear();
+      await addJobs();
+      const before = await contentsOf(from.session);
+      const output = await intercepted("cutover", atChange(step));
+      if (output.endsWith("exit 0")) {
+        break;
+      }
+      expect(output).toContain("killed");
+      expect(await isOpen(to, "S.a")).toBe(false);
+      // Each of these runs of undo is killed after one change.
+      for (let run = 0; action === "undo" && run < 3; run++) {
+        await intercepted(action, atChange(2));
+      }
+      await requireMigrate(from, to, action);
+      const [open, closed] = action === "undo" ? [from, to] : [to, from];
+      expect(await contentsOf(open.session)).toEqual(before);
+      expect(await consume(open, "S", "worker", "++++")).toEqual([2, 3, 4]);
+      expect(await isOpen(closed, "S.a")).toBe(false);
+      expect((await contentsOf(closed.session)).S?.messages).toEqual(
+        action === "undo" ? undefined : before.S.messages,
+      );
+    }
+    expect(step).toBeGreaterThan(15);
+  },
+);
+
+test("a long stream moves in batches into an account that requires max_bytes", async () => {
+  await using limited = await startDeployment(
+    1,
+    undefined,
+    "{ max_bytes_required: true, max_file: 20MB, max_streams: 2 }",
+  );
+  await addStream(from, "S", { max_bytes: 10_000_000 });
+  await publishMany(from, 40_000, (at) => `S.${at % 100}`);
+  await requireMigrate(from, limited, "copy");
+  await from.session.require("STREAM.PURGE.S", { filter: "S.7" });
+  await requireMigrate(from, limited, "cutover");
+  expect((await limited.session.require("STREAM.INFO.S")).state).toMatchObject({
+    messages: 39_600,
+    last_seq: 40_000,
+    num_subjects: 99,
+    consumer_count: 0,
+  });
+  await addStream(from, "T");
+  const plan = await migrate(from, limited, "plan");
+  expect(plan).toContain("T cannot move: the target's account requires max_bytes");
+  expect(plan).toContain("max_streams of 2, and the migration needs 3");
+});
+
+test("the settings of Midge's extensions move too", async () => {
+  await addStream(from, "S", { metadata: { "midge.reads": "linearizable" } });
+  await addStream(from, "DEAD");
+  await addStream(from, "CACHED", {
+    storage: "memory",
+    metadata: { "midge.write_caching": "true" },
+  });
+  await addConsumer(from, "S", "worker", {
+    max_deliver: 3,
+    metadata: { "midge.order.key": "subject", "midge.dead_letter.subject": "DEAD.a" },
+  });
+  await publishMany(from, 3, () => "S.a");
+  await consume(from, "S", "worker", "+-");
+  await requireMigrate(from, to, "cutover");
+  const { S, CACHED } = await contentsOf(to.session);
+  expect([S.config.metadata, CACHED.config.metadata]).toEqual([
+    { "midge.reads": "linearizable" },
+    { "midge.write_caching": "true" },
+  ]);
+  expect(await consume(to, "S", "worker", "--")).toEqual([2]);
+});
+
+test("the dry run explains what cannot move, and then nothing is changed", async () => {
+  await addJobs();
+  await addStream(from, "TAKEN");
+  await addStream(from, "OVERLAP");
+  await addStream(from, "ORPHAN", { sources: [{ name: "ABSENT" }] });
+  await addStream(to, "TAKEN", { subjects: ["OVERLAP.a"] });
+  const before = [await contentsOf(from.session), await contentsOf(to.session)];
+  const plan = await migrate(from, to, "plan");
+  expect(plan).toMatch(
+    /^S \(3 messages, .* will move\n {2}consumer worker: finished jobs may come again/m,
+  );
+  expect(plan).toContain("TAKEN cannot move: the target has a stream of this name");
+  expect(plan).toContain("OVERLAP cannot move: its subjects overlap those of TAKEN");
+  expect(plan).toContain("ORPHAN cannot move: it reads the stream ABSENT");
+  expect(await migrate(from, to, "cutover --replace")).toEndWith("exit 1");
+  expect(await migrate(from, from, "cutover --replace --stream S")).toEndWith("exit 1");
+  expect(await migrate(from, to, "copy --stream X")).toContain("the origin has no stream X");
+  await requireMigrate(from, to, "undo");
+  await requireMigrate(from, to, "plan --exclude TAKEN --exclude OVERLAP --exclude ORPHAN");
+  expect([await contentsOf(from.session), await contentsOf(to.session)]).toEqual(before);
+});
+
+test("a copy that lacks a message does not open, and the origin reopens", async () => {
+  await addJobs();
+  const before = await contentsOf(from.session);
+  const output = await intercepted("cutover", async ({ subject }) => {
+    await (subject === "_MIGRATE.closed.S"
+      ? to.session.api("STREAM.MSG.DELETE.S", { seq: 3 })
+      : null);
+    return false;
+  });
+  expect(output).toMatch(/message 3 is missing at the target.*open again/);
+  expect(await contentsOf(from.session)).toEqual(before);
+  expect(await isOpen(to, "S.a")).toBe(false);
+});
+
+test("the target stays closed if an application restores the origin's settings during the pause", async () => {
+  await addJobs();
+  const { config } = await from.session.require("STREAM.INFO.S");
+  const output = await intercepted("cutover", async ({ subject }) => {
+    await (subject.includes(".RESET.") ? from.session.require("STREAM.UPDATE.S", config) : null);
+    return false;
+  });
+  expect(output).toContain("another client has updated the stream");
+  expect(await isOpen(to, "S.a")).toBe(false);
+});
+
+test("a second command is refused while one is running", async () => {
+  await addJobs();
+  let second = "";
+  await intercepted("cutover", async ({ subject }) => {
+    if (subject.includes(".RESET.")) {
+      second = await migrate(from, to, "undo");
+    }
+    return false;
+  });
+  expect(second).toContain("another migrate command is working");
+});
+
+test("the copy of a stream that was recreated is refused", async () => {
+  await addJobs();
+  await requireMigrate(from, to, "copy");
+  await from.session.require("STREAM.DELETE.S");
+  await addJobs();
+  expect(await migrate(from, to, "cutover")).toContain("a copy of another stream");
+});
+
+test("a stream that has moved is replaced or reopened only on request", async () => {
+  await addJobs();
+  const before = await contentsOf(from.session);
+  await requireMigrate(from, to, "cutover");
+  expect(await migrate(to, from, "copy")).toContain("--replace deletes it");
+  expect(await migrate(from, to, "undo")).toContain("cannot undo");
+  expect(await migrate(from, to, "reopen")).toContain("may be open at the target");
+  await requireMigrate(from, to, "reopen --force");
+  expect(await contentsOf(from.session)).toEqual(before);
+});
