@@ -168,6 +168,31 @@ test("a replica on disk that cannot replay its log restarts blank after such a c
     expect(await bodies(cluster)).toEqual(["new"]);
   }));
 
+test("a running replica on disk with part of a snapshot agrees with peers that restart empty", () =>
+  withStream(plain, async (cluster) => {
+    await api(cluster, "STREAM.UPDATE.S", cached);
+    await restart(cluster, [0]);
+    await restart(cluster, [1]);
+    await lead(cluster, 0, "S");
+    cluster.cutOff(2);
+    await cluster.pause(15_000);
+    await publish(cluster, 0, "S", large);
+    await cluster.pause(15_000);
+    cluster.simulation.network.healAll();
+    cluster.delayFrom(2, 0, 1);
+    const copied = (): number => localReplicas(cluster, "S").get(2)?.store.state.messages ?? 0;
+    while (copied() === 1) {
+      await cluster.pause(1);
+    }
+    cluster.losePower(0);
+    cluster.losePower(1);
+    await cluster.pause(100);
+    expect(copied()).toBeWithin(2, 9);
+    await restart(cluster, [0, 1]);
+    await publish(cluster, 0, "S", ["new"]);
+    expect(await bodies(cluster)).toEqual(["new"]);
+  }));
+
 test("a replica that moves to disk discards its first copy when all complete ones are lost", () =>
   withStream(cached, async (cluster) => {
     await api(cluster, "STREAM.UPDATE.S", plain);
