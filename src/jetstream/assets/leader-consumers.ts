@@ -258,7 +258,7 @@ function* takeOverAll(
         copied,
         inheritance.states.length > 0,
       );
-      consumer.inherit(replica.activity, replica.movedMillis);
+      consumer.inherit(replica.activity, replica.resetMillis);
       consumer.inheritReceivers(inheritance);
       log.takenOver = null;
     }
@@ -372,8 +372,8 @@ class LeadershipLog implements ConsumerLog {
     return this.#log.began(consumer, loggedPartOf(consumer.ledger, this.takenOver));
   }
 
-  moved(consumer: LoggedConsumer): void {
-    this.#log?.moved(consumer);
+  writeSnapshot(consumer: LoggedConsumer): void {
+    this.#log?.writeSnapshot(consumer);
   }
 
   configured(consumer: LoggedConsumer): void {

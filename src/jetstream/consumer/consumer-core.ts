@@ -213,7 +213,7 @@ export class OwnedCore implements RemovalObserver {
         return;
       }
       // A replicated stream applies a removal only after it is committed.
-      if (removedTicket <= this.streamDurable || this.stateStore.lease !== undefined) {
+      if (removedTicket <= this.streamDurable || this.stateStore.isReplicated) {
         onDurable();
       } else {
         this.deps.stream.whenDurable?.((error) => error === null && onDurable());

@@ -340,9 +340,9 @@ export class Consumer implements StreamListener, CoreOwner {
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
-  /** Takes over the times of activity under the previous stream leader. `movedMillis` is when the consumer was last created or reset. */
-  inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity, movedMillis: number): void {
-    this.#noteMove(movedMillis);
+  /** Takes over the times of activity under the previous stream leader. `resetMillis` is when the consumer was last created or reset. */
+  inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity, resetMillis: number): void {
+    this.#noteReset(resetMillis);
     this.#core.lastDelivered ||= lastDelivered;
     this.#core.lastAcknowledged ||= lastAcknowledged;
   }
@@ -351,10 +351,10 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.cursor.advanceCount();
   }
 
-  #noteMove(millis: number): void {
+  #noteReset(millis: number): void {
     this.#acks.expectLostDeliveries(millis);
     if (this.#pull?.position) {
-      this.#pull.position.movedAt = millis;
+      this.#pull.position.resetAt = millis;
     }
   }
 
@@ -419,12 +419,12 @@ export class Consumer implements StreamListener, CoreOwner {
       return;
     }
     const { firstNeeded } = core.ledger;
-    this.#noteMove(core.now);
+    this.#noteReset(core.now);
     core.ledger.startAt(start);
     core.cursor.moveTo(start, 0);
     core.lastDelivered = 0;
     core.lastAcknowledged = 0;
-    core.stateStore.moved();
+    core.stateStore.writeSnapshot();
     this.#order?.start();
     // A sourcing consumer also resets itself at startup, when the other consumers may not be listening yet.
     if (start > firstNeeded && this.#hasBegun) {
@@ -637,19 +637,19 @@ export class Consumer implements StreamListener, CoreOwner {
       }
       cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null, (start) => {
         ledger.startAt(start);
-        core.stateStore.moved();
+        core.stateStore.writeSnapshot();
       });
     } else {
       const { lastSequence } = store.state;
       // A replicated stream cannot have lost messages that its consumers' state refers to, so the position is that of a reset.
-      const mayBeAhead = config.optStartSequence > 0n || core.stateStore.lease !== undefined;
+      const mayBeAhead = config.optStartSequence > 0n || core.stateStore.isReplicated;
       const isAhead = ledger.deliveredConsumer === 0 && mayBeAhead;
       if (ledger.nextInStream - 1 > lastSequence && !isAhead) {
         core.warn(
           `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`,
         );
         ledger.cutTo(lastSequence);
-        core.stateStore.moved();
+        core.stateStore.writeSnapshot();
       }
       applyMissedRemovals(ledger, store, arePendingStored);
       cursor.moveTo(ledger.nextInStream, this.#recovered);

@@ -113,7 +113,7 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
   #writeState(name: string, write: (writer: VarintWriter) => void): void {
     const writer = this.#writer;
     const entry = writer.beginRange();
-    beginConsumerEntry(writer, name, consumerChange.moved);
+    beginConsumerEntry(writer, name, consumerChange.snapshot);
     const snapshot = writer.beginRange();
     write(writer);
     writer.endRange(snapshot);

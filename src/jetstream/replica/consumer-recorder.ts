@@ -64,16 +64,16 @@ export class ConsumerRecorder implements ConsumerLog {
       this.configured(consumer);
     }
     if (logged !== "everything") {
-      this.moved(consumer);
+      this.writeSnapshot(consumer);
     }
     return changes;
   }
 
-  moved({ name, ledger, clock, resume }: LoggedConsumer): void {
+  writeSnapshot({ name, ledger, clock, resume }: LoggedConsumer): void {
     const changes = this.#changes.get(name);
     if (changes !== undefined) {
       changes.drop();
-      this.#write(name, consumerChange.moved, snapshotOf(ledger, clock, resume));
+      this.#write(name, consumerChange.snapshot, snapshotOf(ledger, clock, resume));
     }
   }
 
@@ -187,7 +187,7 @@ export function* entriesOf(consumers: Iterable<LoggedConsumer>): Gradual<readonl
     yield* writeSnapshotInSteps(state, ledger, clock, resume);
     entries.push(
       consumerEntry(writer, name, consumerChange.configured, description),
-      consumerEntry(writer, name, consumerChange.moved, state.bytes),
+      consumerEntry(writer, name, consumerChange.snapshot, state.bytes),
     );
     yield;
   }

@@ -43,7 +43,7 @@ export class ConsumerReplica implements StreamListener {
   /** When this replica applied the last delivery and acknowledgement. */
   readonly activity: ConsumerActivity = { lastDelivered: 0, lastAcknowledged: 0 };
   /** When this replica last replaced the whole state, as at the creation or a reset. */
-  movedMillis = 0;
+  resetMillis = 0;
   /** The index of the last applied log entry. */
   index = 0;
   readonly #stream: StreamAccess;
@@ -109,7 +109,7 @@ export class ConsumerReplica implements StreamListener {
     switch (change) {
       case consumerChange.configured:
         return this.#configure(bytes);
-      case consumerChange.moved: {
+      case consumerChange.snapshot: {
         const ledger = new ConsumerLedger();
         if (bytes.length > this.ledger.pending.size) {
           // A new leader logs about the same pending messages again. After a reset, the arrays are freed instead.
@@ -131,7 +131,7 @@ export class ConsumerReplica implements StreamListener {
     }
   }
 
-  /** Applies a `moved` change in steps. The former state stays in place until the last one. */
+  /** Applies a `snapshot` change in steps. The former state stays in place until the last one. */
   *load(snapshot: Uint8Array): Gradual<boolean> {
     const ledger = new ConsumerLedger();
     const resume = yield* readSnapshotInSteps(ledger, snapshot, this.#clock);
@@ -195,12 +195,12 @@ export class ConsumerReplica implements StreamListener {
   #noteActivity(former: ConsumerLedger, next: ConsumerLedger): void {
     const { activity } = this;
     const isUnmoved =
-      this.movedMillis !== 0 &&
+      this.resetMillis !== 0 &&
       next.deliveredConsumer === former.deliveredConsumer &&
       next.deliveredStream === former.deliveredStream &&
       next.floorConsumer === former.floorConsumer;
     // A new leader logs the same state again.
-    this.movedMillis = isUnmoved ? this.movedMillis : this.#clock.now;
+    this.resetMillis = isUnmoved ? this.resetMillis : this.#clock.now;
     if (next.deliveredConsumer === 0) {
       activity.lastDelivered = 0;
       activity.lastAcknowledged = 0;

@@ -103,7 +103,7 @@ export const consumerChange = {
   /** The consumer was created or updated. The payload is its stored configuration. */
   configured: 1,
   /** The consumer's state was replaced. The payload is a snapshot of it. */
-  moved: 2,
+  snapshot: 2,
   /** The payload is incremental state changes: deliveries and acknowledgements. */
   ledger: 3,
   ended: 4,

@@ -173,7 +173,8 @@ export class StreamReplica {
   }
 
   *#changeInSteps(index: number, entry: ConsumerEntry): Gradual<boolean> {
-    const isLarge = entry.change === consumerChange.moved && entry.bytes.length > maxBatchedBytes;
+    const isLarge =
+      entry.change === consumerChange.snapshot && entry.bytes.length > maxBatchedBytes;
     const consumer = isLarge ? this.consumers.get(entry.name) : undefined;
     if (consumer === undefined) {
       return this.#change(index, entry);

@@ -19,7 +19,7 @@ export function journalAndLog(
   return (consumer) => {
     const own = new JournalConsumerStore(journal, consumer);
     const logged = new LogConsumerStore(log, null, consumer);
-    const both = (method: "moved" | "configured" | "deleted" | "settle") => (): void => {
+    const both = (method: "writeSnapshot" | "configured" | "deleted" | "settle") => (): void => {
       own[method]();
       logged[method]();
     };
@@ -27,6 +27,7 @@ export function journalAndLog(
       get failure() {
         return own.failure;
       },
+      isReplicated: false,
       recover: (report) => own.recover(report),
       started: () => {
         const { ledger } = consumer;
@@ -36,7 +37,7 @@ export function journalAndLog(
           ledger.recorder = new RecorderPair(first, ledger.recorder);
         }
       },
-      moved: both("moved"),
+      writeSnapshot: both("writeSnapshot"),
       configured: both("configured"),
       deleted: both("deleted"),
       settle: both("settle"),

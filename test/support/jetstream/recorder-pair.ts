@@ -64,9 +64,9 @@ export class RecorderPair implements LedgerRecorder {
     this.#second.waitsFrom(sequence, time);
   }
 
-  moved(): void {
-    this.#first.moved();
-    this.#second.moved();
+  advanced(): void {
+    this.#first.advanced();
+    this.#second.advanced();
   }
 
   heldBack(first: number, count: number): void {

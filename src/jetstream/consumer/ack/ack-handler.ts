@@ -42,7 +42,7 @@ export class AckHandler {
   #samplePercent = 0;
   #restoresUntil = 0;
   /** When the consumer was created or last reset, or a later time if that is not known. */
-  #movedMillis: number;
+  #resetMillis: number;
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
   #delayMillis: number | null = null;
@@ -53,7 +53,7 @@ export class AckHandler {
   constructor(core: ConsumerCore, requests: NextHandler) {
     this.#core = core;
     this.#requests = requests;
-    this.#movedMillis = core.now;
+    this.#resetMillis = core.now;
   }
 
   /** `frequency` is a percentage such as "30%" or "30". */
@@ -95,7 +95,7 @@ export class AckHandler {
       if (
         !numbers.read(bytes, subjectStart + prefixLength, subjectStart + subjectLength) ||
         (message.headerLength > 0 &&
-          isRepeatedFromBefore(message, this.#core.now - this.#movedMillis))
+          isRepeatedFromBefore(message, this.#core.now - this.#resetMillis))
       ) {
         return null;
       }
@@ -149,13 +149,13 @@ export class AckHandler {
 
   /**
    * A new leader calls this, because the last deliveries of its predecessor may not have been replicated. Soon after the consumer
-   * was created or reset, at `movedMillis`, an acknowledgement may be for its earlier state, so it proves nothing.
+   * was created or reset, at `resetMillis`, an acknowledgement may be for its earlier state, so it proves nothing.
    */
-  expectLostDeliveries(movedMillis: number): void {
+  expectLostDeliveries(resetMillis: number): void {
     const { now } = this.#core;
-    this.#movedMillis = movedMillis;
+    this.#resetMillis = resetMillis;
     this.#lost = null;
-    this.#restoresUntil = now - movedMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
+    this.#restoresUntil = now - resetMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
   }
 
   /** Set while acknowledgements wait for the consumer to reach their messages. */

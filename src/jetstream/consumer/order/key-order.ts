@@ -24,8 +24,8 @@ import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./ord
 
 /** The most keys that an ordered consumer tracks at once. A message with a further key waits until one of them is finished. */
 const maxKeys = 500_000;
-/** The set's memory use is measured after this many additions. */
-const measureInterval = 4096;
+/** The memory use of the held-back messages is checked after this many additions. */
+const memoryCheckInterval = 4096;
 /** The most messages that an ordered consumer reads in one turn to find their keys. */
 const maxReadsPerTurn = 8192;
 /** The number of reads between checks of the turn's time budget. */
@@ -47,19 +47,19 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   readonly #holders: Map<number, Key> = new Map();
   /** The messages that stopped being pending, blocked or given up in this turn. */
   readonly #left: number[] = [];
-  /** After a start, the recovered holders whose keys are not known yet, in descending order. */
-  #unclaimed: number[] = [];
-  /** The held-back messages from this sequence on are not assigned to their keys yet. 0 if all are. */
-  #unassignedFrom = 0;
+  /** After a start, the recovered holders whose keys have not been read yet, in descending order. */
+  #unreadHolders: number[] = [];
+  /** The keys of the held-back messages from this sequence on have not been read yet. 0 if all have. */
+  #unreadFrom = 0;
   /** First deliveries wait until the recovered state, or a purge, is durable. */
-  #phase: "claiming" | "syncing" | "running" = "claiming";
+  #phase: "readingHolders" | "syncing" | "running" = "readingHolders";
   #awaitsPurge = false;
   /** The number of groups of keys that wait to be freed. */
   #releases = 0;
   /** The key of the message that `read` returned: a ready key, or else the hash of a new one. */
   #offered: Key | null = null;
   #offeredHash = 0;
-  #unmeasured = 0;
+  #addedSinceCheck = 0;
   #limit = "";
   #loggedAt = Number.NEGATIVE_INFINITY;
 
@@ -83,11 +83,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     for (let index = pending.first(); index !== -1; index = pending.after(index)) {
       holders.push(pending.sequence(index));
     }
-    this.#unclaimed = holders.sort((one, other) => other - one);
+    this.#unreadHolders = holders.sort((one, other) => other - one);
     this.#holders.clear();
     this.#queues = new KeyQueues(this.#state.heldBack);
-    this.#unassignedFrom = this.heldBack > 0 ? 1 : 0;
-    this.#phase = "claiming";
+    this.#unreadFrom = this.heldBack > 0 ? 1 : 0;
+    this.#phase = "readingHolders";
     this.#work();
   }
 
@@ -112,7 +112,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       ledger.dropHeldBack(queues.firstOf(key));
     }
     this.#offered = null;
-    const result = this.#unassignedFrom > 0 ? "later" : this.#readNew(view);
+    const result = this.#unreadFrom > 0 ? "later" : this.#readNew(view);
     if (queues.isStarved) {
       owner.touch();
     }
@@ -144,7 +144,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       ledger.holdBack(view.sequence);
       queues.append(key, view.sequence);
       owner.touch();
-      if (key.unlisted % burstCheckInterval === 1) {
+      if (key.overflow % burstCheckInterval === 1) {
         this.#holdBackBurst(key, view);
       }
     }
@@ -156,7 +156,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   #holdBackBurst(key: Key, view: MessageView): void {
     const { cursor, ledger, deps } = this.#core;
     const { store, visibleSequence } = deps.stream;
-    if (!this.#messageKey.followsFromSubject || cursor.resume > 0 || key.unlistedFrom === 0) {
+    if (!this.#messageKey.followsFromSubject || cursor.resume > 0 || key.overflowFrom === 0) {
       return;
     }
     const { subject } = view;
@@ -169,7 +169,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     if (count > 0 && totals.last - totals.first + 1 === totals.messages) {
       cursor.takeRange(first, count);
       ledger.holdBack(first, count);
-      this.#queues.appendUnlisted(key, first + count - 1, count);
+      this.#queues.appendOverflow(key, first + count - 1, count);
     }
   }
 
@@ -201,13 +201,13 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #holdsBackTooMany(): boolean {
-    if (++this.#unmeasured < measureInterval) {
+    if (++this.#addedSinceCheck < memoryCheckInterval) {
       return false;
     }
     if (this.#state.heldBack.memoryBytes >= maxHeldBackBytes) {
       return this.#reach(`the set of held-back messages takes ${maxHeldBackBytes} bytes`);
     }
-    this.#unmeasured = 0;
+    this.#addedSinceCheck = 0;
     return false;
   }
 
@@ -289,11 +289,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const key = this.#holders.get(sequence);
     if (this.#state.blocked.has(sequence)) {
       this.#core.ledger.holdBackAgain(sequence);
-      if (this.#phase === "claiming") {
-        this.#unassignedFrom = 1;
+      if (this.#phase === "readingHolders") {
+        this.#unreadFrom = 1;
       }
-      const isAssignedLater = this.#unassignedFrom > 0 && this.#unassignedFrom <= sequence;
-      if (key !== undefined && !isAssignedLater) {
+      const isReadLater = this.#unreadFrom > 0 && this.#unreadFrom <= sequence;
+      if (key !== undefined && !isReadLater) {
         this.#queues.prepend(key, sequence);
       }
     }
@@ -314,7 +314,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   /** The filter has changed, so some held-back messages may no longer match. */
   onRefiltered(): void {
     this.#queues.clearLists();
-    this.#unassignedFrom = 1;
+    this.#unreadFrom = 1;
     this.#core.owner.touch();
   }
 
@@ -346,11 +346,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #step(): ReadResult | "done" {
-    if (this.#phase === "claiming") {
-      return this.#claim();
+    if (this.#phase === "readingHolders") {
+      return this.#readNextHolder();
     }
-    if (this.#unassignedFrom > 0) {
-      return this.#assign();
+    if (this.#unreadFrom > 0) {
+      return this.#readNextHeldBack();
     }
     const { size } = this.#queues;
     const sequence = this.#queues.nextToRefill();
@@ -366,10 +366,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /** Marks the key of the next recovered message as busy. */
-  #claim(): ReadResult {
+  #readNextHolder(): ReadResult {
     const core = this.#core;
     const { ledger } = core;
-    const sequence = this.#unclaimed.at(-1);
+    const sequence = this.#unreadHolders.at(-1);
     if (sequence === undefined) {
       this.#sync();
       return "absent";
@@ -383,14 +383,14 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       if (key !== undefined && index !== -1) {
         // A server that does not order by key has delivered this message too early.
         ledger.holdBackAgain(sequence);
-        this.#unassignedFrom = 1;
+        this.#unreadFrom = 1;
       } else {
         const since = index === -1 ? core.now : Math.min(core.now, ledger.pending.time(index));
         this.#occupy(key ?? this.#queues.add(hash), sequence, since);
       }
     }
     if (result !== "unavailable") {
-      this.#unclaimed.pop();
+      this.#unreadHolders.pop();
     }
     return result;
   }
@@ -399,26 +399,29 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   #sync(): void {
     const queues = this.#queues;
     this.#phase = "syncing";
-    this.#core.stateStore.moved();
+    this.#core.stateStore.writeSnapshot();
     this.#core.whenDurable(() => {
       if (queues === this.#queues) {
-        assert(this.#phase !== "claiming", "delivery by key begins after all keys are claimed");
+        assert(
+          this.#phase !== "readingHolders",
+          "delivery by key begins after all keys are claimed",
+        );
         this.#phase = "running";
         this.#core.owner.wantPump();
       }
     });
   }
 
-  /** Queues the next unassigned message for its key. */
-  #assign(): ReadResult {
-    const sequence = this.#state.heldBack.nextPresent(this.#unassignedFrom);
+  /** Queues the next unread held-back message for its key. */
+  #readNextHeldBack(): ReadResult {
+    const sequence = this.#state.heldBack.nextPresent(this.#unreadFrom);
     const result = sequence < 0 ? "absent" : this.#readHeldBack(sequence);
     if (result === "found") {
       const hash = this.#messageKey.hashOf(passing);
       this.#queues.append(this.#queues.find(hash) ?? this.#queues.add(hash), sequence);
     }
     if (result !== "unavailable") {
-      this.#unassignedFrom = sequence + 1;
+      this.#unreadFrom = sequence + 1;
     }
     return result;
   }
@@ -463,7 +466,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       show((sequence) => blocked.has(sequence));
     }
     if (this.heldBack > 0) {
-      show((sequence, key) => key.listed + key.unlisted > 0 && !blocked.has(sequence));
+      show((sequence, key) => key.listed + key.overflow > 0 && !blocked.has(sequence));
     }
     return { limit: this.#limit, longestBlocked: shown };
   }
@@ -474,7 +477,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return sequence < 0 ? null : this.#describe(sequence, this.#holders.get(sequence));
   }
 
-  /** After a start, the key is unknown until it has been claimed. */
+  /** After a start, the key is unknown until it has been read. */
   #describe(sequence: number, key: Key | undefined): BusyKey {
     const { ledger, now, ackNames } = this.#core;
     const isRead = this.#readKey(sequence) === "found";

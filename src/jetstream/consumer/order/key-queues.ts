@@ -1,7 +1,7 @@
 // Tracks the keys of an ordered consumer that are busy or have held-back messages, and chooses the next held-back message to
 // deliver. Nothing here is persisted or read from the stream.
 //
-// A key lists only its first few held-back messages. For the rest it remembers where they begin, so a backlog of any length
+// A key lists only its first few held-back messages. For the rest, its overflow, it remembers where they begin, so a backlog of any length
 // costs the same. When a free key's list is empty, a refill pass goes through the held-back messages from that position, and
 // fills the lists of all keys that it meets on the way.
 
@@ -38,11 +38,11 @@ export class Key implements SequenceList {
   head = 0;
   tail = 0;
   listed = 0;
-  /** The held-back messages from `unlistedFrom` to `unlistedTo` are not listed. `unlistedFrom` is 0 if there are none. */
-  unlistedFrom = 0;
-  unlistedTo = 0;
+  /** The held-back messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0 if there are none. */
+  overflowFrom = 0;
+  overflowTo = 0;
   /** Their number, including any that the stream has removed since. */
-  unlisted = 0;
+  overflow = 0;
   /** The last refill pass that went past one of the key's messages without listing it. */
   missedPass = 0;
 }
@@ -52,7 +52,7 @@ export class KeyQueues {
   readonly #keys: Map<number, Key> = new Map();
   readonly #unused: Key[] = [];
   readonly #lists: SequenceLists = new SequenceLists();
-  /** The hashes of the ready keys by their first listed sequence, and of the starved keys by `unlistedFrom`. */
+  /** The hashes of the ready keys by their first listed sequence, and of the starved keys by `overflowFrom`. */
   readonly #ready: DeadlineQueue = new DeadlineQueue(() => true);
   readonly #starved: DeadlineQueue = new DeadlineQueue(
     (hash) => this.#keys.get(hash)?.state === "starved",
@@ -99,22 +99,22 @@ export class KeyQueues {
 
   /** Queues a message after all others of its key. */
   append(key: Key, sequence: number): void {
-    if (key.unlistedFrom === 0 && this.#hasSpace(key)) {
+    if (key.overflowFrom === 0 && this.#hasSpace(key)) {
       this.#lists.push(key, sequence);
       if (key.state === "busy") {
         this.#advance(key);
       }
     } else {
-      key.unlistedFrom ||= sequence;
-      key.unlistedTo = sequence;
-      key.unlisted++;
+      key.overflowFrom ||= sequence;
+      key.overflowTo = sequence;
+      key.overflow++;
     }
   }
 
-  /** Like `append` for `count` consecutive messages up to `last`, for a key that already has unlisted ones. */
-  appendUnlisted(key: Key, last: number, count: number): void {
-    key.unlistedTo = last;
-    key.unlisted += count;
+  /** Like `append` for `count` consecutive messages up to `last`, for a key that already has overflow ones. */
+  appendOverflow(key: Key, last: number, count: number): void {
+    key.overflowTo = last;
+    key.overflow += count;
   }
 
   /** Queues a message before all others of its busy key. */
@@ -154,9 +154,9 @@ export class KeyQueues {
   /** The number of the key's held-back messages. It may be too high if the stream has removed some that were not listed. */
   heldBackOf(key: Key): number {
     const heldBack = this.#heldBack;
-    const { unlistedFrom, unlistedTo, unlisted } = key;
-    const possible = unlistedFrom === 0 ? 0 : heldBack.countBetween(unlistedFrom, unlistedTo);
-    return this.#lists.count(key, (one) => heldBack.has(one)) + Math.min(unlisted, possible);
+    const { overflowFrom, overflowTo, overflow } = key;
+    const possible = overflowFrom === 0 ? 0 : heldBack.countBetween(overflowFrom, overflowTo);
+    return this.#lists.count(key, (one) => heldBack.has(one)) + Math.min(overflow, possible);
   }
 
   /** Forgets which messages belong to which key. Busy keys stay busy. */
@@ -168,7 +168,7 @@ export class KeyQueues {
     this.#target = null;
     for (const key of this.#keys.values()) {
       key.listed = 0;
-      endUnlisted(key);
+      endOverflow(key);
       this.#advance(key);
     }
   }
@@ -180,11 +180,11 @@ export class KeyQueues {
     for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
       const sequence = this.#heldBack.nextPresent(this.#passAt);
       const hasMissed = target.missedPass === this.#pass;
-      if (!hasMissed && target.unlistedFrom > 0) {
-        if (sequence > 0 && sequence <= target.unlistedTo) {
+      if (!hasMissed && target.overflowFrom > 0) {
+        if (sequence > 0 && sequence <= target.overflowTo) {
           return sequence;
         }
-        endUnlisted(target);
+        endOverflow(target);
       }
       this.#target = null;
       if (target.state === "starved") {
@@ -199,8 +199,8 @@ export class KeyQueues {
   refill(hash: number, sequence: number): void {
     this.#passAt = sequence + 1;
     const key = this.#keys.get(hash);
-    // A key whose unlisted messages begin before the pass did may have earlier ones.
-    if (key === undefined || key.unlistedFrom < this.#passFrom || sequence < key.unlistedFrom) {
+    // A key whose overflow messages begin before the pass did may have earlier ones.
+    if (key === undefined || key.overflowFrom < this.#passFrom || sequence < key.overflowFrom) {
       return;
     }
     if (key.missedPass === this.#pass || !this.#hasSpace(key)) {
@@ -208,10 +208,10 @@ export class KeyQueues {
       return;
     }
     this.#lists.push(key, sequence);
-    key.unlistedFrom = sequence + 1;
-    key.unlisted--;
-    if (sequence >= key.unlistedTo) {
-      endUnlisted(key);
+    key.overflowFrom = sequence + 1;
+    key.overflow--;
+    if (sequence >= key.overflowTo) {
+      endOverflow(key);
     }
     if (key.state === "starved") {
       this.#advance(key);
@@ -224,8 +224,8 @@ export class KeyQueues {
     if (target !== null) {
       this.#pass++;
       this.#target = target;
-      this.#passFrom = target.unlistedFrom;
-      this.#passAt = target.unlistedFrom;
+      this.#passFrom = target.overflowFrom;
+      this.#passAt = target.overflowFrom;
     }
     return target;
   }
@@ -246,9 +246,9 @@ export class KeyQueues {
     if (key.listed > 0) {
       key.state = "ready";
       this.#ready.add(key.hash, this.firstOf(key));
-    } else if (key.unlistedFrom > 0) {
+    } else if (key.overflowFrom > 0) {
       key.state = "starved";
-      this.#starved.add(key.hash, key.unlistedFrom);
+      this.#starved.add(key.hash, key.overflowFrom);
     } else {
       this.#remove(key);
     }
@@ -265,9 +265,9 @@ export class KeyQueues {
   }
 }
 
-function endUnlisted(key: Key): void {
-  key.unlistedFrom = 0;
-  key.unlisted = 0;
+function endOverflow(key: Key): void {
+  key.overflowFrom = 0;
+  key.overflow = 0;
   key.missedPass = 0;
 }
 

@@ -8,7 +8,7 @@ import type { ConsumerCore } from "../consumer-core.ts";
 export class OrderedPosition implements Reportable {
   reportId = 0;
   /** When the consumer was last created or reset. Earlier deliveries say nothing about its position. */
-  movedAt: number = Number.NEGATIVE_INFINITY;
+  resetAt: number = Number.NEGATIVE_INFINITY;
   readonly #core: ConsumerCore;
 
   constructor(core: ConsumerCore) {
@@ -35,7 +35,7 @@ export class OrderedPosition implements Reportable {
     const createdAt = now - (wallMillis - Number(deps.createdNanos / bigNanosPerMilli));
     const count = consumerSequence - ledger.deliveredConsumer;
     if (
-      deliveredAt >= Math.max(this.movedAt, createdAt - 1) &&
+      deliveredAt >= Math.max(this.resetAt, createdAt - 1) &&
       count > 0 &&
       count <= streamSequence - ledger.deliveredStream &&
       streamSequence <= deps.stream.store.state.lastSequence &&

@@ -15,7 +15,7 @@ const operation = {
   forgotten: 6,
   waitsFrom: 7,
   time: 8,
-  moved: 9,
+  advanced: 9,
   heldBack: 32,
   block: 33,
   unblock: 34,
@@ -47,7 +47,7 @@ export class ChangeWriter implements LedgerRecorder {
   readonly #changes: VarintWriter = new VarintWriter();
   #time = Number.NEGATIVE_INFINITY;
   #lastAcknowledged = 0;
-  #hasMoved = false;
+  #hasAdvanced = false;
   /** If true, the next delivery is written with its absolute sequence. */
   #hasJumped = false;
   readonly #isReplicated: boolean;
@@ -65,7 +65,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   get isEmpty(): boolean {
-    return this.#changes.length === 0 && !this.#hasMoved && this.#runLength === 0;
+    return this.#changes.length === 0 && !this.#hasAdvanced && this.#runLength === 0;
   }
 
   get length(): number {
@@ -76,9 +76,9 @@ export class ChangeWriter implements LedgerRecorder {
   take(): Uint8Array {
     const changes = this.#changes;
     this.#writeRun();
-    if (this.#hasMoved) {
+    if (this.#hasAdvanced) {
       const { deliveredConsumer, deliveredStream, floorConsumer, floorStream } = this.#ledger;
-      changes.byte(operation.moved);
+      changes.byte(operation.advanced);
       changes.number(deliveredConsumer);
       changes.number(deliveredStream);
       changes.number(floorConsumer);
@@ -98,7 +98,7 @@ export class ChangeWriter implements LedgerRecorder {
     this.#time = Number.NEGATIVE_INFINITY;
     this.#lastAcknowledged = 0;
     this.#runLength = 0;
-    this.#hasMoved = false;
+    this.#hasAdvanced = false;
   }
 
   delivered(sequence: number, previous: number, time: number): void {
@@ -197,9 +197,9 @@ export class ChangeWriter implements LedgerRecorder {
     this.#changes.signed(Math.round(time - this.#time));
   }
 
-  moved(): void {
+  advanced(): void {
     this.#notify();
-    this.#hasMoved = true;
+    this.#hasAdvanced = true;
   }
 
   jumped(): void {
@@ -391,7 +391,7 @@ export class Replay {
       case operation.forgotten:
         ledger.forget(value);
         return true;
-      case operation.moved:
+      case operation.advanced:
         return this.#move(value, reader);
       default:
         return code >= operation.heldBack

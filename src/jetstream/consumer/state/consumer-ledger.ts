@@ -24,7 +24,7 @@ export interface LedgerRecorder {
   forgotten(sequence: number): void;
   waitsFrom(sequence: number, time: number): void;
   /** A consumer with ack policy "none" has advanced. All sequences may have changed, and nothing is pending. */
-  moved(): void;
+  advanced(): void;
   /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
   heldBack(first: number, count: number): void;
@@ -115,7 +115,7 @@ export class ConsumerLedger {
     this.deliveredStream = sequence;
     this.floorConsumer = this.deliveredConsumer;
     this.floorStream = sequence;
-    this.recorder?.moved();
+    this.recorder?.advanced();
   }
 
   redeliver(index: number, time: number): void {

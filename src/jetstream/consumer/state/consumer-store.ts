@@ -29,14 +29,16 @@ export interface StoredConsumer extends SnapshotDeps {
 export interface ConsumerStore {
   /** Why nothing can be persisted any more; null while it works. */
   readonly failure: string | null;
+  /** True if another server can take the consumer over. */
+  readonly isReplicated: boolean;
   /** The lease of the stream leader, if the state is replicated. */
   readonly lease?: Lease | undefined;
   /** Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer or, after `report`, for unreadable state. */
   recover?(report: (problem: string) => void): Gradual<number | null>;
   /** Called when the consumer starts running. Every change to its ledger is recorded from now on. */
   started(): void;
-  /** The ledger was replaced as a whole. */
-  moved(): void;
+  /** Stores the whole ledger, in place of its changes so far. */
+  writeSnapshot(): void;
   configured(): void;
   deleted(): void;
   /** Called at the end of a turn in which the consumer may have changed. */
@@ -58,8 +60,9 @@ const maxLazyPending = 10_000;
 /** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
+  isReplicated: false,
   started: ignore,
-  moved: ignore,
+  writeSnapshot: ignore,
   configured: ignore,
   deleted: ignore,
   settle: ignore,
@@ -89,8 +92,8 @@ export interface ConsumerLog {
    * receives every change to the ledger.
    */
   began(consumer: LoggedConsumer, logged?: LoggedPart): LedgerRecorder;
-  /** The consumer's position was reset. */
-  moved(consumer: LoggedConsumer): void;
+  /** Logs the consumer's whole state, in place of its changes so far. */
+  writeSnapshot(consumer: LoggedConsumer): void;
   configured(consumer: LoggedConsumer): void;
   /** The consumer was deleted. */
   ended(name: string): void;
@@ -125,6 +128,7 @@ export function* recoverSnapshot(
 /** Persists the state of a replicated stream's consumer as entries in that stream's Raft log. */
 export class LogConsumerStore implements ConsumerStore {
   readonly failure: null = null;
+  readonly isReplicated: boolean;
   readonly lease: Lease | undefined;
   protected readonly log: ConsumerLog;
   protected readonly consumer: StoredConsumer;
@@ -132,6 +136,7 @@ export class LogConsumerStore implements ConsumerStore {
 
   /** `snapshot` is the committed state, or null for a new consumer. */
   constructor(log: ConsumerLog, snapshot: Uint8Array | null, consumer: StoredConsumer) {
+    this.isReplicated = log.lease !== undefined;
     this.lease = log.lease;
     this.log = log;
     this.#snapshot = snapshot;
@@ -148,8 +153,8 @@ export class LogConsumerStore implements ConsumerStore {
     this.consumer.ledger.recorder = this.log.began(this.consumer.logged);
   }
 
-  moved(): void {
-    this.log.moved(this.consumer.logged);
+  writeSnapshot(): void {
+    this.log.writeSnapshot(this.consumer.logged);
   }
 
   configured(): void {
@@ -231,10 +236,10 @@ export class LazyLogConsumerStore extends LogConsumerStore {
     }
   }
 
-  override moved(): void {
+  override writeSnapshot(): void {
     if (this.#isRunning) {
       this.#postpone(null);
-      super.moved();
+      super.writeSnapshot();
     }
   }
 
@@ -310,9 +315,9 @@ export class LazyLogConsumerStore extends LogConsumerStore {
     if (this.#recorder === null) {
       this.#recorder = this.log.began(logged);
     } else if (logged.config.ackPolicy !== "none") {
-      this.log.moved(logged);
+      this.log.writeSnapshot(logged);
     } else if (ledger.deliveredConsumer !== this.#logged) {
-      this.#recorder.moved();
+      this.#recorder.advanced();
       this.log.turnEnded();
     }
     this.#logged = ledger.deliveredConsumer;

@@ -25,6 +25,7 @@ interface Checkpoint {
 type JournalledConsumer = Omit<StoredConsumer, "logged">;
 
 export class JournalConsumerStore implements ConsumerStore {
+  readonly isReplicated = false;
   readonly #journal: StateJournal;
   readonly #deps: JournalledConsumer;
   readonly #changes: ChangeWriter;
@@ -128,7 +129,7 @@ export class JournalConsumerStore implements ConsumerStore {
     } else if (this.#deps.ledger.pending.size > stepPending) {
       this.#beginCheckpoint();
     } else {
-      this.moved();
+      this.writeSnapshot();
     }
   }
 
@@ -156,7 +157,7 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   /** Replaces the journal's contents with a snapshot. */
-  moved(): void {
+  writeSnapshot(): void {
     this.#changes.drop();
     if (this.#failure === null) {
       this.#replace(snapshotOf(this.#deps.ledger, this.#deps, this.#deps.resume));

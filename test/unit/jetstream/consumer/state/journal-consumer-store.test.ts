@@ -26,7 +26,7 @@ class Stage {
 
   constructor() {
     atOnce(this.store.recover(() => undefined));
-    this.store.moved();
+    this.store.writeSnapshot();
   }
 
   get written(): number {
@@ -165,7 +165,7 @@ test.each(["steps", "close", "reset"])(
       await store.close();
     } else if (end === "reset") {
       ledger.startAt(7);
-      store.moved();
+      store.writeSnapshot();
     }
     for (const action of stage.later) {
       action();
