@@ -32,7 +32,7 @@ import { ReplicaRebalancing } from "./replica-rebalancing.ts";
 import { RequestPauses } from "./request-pauses.ts";
 import { RequestRouting } from "./request-routing.ts";
 import { StreamPlacement } from "./stream-placement.ts";
-import { UnfitLeader } from "./unfit-leader.ts";
+import { type Leadership, UnfitLeader } from "./unfit-leader.ts";
 
 const maintenanceMillis = 1000;
 /** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
@@ -272,9 +272,8 @@ export class EngineCluster {
     this.#service.start();
     this.#unfit = new UnfitLeader({
       ...this.#deps.storage,
-      service: this.#service,
-      replicas: () => this.#replicas.replicated(),
-      transfer: (replica, to) => this.#transfer.begin(replica, to),
+      replicator: this.#service.replicator,
+      leaderships: () => this.#leaderships(),
     });
     this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
@@ -282,6 +281,19 @@ export class EngineCluster {
       timers.after(readyMillis, () => this.#becomeReady());
     } else {
       this.#becomeReady();
+    }
+  }
+
+  *#leaderships(): Iterable<Leadership> {
+    const meta = this.#service.meta.group;
+    if (meta !== null) {
+      yield { group: meta, transfer: (to) => meta.transferLeadership(to) };
+    }
+    for (const replica of this.#replicas.replicated()) {
+      const { group } = replica.replicated;
+      if (group?.isLeading) {
+        yield { group, transfer: (to) => this.#transfer.begin(replica, to) };
+      }
     }
   }
 

@@ -1,14 +1,13 @@
 // Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
 // over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
 
+import type { Replicator } from "../../replication/replicator.ts";
 import { backoffMillis } from "../../base/backoff.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
-import type { LocalReplica } from "../assets/local-replica.ts";
-import type { ClusterService } from "../meta-group/cluster-service.ts";
 
 /** The interval between passes while handovers are running, and otherwise. */
 const busyPassMillis = 50;
@@ -27,12 +26,16 @@ interface Attempt {
   unblockedMillis: number;
 }
 
+export interface Leadership {
+  readonly group: ReplicaGroup;
+  readonly transfer: (to: ReplicaId) => void;
+}
+
 export interface UnfitLeaderDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  readonly service: Pick<ClusterService, "meta" | "replicator">;
-  readonly replicas: () => Iterable<LocalReplica>;
-  readonly transfer: (replica: LocalReplica, to: ReplicaId) => boolean;
+  readonly replicator: Pick<Replicator, "fitness" | "peer">;
+  readonly leaderships: () => Iterable<Leadership>;
 }
 
 export class UnfitLeader implements Disposable {
@@ -43,11 +46,11 @@ export class UnfitLeader implements Disposable {
 
   constructor(deps: UnfitLeaderDeps) {
     this.#deps = deps;
-    deps.service.replicator.fitness.onChanged = (): void => this.#schedule(0);
+    deps.replicator.fitness.onChanged = (): void => this.#schedule(0);
   }
 
   [Symbol.dispose](): void {
-    this.#deps.service.replicator.fitness.onChanged = (): void => undefined;
+    this.#deps.replicator.fitness.onChanged = (): void => undefined;
     this.#timer.stop();
   }
 
@@ -56,16 +59,11 @@ export class UnfitLeader implements Disposable {
   }
 
   #pass(): void {
-    const { service, replicas, transfer } = this.#deps;
-    const { fitness, peer } = service.replicator;
-    const meta = service.meta.group;
+    const { fitness, peer } = this.#deps.replicator;
     this.#handoversLeft = maxHandoversPerPass;
-    let isBusy = meta !== null && this.#leave(meta, (to) => meta.transferLeadership(to));
-    for (const replica of replicas()) {
-      const { group } = replica.replicated;
-      if (group?.isLeading && this.#leave(group, (to) => transfer(replica, to))) {
-        isBusy = true;
-      }
+    let isBusy = false;
+    for (const leadership of this.#deps.leaderships()) {
+      isBusy = this.#leave(leadership) || isBusy;
     }
     if (fitness.handicapOf(peer) > 0) {
       this.#schedule(isBusy ? busyPassMillis : idlePassMillis);
@@ -75,8 +73,8 @@ export class UnfitLeader implements Disposable {
   }
 
   /** Returns whether this server still has to give up the group's leadership. */
-  #leave(group: ReplicaGroup, begin: (to: ReplicaId) => boolean): boolean {
-    const { fitness, peer } = this.#deps.service.replicator;
+  #leave({ group, transfer }: Leadership): boolean {
+    const { fitness, peer } = this.#deps.replicator;
     const now = this.#deps.clock.monotonicMillis();
     const to = successorOf(group);
     setBypass(group, to !== null && fitness.diskOf(peer) !== "ok");
@@ -93,7 +91,7 @@ export class UnfitLeader implements Disposable {
       if (this.#handoversLeft-- > 0) {
         const retries = last ? last.retries + 1 : 0;
         this.#attempts.set(group, { sinceMillis: now, retries, unblockedMillis: now });
-        begin(to);
+        transfer(to);
       }
     } else if (!isStalled || group.applied === group.committed || group.hasUnapplied) {
       last.unblockedMillis = now;

@@ -1,6 +1,7 @@
 // Plays one history twice: undisturbed, and with restarts, compacted logs, snapshots and leader changes between its chapters. Both
 // runs must give the same replies and deliveries, and every replica must hold the same messages under the same configuration.
 
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
@@ -92,6 +93,7 @@ class HistoryRun {
   /** The server that misses the current chapter. */
   #down: number | null = null;
   #isInMemory = false;
+  #owesLastingFailure: boolean;
   #syncs = 0;
 
   constructor(
@@ -106,6 +108,7 @@ class HistoryRun {
     this.#cluster = cluster;
     this.#scope = scope;
     this.#expected = expected;
+    this.#owesLastingFailure = deployment !== "standalone" && hasLastingFailure(seed);
     this.#faults = new ClusterFaults(new Load(cluster, cluster.alive.length), {
       config: { name: "A" },
     });
@@ -246,6 +249,11 @@ class HistoryRun {
     if (this.#down !== null) {
       await this.#returnBySnapshot(this.#down);
       return;
+    }
+    if (this.#owesLastingFailure) {
+      this.#owesLastingFailure = false;
+      await this.#watchingConfigs(() => this.#faults.lastingPartialFailure());
+      await this.#faults.untilHealthy();
     }
     if (random.below(3) < (isReplicated ? 2 : 1)) {
       await this.#faults.idle();

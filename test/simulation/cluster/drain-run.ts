@@ -1,6 +1,8 @@
 // One simulated run of planned stops and step-downs with drawn subjects and subscribers, in a cluster with leaf nodes or a gateway. No
 // subscription, queue group or stream may get a core message twice.
 
+import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { runSeeds } from "../run-seeds.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
@@ -46,6 +48,7 @@ export class DrainRun {
   readonly #servers: ConfiguredServers;
   readonly #random: ConfiguredServers["simulation"]["random"];
   readonly #layout: Layout;
+  readonly #hasLastingFailure: boolean;
   readonly #places: readonly number[];
   readonly #subjects: readonly string[];
   readonly #streams: string[] = [];
@@ -57,6 +60,7 @@ export class DrainRun {
     const { random } = this.#servers.simulation;
     this.#random = random;
     this.#layout = layouts[seed % layouts.length] ?? "cluster";
+    this.#hasLastingFailure = hasLastingFailure(Math.ceil(seed / layouts.length));
     this.#places = this.#layout === "cluster" ? hub : [...hub, ...outer];
     this.#subjects = Array.from({ length: subjectsPerRun }, (_, at) => {
       const id = `${at}`.padEnd(random.pick([3, 22, 22]), "x");
@@ -84,6 +88,15 @@ export class DrainRun {
       await this.#restart(random.pick(this.#places), operator);
     }
     load[Symbol.dispose]();
+    if (this.#hasLastingFailure) {
+      const failing = failLastingly(witnessed(servers, "a"), {
+        servers: this.#places,
+        victim: random.pick(hub),
+        account: "A",
+        onFailure: ({ description }) => this.#note(description),
+      });
+      (await servers.finish(failing)).repair();
+    }
     for (const name of this.#streams) {
       const subject = `stored.${name}`;
       this.#record(operator, subject, `stream ${name}`);

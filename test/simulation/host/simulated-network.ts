@@ -102,6 +102,12 @@ export class SimulatedNetwork {
     return [there, back];
   }
 
+  /** An upper bound for the round trip between any two of these machines, without queues. */
+  maxRoundTripMillis(addresses: readonly string[]): number {
+    const links = addresses.flatMap((from) => addresses.map((to) => this.link(from, to)));
+    return 2 * Math.max(...links.map(({ delayMillis, jitterMillis }) => delayMillis + jitterMillis));
+  }
+
   /** Cuts the links between two machines in both directions. */
   cut(one: string, other: string): void {
     this.link(one, other).cut();

@@ -1,6 +1,7 @@
 // Implements a simulated cluster server that runs the real meta group and replication code. A small key-value store takes the
 // place of a stream.
 
+import { transferWhileUnfit } from "../replication/unfit-groups.ts";
 import { ClusterService } from "../../../src/jetstream/meta-group/cluster-service.ts";
 import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import type { ReplicaHost } from "../../../src/jetstream/meta-group/placed-replicas.ts";
@@ -56,6 +57,7 @@ export class ClusteredServer {
     });
     this.service = service;
     service.start();
+    transferWhileUnfit(storage, service.replicator);
   }
 
   end(hasPower: boolean): void {

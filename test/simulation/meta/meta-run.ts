@@ -1,13 +1,15 @@
 // Simulates a cluster whose meta group creates, moves and deletes streams while servers fail. In the end, each server must have
 // exactly the replicas assigned to it.
 
+import { checkLastingFailure } from "../replication/unfit-groups.ts";
+import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts";
+import { encodeMetaEntry, type MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts";
 import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta-group/meta-state.ts";
 import { type Candidate, choosePeers } from "../../../src/jetstream/meta-group/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
-import { drawPartialFailure } from "../host/partial-failure.ts";
+import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "../replication/key-value-state.ts";
@@ -21,11 +23,13 @@ export class MetaRun {
   readonly history: string[] = [];
   readonly #simulation: Simulation;
   readonly #random: SimulatedRandom;
+  readonly #hasLastingFailure: boolean;
   readonly #servers: readonly ClusteredServer[];
   #names = 0;
 
   constructor(seed: number) {
     this.#simulation = new Simulation(seed);
+    this.#hasLastingFailure = hasLastingFailure(seed);
     this.#random = this.#simulation.random;
     const count = 3 + this.#random.below(3);
     const addresses = Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}`);
@@ -54,6 +58,22 @@ export class MetaRun {
       }
     }
     this.#simulation.network.healAll();
+    this.#converge();
+    if (this.#hasLastingFailure) {
+      checkLastingFailure(
+        this.#simulation,
+        new Map(this.#servers.map(({ address, service }) => [address, service?.replicator])),
+        (group) =>
+          isMetaGroup(group)
+            ? encodeMetaEntry({ kind: "streamGone", group: "unknown" })
+            : encodePut({ key: "probe", value: "" }),
+        (event) => this.#note(event),
+      );
+      this.#converge();
+    }
+  }
+
+  #converge(): void {
     let difference: string | null = "nothing was looked at";
     for (let second = 0; second < healedSeconds && difference !== null; second++) {
       this.#pass(1000);

@@ -2,10 +2,11 @@
 // that was acknowledged must reach every subscriber and the stream, with QoS 2 exactly once, and no will may outlast a reconnect.
 // The servers have different queue limits, and must agree on the sessions.
 
+import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
-import { drawPartialFailure } from "../host/partial-failure.ts";
+import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 import { silenceMillis, Workloads } from "./run-workloads.ts";
 
@@ -134,6 +135,13 @@ export class MqttRun {
 
   async play(): Promise<void> {
     const world = await MqttWorld.start("a cluster", "", "", this.#seed);
+    await this.#playFaults(world);
+    if (hasLastingFailure(this.#seed)) {
+      await this.#failLastingly(world);
+    }
+  }
+
+  async #playFaults(world: MqttWorld): Promise<void> {
     const stream = { name: "S", subjects: ["run.a", "run.b"], num_replicas: 3 };
     const admin = await world.nats();
     await world.request(admin, "$JS.API.STREAM.CREATE.S", stream);
@@ -204,6 +212,24 @@ export class MqttRun {
     ];
     if (problems.length > 0 || devices.some(({ published }) => published === 0)) {
       throw new Error(problems.join("\n") || "a device published nothing");
+    }
+  }
+
+  /** The healthy majority must also accept a new persistent session through every server. */
+  async #failLastingly(world: MqttWorld): Promise<void> {
+    const { servers, fronts } = world;
+    await servers.finish(
+      failLastingly(witnessed(servers), {
+        servers: fronts,
+        victim: servers.simulation.random.pick(fronts),
+        onFailure: ({ description }) => this.history.push(`lasting: ${description}`),
+      }),
+    );
+    for (const at of fronts) {
+      const { connack } = await world.connect(`late-${at}`, { expiry: 1 }, at);
+      if (connack !== "\x20\x02\0\0") {
+        throw new Error(`the healthy majority does not serve a device of ${at}`);
+      }
     }
   }
 

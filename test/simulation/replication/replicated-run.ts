@@ -1,9 +1,11 @@
 // Simulates one seeded run of a cluster. Machines, disks and the network fail for a while and then recover, after which every
 // replica must hold every committed entry within a bounded time.
 
+import { checkLastingFailure } from "./unfit-groups.ts";
+import { encodePut } from "./key-value-state.ts";
 import { ServerError } from "../../../src/base/server-error.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
-import { drawPartialFailure } from "../host/partial-failure.ts";
+import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { PlayedGroup } from "./played-group.ts";
@@ -19,6 +21,7 @@ export class ReplicatedRun {
   readonly history: string[] = [];
   readonly #simulation: Simulation;
   readonly #random: SimulatedRandom;
+  readonly #hasLastingFailure: boolean;
   readonly #servers: readonly ReplicatedServer[];
   readonly #groups: readonly PlayedGroup[];
   /** The server that has lost data. No other server may lose data until it has recovered. */
@@ -27,6 +30,7 @@ export class ReplicatedRun {
 
   constructor(seed: number) {
     this.#simulation = new Simulation(seed);
+    this.#hasLastingFailure = hasLastingFailure(seed);
     this.#random = this.#simulation.random;
     const count = 3 + this.#random.below(3);
     const addresses = Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}`);
@@ -71,6 +75,15 @@ export class ReplicatedRun {
     }
     this.#heal();
     this.#converge();
+    if (this.#hasLastingFailure) {
+      checkLastingFailure(
+        this.#simulation,
+        new Map(this.#servers.map(({ address, running }) => [address, running?.replicator])),
+        () => encodePut({ key: "probe", value: "x" }),
+        (event) => this.#note(event),
+      );
+      this.#converge();
+    }
   }
 
   // --- workload and replica placement

@@ -1,6 +1,7 @@
 // Simulates one server of a cluster: a machine whose process runs the replicas of several groups. It can be killed, paused, wiped
 // or damaged, or lose power.
 
+import { transferWhileUnfit } from "./unfit-groups.ts";
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -152,6 +153,7 @@ export class ReplicatedServer {
     const replicator = new Replicator(options);
     this.running = { replicator, storage, states: new Map(), pause };
     replicator.start();
+    transferWhileUnfit(storage, replicator);
     for (const name of replicator.names) {
       const state = this.#stateOf(name);
       const isIntact = state.durableIndex >= replicator.snapshotIndex(name);

@@ -6,7 +6,7 @@ import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leade
 import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
 import { damageFile, damageRemovals } from "./file-damage.ts";
 import { localReplicas } from "./replica-comparison.ts";
-import { termsOf } from "./server-health.ts";
+import { failLastingly } from "./lasting-failure.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 import { type Load, success, type Workload } from "./workload.ts";
 
@@ -29,11 +29,6 @@ const duringTransfer = [
 
 /** A server without a meta leader starts its unreplicated streams, or gives up on them, well within this time. */
 const aloneMillis = 6000;
-
-/** Within this time, the cluster has routed around a partial failure. */
-const rerouteMillis = 10_000;
-/** A publish that waits for no slow disk takes less than this. */
-const fastPublishMillis = 150;
 
 export type FaultName = Exclude<
   keyof ClusterFaults,
@@ -285,13 +280,15 @@ export class ClusterFaults {
 
   /** The failure may end at any step of the reaction to it, also with a crash of that server or another. */
   async partialFailure(): Promise<void> {
+    const cluster = this.#cluster;
     const at = await this.#likelyLeader();
-    const { repair } = this.#failPartially(at);
-    this.#load.burst(2000);
+    const other = cluster.machine((at + 1) % this.#load.size);
+    const failure = drawPartialFailure(cluster.simulation, cluster.machine(at).address, other.address);
+    this.#onPartialFailure(failure);
     await this.#pause(this.#below(2) === 0 ? 2500 : 7000);
     await this.#run(500);
     this.note("repair");
-    repair();
+    failure.repair();
     if (this.#below(2) === 0) {
       const victim = this.#below(3) === 0 ? this.#anyServer() : at;
       await this.#end(victim);
@@ -299,54 +296,28 @@ export class ClusterFaults {
     }
   }
 
-  /** For three nearby servers. While the failure lasts, the clients of all servers must be served quickly, and the leaders must settle. */
+  /** While the failure lasts, the clients of all servers must be served quickly, and the leaders must settle. */
   async lastingPartialFailure(): Promise<void> {
     const cluster = this.#cluster;
-    await this.untilHealthy();
-    await cluster.ask(
-      0,
-      "$JS.API.STREAM.CREATE.WITNESS",
-      { name: "WITNESS", num_replicas: 3 },
-      success,
-    );
-    const at = await this.#likelyLeader();
-    await this.#fixLeader("WITNESS", at);
-    await cluster.pause(500);
-    const { repair } = this.#failPartially(at);
-    this.#load.burst(1500);
-    for (let waited = 0; waited < rerouteMillis; waited += 250) {
-      cluster.client(at).publish("WITNESS", "");
-      await cluster.pause(250);
+    // A server that was removed from the cluster has stopped its JetStream.
+    const servers = cluster.alive.filter((at) => cluster.server(at)?.jetStream.engine);
+    await this.untilHealthy(servers);
+    const victim = await this.#likelyLeader();
+    if (this.#below(2) === 0) {
+      const placement = { preferred: names[victim] };
+      await this.#administer(victim, "$JS.API.META.LEADER.STEPDOWN", { placement });
     }
-    const intact = (at + 2) % 3;
-    const terms = await termsOf(cluster, intact);
-    for (let count = 0; count < 9; count++) {
-      const reply = await cluster.client(count % 3).request("WITNESS", "", "", fastPublishMillis);
-      if (reply?.body.includes('"seq"') !== true || success(reply) === null) {
-        throw new Error(`the client of ${count % 3} is not served by the healthy majority`);
-      }
-      await cluster.pause(500);
-    }
-    if ((await termsOf(cluster, intact)) !== terms) {
-      throw new Error("the leaders do not settle");
-    }
-    await cluster.ask(intact, "$JS.API.STREAM.DELETE.WITNESS", "", success);
+    const onFailure = (failure: PartialFailure): void => this.#onPartialFailure(failure);
+    const { repair } = await failLastingly(cluster, { servers, victim, onFailure });
     await this.#run(500);
     this.note("repair");
     repair();
   }
 
-  #failPartially(at: number): PartialFailure {
-    const cluster = this.#cluster;
-    const other = cluster.machine((at + 1) % this.#load.size);
-    const failure = drawPartialFailure(
-      cluster.simulation,
-      cluster.machine(at).address,
-      other.address,
-    );
-    this.note(failure.description);
-    this.#load.mayDelayMessages ||= failure.isPartition;
-    return failure;
+  #onPartialFailure({ description, isPartition }: PartialFailure): void {
+    this.note(description);
+    this.#load.mayDelayMessages ||= isPartition;
+    this.#load.burst(2000);
   }
 
   // --- disks

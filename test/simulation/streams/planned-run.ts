@@ -1,6 +1,8 @@
 // One simulated run in which an operator works on a healthy cluster. Applications that never retry must see no error, no repeat and no
-// pause of a second.
+// pause of a second. In some runs, the cluster first routes around a partial failure, and leaders step down while a disk is still bad.
 
+import { failLastingly } from "./lasting-failure.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
 import { Application } from "./application.ts";
 import { Conversations } from "./conversations.ts";
@@ -44,6 +46,7 @@ export class PlannedRun {
   readonly #cluster: StreamCluster;
   readonly #events: readonly PlannedEvent[];
   readonly #config: object;
+  readonly #hasLastingFailure: boolean;
   readonly #line: DrawnLine | null;
   readonly #conversations: Conversations[] = [];
 
@@ -51,6 +54,7 @@ export class PlannedRun {
     this.#cluster = new StreamCluster(seed);
     const { random } = this.#cluster.simulation;
     this.#events = events ?? Array.from({ length: eventsPerRun }, () => random.pick(plannedEvents));
+    this.#hasLastingFailure = events === undefined && hasLastingFailure(seed);
     const drawn = {
       storage: random.pick(["file", "file", "memory"]),
       metadata: random.pick([{}, {}, { "midge.reads": "linearizable" }]),
@@ -67,11 +71,19 @@ export class PlannedRun {
     const cluster = this.#cluster;
     return cluster.play(async () => {
       await this.#prepare();
+      const repairDisk = this.#hasLastingFailure ? await this.#failPartially() : null;
       const clients = [1, cluster.alive.at(-1) ?? 0].map((at) => cluster.client(at));
       await cluster.pause(100);
       const applications = clients.map((client) => new Application(cluster, client));
       const conversations = this.#conversations;
       conversations.push(new Conversations(cluster, cluster.simulation.random.pick(clients), 0));
+      if (repairDisk !== null) {
+        await this.stepDown();
+        await this.metaStepDown();
+        this.#note("repair");
+        repairDisk();
+        await untilHealthy(cluster);
+      }
       for (const event of this.#events) {
         await cluster.pause(100 + cluster.simulation.random.below(400));
         this.#note(event);
@@ -110,6 +122,22 @@ export class PlannedRun {
     if (this.#line !== null) {
       cluster.moveAway(this.#line.distant, this.#line);
     }
+  }
+
+  /** Returns the repair of a bad disk. A partition is repaired here, because it leaves only one server that can serve all clients. */
+  async #failPartially(): Promise<(() => void) | null> {
+    const cluster = this.#cluster;
+    const { isPartition, repair } = await failLastingly(cluster, {
+      servers: cluster.alive,
+      victim: cluster.at((await this.#placement()).leader ?? ""),
+      onFailure: ({ description }) => this.#note(description),
+    });
+    if (!isPartition) {
+      return repair;
+    }
+    repair();
+    await cluster.pause(3000);
+    return null;
   }
 
   // --- events

@@ -1,6 +1,7 @@
 // One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the checks of the workload afterwards.
 // A story says which workload and which faults belong together.
 
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { type DrawnLine, drawLine, lineOfSeed } from "../host/drawn-line.ts";
 import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
@@ -17,8 +18,6 @@ import { Load, type Workload } from "./workload.ts";
 /** With two clusters, the first has a quorum of the servers. */
 const regions = ["east", "east", "east", "west", "west"];
 const crossingMillis = 40;
-/** In any story, one of this many runs ends with a slow disk, a hung disk or a partial partition. */
-const partialFailureOneIn = 8;
 const busyPauseMillis = 10;
 const relaxedSyncMillis = 120_000;
 const routine = /^(Error trying to connect|Plaintext passwords|JetStream API request)/;
@@ -222,7 +221,7 @@ export class ClusterRun {
     }
     this.#story = story;
     this.#endsWithPartialFailure =
-      story === "partial" || (layout !== "one" && seed % partialFailureOneIn === 0);
+      story === "partial" || (layout !== "one" && hasLastingFailure(seed));
     this.#line = this.#layLine(seed);
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
     if (plot.cachesWrites && (seed % 7) % 2 === 0) {
@@ -308,8 +307,7 @@ export class ClusterRun {
       }
     }
     if (this.#endsWithPartialFailure) {
-      const isLocal = layout === "three" && this.#line === null;
-      await (isLocal ? this.#faults.lastingPartialFailure() : this.#faults.partialFailure());
+      await this.#faults.lastingPartialFailure();
     }
     this.#load.end();
     if (isSmall) {

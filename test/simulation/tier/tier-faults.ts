@@ -1,6 +1,8 @@
 // Injects the faults of a tiered storage simulation, and counts those that really occurred. Each fault ends with all servers
 // running, the network healed and the bucket reachable.
 
+import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
+import { failLastingly } from "../streams/lasting-failure.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import {
@@ -18,6 +20,7 @@ export type Counts = Map<string, number>;
 
 const bucketTimeoutMillis = 1000;
 const maxLateMillis = 3000;
+const fastSyncMillis = 20;
 
 export class TierFaults {
   readonly history: string[] = [];
@@ -50,7 +53,7 @@ export class TierFaults {
     this.servers = servers;
     this.#counts = counts;
     this.#random = cluster.simulation.random.fork();
-    this.#maxSyncMillis = this.#random.pick([20, 20, 250]);
+    this.#maxSyncMillis = this.#random.pick([fastSyncMillis, fastSyncMillis, 250]);
     const bucket = cluster.simulation.objectStore;
     Object.assign(bucket, { timeoutMillis: bucketTimeoutMillis, maxLateMillis });
     bucket.onRequest = (request): ObjectFault | null => this.#onRequest(request);
@@ -101,6 +104,9 @@ export class TierFaults {
       ...Array.from({ length: 6 }, () => this.#partition),
       this.#blackout,
       this.#blackout,
+      this.#partialFailure,
+      this.#partialFailure,
+      this.#partialFailure,
     ];
     const fault = this.#random.pick(
       this.servers.length > 1 ? [...anywhere, ...inCluster] : anywhere,
@@ -286,7 +292,6 @@ export class TierFaults {
   /** Isolates the uploader from its peers but not from the bucket, if possible while it sends a request. */
   async #partition(): Promise<void> {
     const cluster = this.#cluster;
-    const { network } = cluster.simulation;
     const at = await this.#nextSender("put");
     this.note(`isolate ${at}`);
     this.count("partition");
@@ -304,15 +309,56 @@ export class TierFaults {
     }
     cluster.machine(at).thaw();
     await cluster.pause(freezes ? 500 : 0);
+    this.#heal(at);
+  }
+
+  #heal(at: number): void {
+    const cluster = this.#cluster;
+    const { network, time } = cluster.simulation;
     // A request that was held up in a connection must not take effect after its retry.
     for (const other of this.servers.filter((one) => one !== at)) {
       network.breakConnections(cluster.machine(at).address, cluster.machine(other).address);
     }
     network.healAll();
-    this.#staleUntilMillis = cluster.simulation.time.monotonicMillis() + 1500;
+    this.#staleUntilMillis = time.monotonicMillis() + 1500;
     this.note("heal");
     this.#isolated = null;
     this.disruptions++;
+  }
+
+  /** Gives the uploader a bad disk or cuts it off from one peer, if possible while it sends a request. */
+  async #partialFailure(): Promise<void> {
+    const cluster = this.#cluster;
+    const at = await this.#nextSender("put");
+    const other = cluster.machine(this.#random.pick(this.servers.filter((one) => one !== at)));
+    const failure = drawPartialFailure(cluster.simulation, cluster.machine(at).address, other.address);
+    this.#onPartialFailure(failure);
+    await cluster.pause(1000 + this.#random.below(7000));
+    this.#repair(at, failure);
+  }
+
+  /** The other disks are fast meanwhile, because a disk is only slow in comparison. */
+  async lastingPartialFailure(): Promise<void> {
+    const [cluster, { servers }] = [this.#cluster, this];
+    await untilHealthy(cluster, servers);
+    for (const at of servers) {
+      cluster.machine(at).disk.maxSyncMillis = fastSyncMillis;
+    }
+    const victim = this.replicas.find(([, { tiering }]) => tiering?.status.isUploading)?.[0] ?? 0;
+    const onFailure = (failure: PartialFailure): void => this.#onPartialFailure(failure);
+    this.#repair(victim, await failLastingly(cluster, { servers, victim, onFailure }));
+    this.count("lasting failure");
+  }
+
+  #onPartialFailure({ description }: PartialFailure): void {
+    this.note(description);
+    this.count("partial failure");
+    this.disruptions++;
+  }
+
+  #repair(at: number, { isPartition, repair }: PartialFailure): void {
+    this.note("repair");
+    isPartition ? this.#heal(at) : repair();
   }
 
   get #hasTwoUploaders(): boolean {

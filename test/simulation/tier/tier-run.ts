@@ -2,6 +2,7 @@
 // After each operation, a copy of the bucket must restore to a state that the oracle had. After the faults, it checks
 // the bucket, restores the stream on another server, and deletes both copies.
 
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
 import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
 import { lineOfSeed } from "../host/drawn-line.ts";
@@ -92,6 +93,9 @@ export class TierRun {
       // No later removal drops the object that holds this message.
       await this.#duringUpload(() => workload.remove(true));
       await this.faults.untilOver();
+      if (this.faults.servers.length > 1 && hasLastingFailure(this.#seed)) {
+        await this.faults.lastingPartialFailure();
+      }
     });
     await this.#checkBucket();
     await this.#probeBucket();

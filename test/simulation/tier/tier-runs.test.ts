@@ -12,6 +12,8 @@ const expectedEvents = [
   "clean stop",
   "blackout",
   "wipe",
+  "partial failure",
+  "lasting failure",
   "two uploaders",
   "crash at bucket",
   "crash at disk",
