@@ -46,6 +46,15 @@ function openPlaceholder(): number | null {
   return null;
 }
 
+/** Whether a descriptor other than the spare ones is free. */
+export function hasFreeDescriptor(): boolean {
+    const free = openPlaceholder();
+    if (free !== null) {
+      closeSync(free);
+    }
+    return free !== null;
+}
+
 type GiveUp = () => boolean;
 
 export class OpenLimit {
@@ -98,11 +107,7 @@ export class OpenLimit {
   }
 
   hasFree(): boolean {
-    const free = openPlaceholder();
-    if (free !== null) {
-      closeSync(free);
-    }
-    return free !== null;
+    return hasFreeDescriptor();
   }
 
   /** Occupies a free descriptor, if there is one, until the first call of the returned function. */

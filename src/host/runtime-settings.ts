@@ -1,5 +1,5 @@
 // Makes the runtime use its most expensive JIT tier later (decision 0032), collect garbage less often (decision 0053) and start more
-// threads (decision 0084). The runtime reads these settings only from the environment at startup, so the executable replaces itself
+// threads (decision 0089). The runtime reads these settings only from the environment at startup, so the executable replaces itself
 // once, with the same process ID. It does so only where nothing else about the process would change.
 
 import { FFIType, ptr } from "bun:ffi";
@@ -13,7 +13,7 @@ const jitThreshold = "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp";
 export const runtimeSettings: ReadonlyMap<string, string> = new Map([
   [jitThreshold, "1000000"],
   ["BUN_GC_TIMER_INTERVAL", "10000"],
-  // Disk I/O shares the pool with name lookups, which can hang, and with bcrypt. Threads start on demand, so no job has to queue.
+  // With a large pool, whose threads start on demand, disk I/O needs no threads of its own (shared-pool.ts).
   ["UV_THREADPOOL_SIZE", "128"],
 ]);
 

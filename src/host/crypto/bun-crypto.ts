@@ -1,5 +1,6 @@
 // Implements bcrypt verification, Ed25519 and digests with Bun's built-in cryptography.
 
+import { occupyingThread } from "../shared-pool.ts";
 import {
   createHash,
   createPrivateKey,
@@ -25,12 +26,12 @@ function privateKey(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key, format: "der", type: "pkcs8" });
 }
 
-/** This leaves a CPU for the event loop. In an embedded server, whose pool may have one thread per CPU, it leaves one for disk I/O. */
+/** This leaves a CPU for the event loop. */
 const maxConcurrentChecks: number = Math.max(1, availableParallelism() - 1);
 
 type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;
 
-const onThread: VerifyPassword = (password, hash) => Bun.password.verify(password, hash, "bcrypt");
+const onThread: VerifyPassword = (password, hash) => occupyingThread(Bun.password.verify(password, hash, "bcrypt"));
 
 export class BunCrypto implements Crypto {
   readonly mlDsa: MlDsa = bunMlDsa;

@@ -1,16 +1,15 @@
 // Implements positional file I/O with the synchronous calls of node:fs. A sync runs in the background, because its duration
 // depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool. Only a lone client's runs on the main thread.
 
+import { startFileCall } from "./disk-threads.ts";
 import {
   closeSync,
   constants,
-  fdatasync,
   fdatasyncSync,
   fstatSync,
   ftruncateSync,
   openSync,
   readSync,
-  write,
   writeSync,
   writevSync,
 } from "node:fs";
@@ -182,7 +181,7 @@ export class BunDiskFile implements DiskFile {
       // The rest of the turn's work comes first, which includes writing to the sockets.
       queueMicrotask(syncer.block);
     } else if (!(isSmall && this.#kernel.start(syncer.descriptor, syncer.onKernelResult))) {
-      fdatasync(syncer.descriptor, syncer.onPoolResult);
+      startFileCall("fdatasync", [syncer.descriptor], syncer.onPoolResult);
     }
   }
 
@@ -221,7 +220,7 @@ export class BunDiskFile implements DiskFile {
     // Submitting blocks while the device's queue is full, which is likely during a stall.
     const maySubmit = !this.#lone.isDiskStalled(sinceMillis);
     const isSmall = length <= maxKernelSyncBytes;
-    const usePool = (): void => write(descriptor, bytes, 0, length, position, onWritten);
+    const usePool = (): void => startFileCall("write", [descriptor, bytes, 0, length, position], onWritten);
     const { queue } = this;
     if (this.#mayBlock(sinceMillis) && isSmall) {
       queueMicrotask(() => onWritten(...writeBlocking(descriptor, request)));

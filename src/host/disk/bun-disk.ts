@@ -1,11 +1,11 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
+import { startFileCall } from "./disk-threads.ts";
 import { FFIType } from "bun:ffi";
 import {
   closeSync,
   existsSync,
   fstatSync,
-  fsync,
   fsyncSync,
   mkdirSync,
   openSync,
@@ -213,7 +213,7 @@ export class BunDisk implements Disk {
     // systems do not report. On overlayfs and CephFS it needs all 64 bits.
     const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor, { bigint: true }));
     const begin = (onSynced: OnSynced): void =>
-      fsync(descriptor, (cause) => {
+      startFileCall("fsync", [descriptor], (cause) => {
         this.#close(descriptor);
         onSynced(isSyncDone(cause) ? null : failureOf("sync", path, cause));
       });

@@ -2,11 +2,13 @@
 // background, because freeing a large file takes tens of milliseconds. Files are freed one at a time, so that a pool thread
 // remains available for syncs.
 
-import { close, closeSync, openSync, renameSync, rmSync, statSync } from "node:fs";
-import { readdir, rm, stat } from "node:fs/promises";
+import { closeSync, constants, openSync, renameSync, rmSync, statSync } from "node:fs";
+import { fileCall, startFileCall } from "./disk-threads.ts";
 import { join } from "node:path";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
+
+const close: Close = (descriptor, onClosed) => startFileCall("close", [descriptor], onClosed);
 
 /** Smaller files are removed synchronously, which is as fast as passing them to a thread. */
 const largeBytes = 1024 * 1024;
@@ -99,22 +101,26 @@ function openLarge(path: string, minBytes: number): number | null {
  */
 export async function removeInBackground(directory: string): Promise<void> {
   await emptyInBackground(directory);
-  await rm(directory, { recursive: true, force: true });
+  await fileCall("rm", directory, { recursive: true, force: true });
 }
 
 /** Like `removeInBackground`, but leaves the empty directory. */
 export async function emptyInBackground(directory: string): Promise<void> {
-  const entries = await readdir(directory, { recursive: true }).catch(() => []);
+  const entries = await fileCall("readdir", directory, { recursive: true }).catch(() => []);
   for (const entry of entries) {
     // Entries are processed sequentially, because there may be very many.
     const path = join(directory, entry);
-    const found = await stat(path).catch(() => null);
-    if (found?.isFile() && found.size >= largeBytes) {
-      await rm(path, { force: true });
+    const found = await fileCall("stat", path).catch(() => null);
+    if (found !== null && isFile(found.mode) && found.size >= largeBytes) {
+      await fileCall("rm", path, { force: true });
       await Bun.sleep(found.size / bytesAMilli);
     }
   }
   for (const entry of entries.filter((path) => !path.includes("/"))) {
-    await rm(join(directory, entry), { recursive: true, force: true });
+    await fileCall("rm", join(directory, entry), { recursive: true, force: true });
   }
+}
+
+function isFile(mode: number): boolean {
+  return (mode & constants.S_IFMT) === constants.S_IFREG;
 }

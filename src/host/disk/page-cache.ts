@@ -1,8 +1,9 @@
 // Reads from Linux's page cache without waiting for the device, and has the kernel load ranges into it. The kernel runs any number
 // of loads at once. One pool thread waits for the oldest of them, so that the other threads remain available for syncs.
 
+import { startFileCall } from "./disk-threads.ts";
 import { FFIType, ptr } from "bun:ffi";
-import { closeSync, read } from "node:fs";
+import { closeSync } from "node:fs";
 import { constants } from "node:os";
 import { cFunctions, errnoReader } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
@@ -161,12 +162,7 @@ export class PageCache {
       return;
     }
     this.#isThreadWaiting = true;
-    read(
-      descriptor,
-      this.#discard,
-      0,
-      Math.min(chunkBytes, end - position),
-      position,
+    startFileCall("read", [descriptor, this.#discard, 0, Math.min(chunkBytes, end - position), position],
       (failure, count) => {
         closeQuietly(descriptor);
         this.#isThreadWaiting = false;

@@ -1,6 +1,6 @@
-// Brings a range of a file into the operating system's cache by reading it in the thread pool.
+// Brings a range of a file into the operating system's cache by reading it on another thread.
 
-import { open } from "node:fs/promises";
+import { fileCall } from "./disk-threads.ts";
 
 const discardBytes = 256 * 1024;
 /** Concurrent reads share this buffer, because its contents are never used. */
@@ -8,10 +8,14 @@ let discard: Uint8Array | null = null;
 
 export async function prefetch(path: string, position: number, length: number): Promise<void> {
   discard ??= new Uint8Array(discardBytes);
-  await using file = await open(path, "r");
-  for (let done = 0; done < length; ) {
-    const wanted = Math.min(discardBytes, length - done);
-    const { bytesRead } = await file.read(discard, 0, wanted, position + done);
-    done = bytesRead === 0 ? length : done + bytesRead;
+  const descriptor = await fileCall("open", path, "r");
+  try {
+    for (let done = 0; done < length; ) {
+      const wanted = Math.min(discardBytes, length - done);
+      const count = await fileCall("read", descriptor, discard, 0, wanted, position + done);
+      done = count === 0 ? length : done + count;
+    }
+  } finally {
+    await fileCall("close", descriptor);
   }
 }

@@ -1,6 +1,7 @@
 // Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit, and reuses a
 // connection only for requests with the TLS settings that verified it.
 
+import { occupyingThread } from "../shared-pool.ts";
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
 import { loggable } from "../../base/loggable.ts";
@@ -34,7 +35,7 @@ export class BunHttpClient implements HttpClient {
   ): Promise<HttpClientResponse> {
     const signal = AbortSignal.timeout(timeoutMillis);
     try {
-      const response = await fetch(url, {
+      const response = await countedFetch(url, {
         signal,
         // Also for an http:// URL, which may redirect to an https:// one.
         session: this.#sessionFor(tls ?? defaultTls),
@@ -70,6 +71,11 @@ export function fetchSession(settings: TlsSettings): Bun.FetchSession {
     ...(settings.verifiesPeer ? { checkServerIdentity } : {}),
   };
   return new Bun.FetchSession({ tls, keepAlive: { idleTimeout: idleSeconds } });
+}
+
+/** A request may have to look up its host, on a thread of the runtime's pool. */
+export function countedFetch(url: string, options: BunFetchRequestInit): Promise<Response> {
+  return occupyingThread(fetch(url, options), `dial ${URL.parse(url)?.hostname}`);
 }
 
 function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {

@@ -1,6 +1,7 @@
 // Implements the network port with Bun.listen and Bun.connect. Each connection is one small object, and the connections of a
 // listener share the handlers that Bun calls.
 
+import { occupyingThread } from "../shared-pool.ts";
 import type { NetworkError } from "../../base/server-error.ts";
 import type {
   DialAddress,
@@ -84,7 +85,7 @@ class Attempt implements Disposable {
     const connected = new Promise((resolve) => {
       resolve(Bun.connect<BunSocket>({ hostname: host, port, socket } as never));
     });
-    connected.catch((cause: unknown) => {
+    occupyingThread(connected, `dial ${host}`).catch((cause: unknown) => {
       exitingOnError(() => this.#failWith(dialFailure(host, port, cause)));
     });
   }
@@ -128,7 +129,7 @@ export class BunNetwork implements Network {
     const lookup = new Promise<Bun.DNSLookup[]>((resolve) => {
       resolve(Bun.dns.lookup(host, { backend: "system", socketType: "tcp" }));
     });
-    lookup.then(
+    occupyingThread(lookup).then(
       (records) => finish(() => found(records.map(({ address }) => address))),
       (cause: unknown) => finish(() => fail(lookupFailure(host, cause))),
     );

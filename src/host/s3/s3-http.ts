@@ -4,7 +4,7 @@
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { ObjectFailure } from "../../ports/object-store.ts";
-import { defaultTls, fetchFailure, fetchSession } from "../network/bun-http-client.ts";
+import { countedFetch, defaultTls, fetchFailure, fetchSession } from "../network/bun-http-client.ts";
 
 export interface HttpRequest {
   readonly method: string;
@@ -95,7 +95,7 @@ export class HttpRequests implements Disposable {
       const content = contentOf(headers, body);
       const options = { method, ...content, signal, redirect: "manual", decompress: false };
       const route = { ...(session && { session }), ...(isDirect && { proxy: false }) };
-      const response = await fetch(url, { ...options, ...route } as RequestInit);
+      const response = await countedFetch(url, { ...options, ...route } as RequestInit);
       return await (response.ok ? read(response) : serviceFailure(response));
     } catch (cause) {
       if (this.#isDisposed) {
