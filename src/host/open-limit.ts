@@ -48,11 +48,11 @@ function openPlaceholder(): number | null {
 
 /** Whether a descriptor other than the spare ones is free. */
 export function hasFreeDescriptor(): boolean {
-    const free = openPlaceholder();
-    if (free !== null) {
-      closeSync(free);
-    }
-    return free !== null;
+  const free = openPlaceholder();
+  if (free !== null) {
+    closeSync(free);
+  }
+  return free !== null;
 }
 
 type GiveUp = () => boolean;

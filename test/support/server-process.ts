@@ -215,7 +215,8 @@ function spawn(options: StartOptions, directory: string): Bun.Subprocess {
   return Bun.spawn(limited, {
     stdio: ["ignore", log, log],
     cwd: directory,
-    env: usersEnvironment(),
+    // The executable and the commands that run the sources set this too.
+    env: { UV_THREADPOOL_SIZE: "128", ...usersEnvironment() },
   });
 }
 

@@ -1,6 +1,5 @@
 // Implements bcrypt verification, Ed25519 and digests with Bun's built-in cryptography.
 
-import { occupyingThread } from "../shared-pool.ts";
 import {
   createHash,
   createPrivateKey,
@@ -12,6 +11,7 @@ import {
 } from "node:crypto";
 import { availableParallelism } from "node:os";
 import type { Crypto, MlDsa } from "../../ports/crypto.ts";
+import { occupyingThread } from "../shared-pool.ts";
 import { bunMlDsa } from "./bun-ml-dsa.ts";
 
 /** The bytes that precede the raw 32-byte key in the DER encoding of an Ed25519 key (RFC 8410). */
@@ -31,7 +31,8 @@ const maxConcurrentChecks: number = Math.max(1, availableParallelism() - 1);
 
 type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;
 
-const onThread: VerifyPassword = (password, hash) => occupyingThread(Bun.password.verify(password, hash, "bcrypt"));
+const onThread: VerifyPassword = (password, hash) =>
+  occupyingThread(Bun.password.verify(password, hash, "bcrypt"));
 
 export class BunCrypto implements Crypto {
   readonly mlDsa: MlDsa = bunMlDsa;

@@ -1,7 +1,6 @@
 // Implements positional file I/O with the synchronous calls of node:fs. A sync runs in the background, because its duration
 // depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool. Only a lone client's runs on the main thread.
 
-import { startFileCall } from "./disk-threads.ts";
 import {
   closeSync,
   constants,
@@ -22,6 +21,7 @@ import type { OpenLimit } from "../open-limit.ts";
 import type { ChangeQueue } from "./change-queue.ts";
 import { bypassesCache, directFlags, overwritesInPlace } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
+import { startFileCall } from "./disk-threads.ts";
 import { type DirectWrite, type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
 import { pageCache } from "./page-cache.ts";
@@ -220,7 +220,8 @@ export class BunDiskFile implements DiskFile {
     // Submitting blocks while the device's queue is full, which is likely during a stall.
     const maySubmit = !this.#lone.isDiskStalled(sinceMillis);
     const isSmall = length <= maxKernelSyncBytes;
-    const usePool = (): void => startFileCall("write", [descriptor, bytes, 0, length, position], onWritten);
+    const usePool = (): void =>
+      startFileCall("write", [descriptor, bytes, 0, length, position], onWritten);
     const { queue } = this;
     if (this.#mayBlock(sinceMillis) && isSmall) {
       queueMicrotask(() => onWritten(...writeBlocking(descriptor, request)));

@@ -1,6 +1,5 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
-import { startFileCall } from "./disk-threads.ts";
 import { FFIType } from "bun:ffi";
 import {
   closeSync,
@@ -39,6 +38,7 @@ import { openCallThread } from "./call-thread.ts";
 import { ChangeQueue } from "./change-queue.ts";
 import { alignedBytes } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
+import { startFileCall } from "./disk-threads.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";

@@ -77,7 +77,11 @@ class DiskThreads {
     }
     clearTimeout(this.#timer);
     const [oldest] = this.#waiting;
-    if (oldest === undefined || this.#state === "starting" || this.#threads.size >= maxDiskThreads) {
+    if (
+      oldest === undefined ||
+      this.#state === "starting" ||
+      this.#threads.size >= maxDiskThreads
+    ) {
       return;
     }
     const leftMillis = oldest.sinceMillis + maxQueueMillis - performance.now();

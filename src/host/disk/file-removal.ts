@@ -3,8 +3,8 @@
 // remains available for syncs.
 
 import { closeSync, constants, openSync, renameSync, rmSync, statSync } from "node:fs";
-import { fileCall, startFileCall } from "./disk-threads.ts";
 import { join } from "node:path";
+import { fileCall, startFileCall } from "./disk-threads.ts";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
 

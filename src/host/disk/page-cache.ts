@@ -1,12 +1,12 @@
 // Reads from Linux's page cache without waiting for the device, and has the kernel load ranges into it. The kernel runs any number
 // of loads at once. One pool thread waits for the oldest of them, so that the other threads remain available for syncs.
 
-import { startFileCall } from "./disk-threads.ts";
 import { FFIType, ptr } from "bun:ffi";
 import { closeSync } from "node:fs";
 import { constants } from "node:os";
 import { cFunctions, errnoReader } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
+import { startFileCall } from "./disk-threads.ts";
 
 /** The numbers of preadv2, which older C libraries lack, fadvise64 and fcntl. */
 const callNumbers: Readonly<Record<string, { read: number; advise: number; control: number }>> = {
@@ -162,7 +162,9 @@ export class PageCache {
       return;
     }
     this.#isThreadWaiting = true;
-    startFileCall("read", [descriptor, this.#discard, 0, Math.min(chunkBytes, end - position), position],
+    startFileCall(
+      "read",
+      [descriptor, this.#discard, 0, Math.min(chunkBytes, end - position), position],
       (failure, count) => {
         closeQuietly(descriptor);
         this.#isThreadWaiting = false;

@@ -1,7 +1,6 @@
 // Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit, and reuses a
 // connection only for requests with the TLS settings that verified it.
 
-import { occupyingThread } from "../shared-pool.ts";
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
 import { loggable } from "../../base/loggable.ts";
@@ -12,6 +11,7 @@ import type {
   HttpRequestOptions,
 } from "../../ports/http-client.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
+import { occupyingThread } from "../shared-pool.ts";
 import { tlsOptions, tlsVersions } from "../tls/bun-tls-context.ts";
 import { hostNameError } from "../tls/certificate-names.ts";
 

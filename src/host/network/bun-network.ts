@@ -1,7 +1,6 @@
 // Implements the network port with Bun.listen and Bun.connect. Each connection is one small object, and the connections of a
 // listener share the handlers that Bun calls.
 
-import { occupyingThread } from "../shared-pool.ts";
 import type { NetworkError } from "../../base/server-error.ts";
 import type {
   DialAddress,
@@ -15,6 +14,7 @@ import { timerMillis } from "../bun-clock.ts";
 import { ownCgroup } from "../cgroup.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { descriptorLimit, isSpare } from "../open-limit.ts";
+import { occupyingThread } from "../shared-pool.ts";
 import { type Accept, type BunSocket, placeholderHandlers, sharedHandlers } from "./bun-socket.ts";
 import { interfaceAddresses } from "./interface-addresses.ts";
 import { listenOn, prepareForMany } from "./listening.ts";

@@ -4,7 +4,12 @@
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { ObjectFailure } from "../../ports/object-store.ts";
-import { countedFetch, defaultTls, fetchFailure, fetchSession } from "../network/bun-http-client.ts";
+import {
+  countedFetch,
+  defaultTls,
+  fetchFailure,
+  fetchSession,
+} from "../network/bun-http-client.ts";
 
 export interface HttpRequest {
   readonly method: string;

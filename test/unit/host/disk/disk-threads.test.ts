@@ -31,7 +31,11 @@ const programWith = (fillPool: string): string => `
 
 test.each([
   ["an embedding program has filled the pool", {}, "hang()"],
-  ["lookups have filled a large pool", { UV_THREADPOOL_SIZE: "128" }, 'network.resolve(job + ".test")'],
+  [
+    "lookups have filled a large pool",
+    { UV_THREADPOOL_SIZE: "128" },
+    'network.resolve(job + ".test")',
+  ],
 ])("disk I/O completes although %s", (_, env, fillPool) => {
   const cwd = mkdtempSync(join(tmpdir(), "midge-pool-"));
   Bun.spawnSync(["mkfifo", "fifo"], { cwd });
@@ -62,7 +66,9 @@ test("no other file of the disk port imports an asynchronous call of node:fs", (
   const cwd = join(source, "host/disk");
   const imports = [...new Bun.Glob("*.ts").scanSync({ cwd })]
     .filter((name) => name !== "disk-threads.ts")
-    .flatMap((name) => [...readFileSync(join(cwd, name), "utf8").matchAll(/^import ([^;]+) from "node:fs/gm)])
+    .flatMap((name) => [
+      ...readFileSync(join(cwd, name), "utf8").matchAll(/^import ([^;]+) from "node:fs/gm),
+    ])
     .flatMap(([, names]) => names?.match(/\w+/g) ?? []);
   expect(imports).toContain("openSync");
   expect(imports.filter((name) => !/Sync$|^constants$/.test(name))).toEqual([]);
