@@ -13,6 +13,7 @@ const slowMillis = 100;
 const maxStalledMillis = 4000;
 /** Another disk is better only if it is this many times faster. */
 const betterRatio = 4;
+const minBetterServers = 2;
 /** Slow syncs and missing peers must last this long. Servers notice a crash or a restart of another at different times. */
 const confirmMillis = 3000;
 /** A disk that has recovered counts as slow for this long. The time doubles with each relapse within `relapseMillis`. */
@@ -88,6 +89,7 @@ export interface FitnessDeps {
 export class ServerFitness {
   /** Called when this server's handicap has changed. */
   onChanged: () => void = () => undefined;
+  isMetaLeader: () => boolean = () => false;
   readonly #deps: FitnessDeps;
   readonly #reports: Map<PeerId, Report> = new Map();
   #disk: DiskState = "ok";
@@ -174,7 +176,10 @@ export class ServerFitness {
     const neighbours = this.#deps.neighbours();
     const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
     this.#reached = neighbours.length;
-    const disk = this.#deps.journal().failure === null ? this.#reviewDisk(reports, now) : "failed";
+    // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for its meta leader.
+    const isRatedByAll = neighbours.length < minBetterServers && this.isMetaLeader();
+    const compared = isRatedByAll ? [...this.#reports.values()] : reports;
+    const disk = this.#deps.journal().failure === null ? this.#reviewDisk(compared, now) : "failed";
     const missing = reports.reduce((max, { reached }) => Math.max(max, reached - this.#reached), 0);
     this.#unreachedSince = since(missing > 0, this.#unreachedSince, now);
     const unreached = now - this.#unreachedSince >= confirmMillis ? missing : 0;
@@ -227,7 +232,7 @@ export class ServerFitness {
   #isOutdone(
     reports: readonly Report[],
     isBetter: (other: Report) => boolean,
-    needed: number = Math.max(2, (this.#reached + 1) / 2),
+    needed: number = Math.max(minBetterServers, (Math.max(this.#reached, reports.length) + 1) / 2),
   ): boolean {
     return reports.filter((other) => other.disk !== "failed" && isBetter(other)).length >= needed;
   }

@@ -123,7 +123,7 @@ export class Replicator {
       isAtRest: () => this.isAtRest && !this.fitness.isAlert,
       onTick: () => this.#tick(),
     });
-    this.#snapshots = new SnapshotTransfers(this, storage.timers);
+    this.#snapshots = new SnapshotTransfers(this, storage);
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
       connected: (peer) => {
@@ -550,7 +550,7 @@ export class Replicator {
 
   #deliverBesideLog(group: ReplicaGroup, item: Exclude<GroupItem, RaftItem>): void {
     if ("snapshotId" in item) {
-      group.guard(() => this.#snapshots.receive(group, item));
+      this.#snapshots.receive(group, item);
     } else if ("id" in item) {
       group.stopLingering();
       group.readIndex.receive(item);

@@ -1,5 +1,7 @@
 // Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
+import { HeldChunks, type SnapshotItem } from "./held-chunks.ts";
+import type { LogDeps } from "../storage/log/log-deps.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { hasFeature } from "../formats/peer-features.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -36,6 +38,7 @@ export interface SnapshotOwner {
 export class SnapshotTransfers {
   readonly #owner: SnapshotOwner;
   readonly #timers: Timers;
+  readonly #held: HeldChunks;
   readonly #incoming: Map<ReplicaGroup, IncomingSnapshot> = new Map();
   /** Groups whose complete snapshot is being synced. The leader still asks them to fetch one. */
   readonly #installing: Set<ReplicaGroup> = new Set();
@@ -43,9 +46,10 @@ export class SnapshotTransfers {
   readonly #outgoing: Map<OutgoingSnapshot, ReplicaGroup> = new Map();
   readonly #send = (): void => this.#sendChunks();
 
-  constructor(owner: SnapshotOwner, timers: Timers) {
+  constructor(owner: SnapshotOwner, storage: Pick<LogDeps, "disk" | "timers">) {
     this.#owner = owner;
-    this.#timers = timers;
+    this.#timers = storage.timers;
+    this.#held = new HeldChunks(storage);
   }
 
   want(group: ReplicaGroup, from: MemberId): void {
@@ -66,10 +70,11 @@ export class SnapshotTransfers {
     }
   }
 
-  receive(
-    group: ReplicaGroup,
-    item: ChunkRequest | SnapshotRequest | SnapshotChunk | SnapshotStatus,
-  ): void {
+  receive(group: ReplicaGroup, item: SnapshotItem): void {
+    this.#held.pass(item, (due) => group.guard(() => this.#handle(group, due)));
+  }
+
+  #handle(group: ReplicaGroup, item: SnapshotItem): void {
     if (item.kind === "chunk") {
       this.#take(group, item);
     } else if (item.kind === "snapshotStatus") {

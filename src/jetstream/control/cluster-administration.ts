@@ -139,7 +139,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       const isAlive = !replicator.silenceOf(peerOf(id)).isSilent;
       return isAlive && isMeant && tags.every((tag) => hasTag(server?.tags ?? [], tag));
     });
-    const [best] = possible.toSorted((one, other) => group.matchOf(other) - group.matchOf(one));
+    const [best] = possible.toSorted(
+      (one, other) =>
+        group.paths.handicapOf(one) - group.paths.handicapOf(other) ||
+        group.matchOf(other) - group.matchOf(one),
+    );
     return best === undefined ? refused(noReplacement) : accepted(best);
   }
 

@@ -1,13 +1,13 @@
 // Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
 // over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
 
-import type { Replicator } from "../../replication/replicator.ts";
 import { backoffMillis } from "../../base/backoff.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
 
 /** The interval between passes while handovers are running, and otherwise. */
 const busyPassMillis = 50;

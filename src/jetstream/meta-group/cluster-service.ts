@@ -56,6 +56,7 @@ export class ClusterService {
       },
     });
     const { replicator } = this;
+    replicator.fitness.isMetaLeader = (): boolean => Boolean(this.meta.group?.followers);
     const listener = {
       changed: (): void => {
         this.scheduleReconcile();

@@ -1,5 +1,7 @@
 // Checks that a cluster routes around a server with a bad disk or a partial partition, and that nothing moves without such a cause.
 
+import { untilReplicasAgree } from "./replica-comparison.ts";
+import { IncomingSnapshot } from "../../../src/replication/incoming-snapshot.ts";
 import { expect, spyOn, test } from "bun:test";
 import { SnapshotTransfers } from "../../../src/replication/snapshot-transfers.ts";
 import type { Application } from "./application.ts";
@@ -120,6 +122,29 @@ test("a stream is created although the disk of an idle meta leader hangs", () =>
     expect(await create(cluster, (leader + 1) % 3, "T")).toBeLessThan(3000);
   }));
 
+test.each([400, 60_000])(
+  "a meta leader in a cluster of two hands over if its syncs take %d ms",
+  (millis) => {
+    const regions = ["east", "east", "east", "west", "west"];
+    const cluster = new StreamCluster(7400, [...regions.keys()], {}, regions);
+    return cluster.play(async () => {
+      await untilHealthy(cluster);
+      const body = JSON.stringify({ placement: { preferred: "four" } });
+      await cluster.administrator(0).request("$JS.API.META.LEADER.STEPDOWN", body);
+      await cluster.pause(1000);
+      expect(cluster.server(0)?.jetStream.engine?.cluster?.meta()).toMatchObject({
+        leader: "four",
+      });
+      cluster.machine(3).disk.extraSyncMillis = millis;
+      for (let count = 0; count < 6; count++) {
+        expect(await create(cluster, 0, `T${count}`)).toBeLessThan(3000);
+        await cluster.pause(1000);
+      }
+      expect(await create(cluster, 0, "U")).toBeLessThan(400);
+    });
+  },
+);
+
 test("a leader resigns if its hung disk blocks the handover", () =>
   play(async (cluster, leader) => {
     cluster.machine(leader).disk.hang();
@@ -145,6 +170,41 @@ test("a follower fetches a snapshot only after its hung disk has recovered", () 
     await untilHealthy(cluster);
     expect(received.mock.calls.length).toBeGreaterThan(0);
   }));
+
+test.each([1500, 12_000])(
+  "a running snapshot writes nothing during a stall of %d ms, and then completes",
+  (millis) =>
+    play(async (cluster, leader) => {
+      const follower = (leader + 1) % 3;
+      for (let sent = 0; sent < 6; sent++) {
+        await timed(cluster, leader, "s.a", "a".repeat(500_000));
+      }
+      await cluster.pause(12_000);
+      using taken = spyOn(IncomingSnapshot.prototype, "take");
+      const written = (): number =>
+        taken.mock.calls.filter(([{ bytes }]) => bytes.length > 100_000).length;
+      cluster.delayAll(1);
+      cluster.wipe(follower);
+      cluster.start(follower);
+      while (written() === 0) {
+        await cluster.pause(1);
+      }
+      const stall = cluster.pause(millis);
+      const queue = {
+        isStalled: true,
+        failure: null,
+        whenWritten: (onDone: (failure: null) => void) => stall.then(() => onDone(null)),
+      };
+      Object.assign(cluster.machine(follower).disk, { queue });
+      const before = written();
+      await stall;
+      queue.isStalled = false;
+      expect(written()).toBe(before);
+      await untilHealthy(cluster);
+      await untilReplicasAgree(cluster, "S");
+      expect(written()).toBeGreaterThan(before);
+    }),
+);
 
 test("disks that hang one after another are each routed around", () =>
   play(async (cluster) => {

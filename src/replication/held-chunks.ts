@@ -1,0 +1,61 @@
+// Holds the snapshot chunks that arrive while the disk's queue is stalled. Written at once, they would fill that queue, which then blocks
+// the event loop. A held chunk is not confirmed, so its sender pauses, and its transfer times out if the stall lasts.
+
+import type { Timers } from "../ports/timers.ts";
+import type { AwaitedQueue } from "../storage/file/group-commit.ts";
+import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
+
+/** The snapshot chunks that wait for a stalled disk. A transfer that loses a further one resumes later. */
+const maxHeldChunkBytes = 32 * 1024 * 1024;
+/** The cost of holding a chunk, beside its data. */
+const chunkOverheadBytes = 1024;
+
+export type SnapshotItem = ChunkRequest | SnapshotRequest | SnapshotChunk | SnapshotStatus;
+type Deliver = (item: SnapshotItem) => void;
+
+interface HeldChunksDeps {
+  readonly disk: { readonly queue?: AwaitedQueue };
+  readonly timers: Pick<Timers, "scheduler">;
+}
+
+export class HeldChunks {
+  readonly #deps: HeldChunksDeps;
+  readonly #held: { readonly chunk: SnapshotChunk; readonly deliver: Deliver }[] = [];
+  #bytes = 0;
+
+  constructor(deps: HeldChunksDeps) {
+    this.#deps = deps;
+  }
+
+  pass(item: SnapshotItem, deliver: Deliver): void {
+    const isHolding = this.#held.length > 0;
+    if (item.kind === "chunk" && (isHolding || this.#deps.disk.queue?.isStalled === true)) {
+      if (this.#bytes < maxHeldChunkBytes) {
+        this.#held.push({ chunk: { ...item, bytes: item.bytes.slice() }, deliver });
+        this.#bytes += item.bytes.length + chunkOverheadBytes;
+      }
+      if (!isHolding) {
+        this.#release();
+      }
+    } else if (!(isHolding && item.kind === "snapshotStatus")) {
+      // A status that overtook the held chunks would report them as lost.
+      deliver(item);
+    }
+  }
+
+  readonly #release = (): void => {
+    const { disk, timers } = this.#deps;
+    if (disk.queue?.isStalled === true) {
+      disk.queue.whenWritten(this.#release);
+      return;
+    }
+    const next = this.#held.shift();
+    if (this.#held.length > 0) {
+      timers.scheduler.replication.addOnce("snapshot", this.#release);
+    }
+    if (next !== undefined) {
+      this.#bytes -= next.chunk.bytes.length + chunkOverheadBytes;
+      next.deliver(next.chunk);
+    }
+  };
+}
