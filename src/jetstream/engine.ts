@@ -71,6 +71,8 @@ interface EngineDeps
   readonly onOutOfStorage: () => void;
   /** Whether the store's volume is out of space for all streams. */
   readonly isStorageFull: () => boolean;
+  /** Called when a write has failed for lack of space, and the other streams keep running. */
+  readonly onOutOfQuota?: () => void;
   readonly diskSpace?: DiskSpace;
   /** If omitted, entries are not recorded. */
   readonly recorderOf?: RecorderOf;
@@ -592,9 +594,11 @@ export class Engine {
       // The stream has logged the exception.
       return;
     }
-    const advice = this.#isFullAfter(reason)
-      ? ""
-      : ": fix the disk, then restart the server to accept messages again";
+    const remedy =
+      lacksSpace(reason) && !this.hasUnsavedStreams
+        ? ": JetStream restarts when there is space again"
+        : ": fix the disk, then restart the server to accept messages again";
+    const advice = this.#isFullAfter(reason) && !this.#hasOnlyCopyInMemory ? "" : remedy;
     this.#deps.log.error(
       consumer === ""
         ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}${advice}`
@@ -608,19 +612,47 @@ export class Engine {
     return isOutOfSpace(reason) && this.#deps.isStorageFull();
   }
 
-  /** Disables JetStream if this storage failure was caused by a full disk. */
+  /** Disables JetStream if this storage failure was caused by a full disk, unless that would destroy a memory stream. */
   checkSpace(reason: string, stream = ""): void {
     const { log, serverName, serverId } = this.#deps;
-    if (!this.#isStopped && this.#isFullAfter(reason)) {
+    if (this.#isStopped || !lacksSpace(reason)) {
+      return;
+    }
+    const isFull = this.#isFullAfter(reason);
+    if (isFull) {
+      this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
+    }
+    if (isFull && !this.#hasOnlyCopyInMemory) {
       log.error(
         "JetStream out of File resources, will be DISABLED: it restarts when the disk has space again",
       );
-      this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
       this.#deps.onOutOfStorage();
+    } else {
+      this.#deps.onOutOfQuota?.();
     }
+  }
+
+  /** The reason of a current failure that more space would cure, or null. */
+  get spaceFailure(): string | null {
+    return this.failures.find(({ reason }) => lacksSpace(reason))?.reason ?? null;
+  }
+
+  /** Whether some stream is only in memory on this server. */
+  get hasUnsavedStreams(): boolean {
+    return this.resources.residentBytes > 0 || this.#hasOnlyCopyInMemory;
+  }
+
+  get #hasOnlyCopyInMemory(): boolean {
+    const isOnlyCopy = ({ stream }: AccountStream): boolean =>
+      stream?.config.storage === "memory" && !stream.isReplicated;
+    return this.#accounts.values().some((account) => [...account.streams()].some(isOnlyCopy));
   }
 }
 
 function isOutOfSpace(reason: string): boolean {
   return /ENOSPC|EDQUOT|no space left/i.test(reason);
+}
+
+function lacksSpace(reason: string): boolean {
+  return isOutOfSpace(reason) || reason.includes("quota exceeded");
 }

@@ -140,15 +140,22 @@ export class PeerIdentities {
 
   /** Handles an -ERR of an authenticated server. A working member of a meta group ignores it, because its cluster may have been copied. */
   onError(text: string): void {
+    if (text.startsWith(conflictPrefix) && this.#deps.registry()?.isJoined === false) {
+      this.#withdraw(text.slice(conflictPrefix.length));
+    }
+  }
+
+  /** Leaves the peer ID to the server with this name. */
+  yieldTo(holder: string): void {
+    this.#withdraw(conflictText(this.#deps.serverName, holder));
+  }
+
+  #withdraw(reason: string): void {
     const registry = this.#deps.registry();
-    if (
-      text.startsWith(conflictPrefix) &&
-      registry?.isJoined === false &&
-      registry !== this.#withdrawn
-    ) {
-      this.withdrawal = text.slice(conflictPrefix.length);
+    if (registry !== null && registry !== this.#withdrawn) {
+      this.withdrawal = reason;
       this.#withdrawn = registry;
-      this.#deps.withdraw(this.withdrawal);
+      this.#deps.withdraw(reason);
     }
   }
 

@@ -7,6 +7,7 @@ import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll } from "../links/link-session.ts";
+import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
@@ -18,6 +19,7 @@ import type { ServerParts } from "./service.ts";
 export interface JetStreamPeersDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly gateways: Gateways;
+  readonly identities: PeerIdentities;
   readonly leafnodes: LeafnodeService;
 }
 
@@ -35,6 +37,7 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
         ({ info }) => info.hasReplicas && info.serverName === serverName,
       ),
     flushLinksTo: (serverName, onFlushed) => flushLinksTo(deps, serverName, onFlushed),
+    onDuplicate: (holder) => deps.identities.yieldTo(holder),
     isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
 }

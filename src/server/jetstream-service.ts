@@ -58,9 +58,11 @@ import {
   sealingOf,
 } from "./jetstream-stores.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
+import { hasSpaceAfter } from "./space-probe.ts";
 import { SpaceWatch } from "./space-watch.ts";
 
 const slowUploadMillis = 2000;
+const maxProbeWaitMillis = 100;
 
 /** Appended to the store directory's path to name the directory that holds the Raft state. */
 const clusterEnding = "-cluster";
@@ -85,7 +87,7 @@ const internalRequester: Requester = {
 export class JetStreamError extends ServerError {}
 
 /** What JetStream needs to know about the other JetStream servers that this server is linked to. */
-export interface JetStreamPeers {
+export interface JetStreamPeers extends Pick<ClusteredEngineDeps, "onDuplicate"> {
   /** Whether JetStream is clustered under the current configuration. */
   readonly hasReplicas: () => boolean;
   /** Whether servers of the named cluster vote in the meta group. Leaf node servers do not. */
@@ -142,6 +144,8 @@ export class JetStreamService implements Service {
   /** The default storage limit before a full disk. Computed again, it could be below the streams' size. */
   #formerMaxStore = 0;
   #pausedPeer: string | null = null;
+  /** Set once the running engine has had a failure for lack of space. */
+  #awaitsQuota = false;
   /** Releases what the last start has opened, if that start fails. */
   #undoStart: (() => Promise<void>) | null = null;
 
@@ -191,6 +195,7 @@ export class JetStreamService implements Service {
     }
     const { clock, log, disk } = this.#deps.host;
     this.#spaceWatch.cancel();
+    this.#awaitsQuota = false;
     this.#undoStart = null;
     this.#disk = disk.withQueue?.() ?? disk;
     const began = clock.monotonicMillis();
@@ -334,11 +339,41 @@ export class JetStreamService implements Service {
   #stopUntilSpace(): void {
     // A private directory is deleted when JetStream stops.
     if (this.#stopping === null && this.#ownDirectory === null) {
-      this.#formerMaxStore = this.#engine?.settings.maxStore ?? 0;
-      this.#pausedPeer = this.#engine?.cluster?.identity.peer ?? null;
+      this.#rememberEngine();
       this.#awaitSpace();
     }
     void this.#follow(this.#stop());
+  }
+
+  /** The streams that have not failed keep running until there is space. A restart would empty memory streams, so they prevent it. */
+  #restartWhenSpace(): void {
+    const engine = this.#engine;
+    const isRunning = (): boolean =>
+      this.#engine === engine && this.#stopping === null && !this.#isLeaving;
+    if (engine === null || this.#awaitsQuota || this.#ownDirectory !== null || !isRunning()) {
+      return;
+    }
+    this.#awaitsQuota = true;
+    const isDue = (): boolean => {
+      const reason = this.#disk.queue?.failure?.message ?? engine.spaceFailure;
+      return (
+        reason !== null &&
+        isRunning() &&
+        !engine.hasUnsavedStreams &&
+        // The probe would block on a disk that has stalled.
+        this.#progress.waitMillis < maxProbeWaitMillis &&
+        hasSpaceAfter(this.#deps.host.disk, this.#storeDirectory, reason)
+      );
+    };
+    this.#spaceWatch.wait(isDue, () => {
+      this.#rememberEngine();
+      void this.#follow(this.#stop().then(() => this.#resume()));
+    });
+  }
+
+  #rememberEngine(): void {
+    this.#formerMaxStore = this.#engine?.settings.maxStore ?? 0;
+    this.#pausedPeer = this.#engine?.cluster?.identity.peer ?? null;
   }
 
   #awaitSpace(): void {
@@ -352,7 +387,7 @@ export class JetStreamService implements Service {
 
   #resume(): void {
     const { host, options, onChanged } = this.#deps;
-    if (!options().jetStream.isEnabled) {
+    if (!options().jetStream.isEnabled || this.#isLeaving || this.#engine !== null) {
       return;
     }
     host.log.notice("Restarting JetStream, because its disk has space again");
@@ -472,6 +507,7 @@ export class JetStreamService implements Service {
         openCluster: () => this.#clusterDeps(),
         fetchAccount: this.#deps.fetchAccount,
         onOutOfStorage: () => this.#stopUntilSpace(),
+        onOutOfQuota: () => this.#restartWhenSpace(),
         isStorageFull: () => this.#isStorageFull(),
         diskSpace: () => this.#diskSpace(),
       });
@@ -538,6 +574,7 @@ export class JetStreamService implements Service {
         return { uniqueTag, maxReplicatedStreams: Math.max(limits.maxHaAssets, 0) };
       },
       balancesLeaders: () => options().jetStream.balancesLeaders,
+      onDuplicate: this.#deps.onDuplicate,
       onGroupChanged: this.#deps.onGroupChanged,
       holdsRequests: () => this.#clusterImport?.holdsRequests === true,
       formerPlacement: (account, stream) => this.#clusterImport?.formerPlacement(account, stream),

@@ -24,6 +24,8 @@ export interface ClusteredEngineDeps
     | "onGroupChanged"
   > {
   readonly holding: Holding;
+  /** Called when the named server has the better claim to this server's peer ID. */
+  readonly onDuplicate: (holder: string) => void;
   readonly clusterName: () => string;
   readonly frames: PeerTransport & Disposable;
   readonly messages: PeerTransport & Disposable;

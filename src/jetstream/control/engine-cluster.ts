@@ -9,6 +9,7 @@ import type { ConfigIndex } from "../assets/config-index.ts";
 import type { LocalReplica } from "../assets/local-replica.ts";
 import { bucketTags } from "../meta-group/bucket-access.ts";
 import { ClusterService } from "../meta-group/cluster-service.ts";
+import { IdentityClaims } from "../meta-group/identity-claims.ts";
 import { StoredReplicas } from "../meta-group/stored-replicas.ts";
 import type { FoundStream } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -267,6 +268,7 @@ export class EngineCluster {
   start(onReady: () => void): void {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
+    this.#timedServices.use(this.#claimIdentity());
     this.dispatch.start();
     this.#batches.listen(this.#service.replicator.peer);
     this.#service.start();
@@ -282,6 +284,21 @@ export class EngineCluster {
     } else {
       this.#becomeReady();
     }
+  }
+
+  #claimIdentity(): Disposable {
+    const { systemClient, serverName: name, storage, onDuplicate } = this.#deps;
+    const { peer } = this.#service.replicator;
+    const startMillis = storage.clock.wallMillis();
+    return new IdentityClaims({
+      systemClient,
+      peer,
+      claim: () => {
+        const isRenamed = (this.status.registeredName(peer) ?? name) !== name;
+        return { name, isJoined: this.status.isJoined, isRenamed, startMillis };
+      },
+      onDuplicate: (holder) => storage.timers.endOfTurn(() => onDuplicate(holder)),
+    });
   }
 
   *#leaderships(): Iterable<Leadership> {

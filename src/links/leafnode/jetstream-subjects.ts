@@ -16,6 +16,7 @@ const ofFormedClusters: readonly string[] = [
   "$MIDGE.API.>",
   "$MIDGE.BATCHES.>",
   "$MIDGE.HOLD.>",
+  "$MIDGE.IDENTITY.>",
   "$MIDGE.LEAFHOLD.>",
   "$MIDGE.META.>",
   "$MIDGE.MOVEHOLD.>",

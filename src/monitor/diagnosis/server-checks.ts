@@ -61,7 +61,8 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
     {
       check: "replica_damaged",
       severity: "error",
-      advice: "free disk space or replace the disk, then restart the server",
+      advice:
+        "free disk space or replace the disk, then restart the server unless it has resumed within a minute",
     },
   ],
   [

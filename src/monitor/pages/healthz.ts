@@ -174,6 +174,10 @@ function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<He
   const jetStream = view.jetStream();
   if (jetStream === null) {
     const { withdrawal } = view.peerIdentities();
+    // A liveness probe would restart a refused copy until it finds the original down, and takes its place.
+    if (withdrawal !== null && options.isEnabledOnly) {
+      return well;
+    }
     return jetStreamProblem(
       options,
       `JetStream not enabled (10076)${withdrawal ? `: ${withdrawal}` : ""}`,

@@ -50,6 +50,7 @@ test.each([
     world.start(3, config);
     await expectOneStream(world);
     expect(await world.get(3, "/healthz")).toContain("uses a copy of the store");
+    expect(await world.get(3, "/healthz?js-enabled-only=true")).toContain('"ok"');
     expect(before).not.toBeEmpty();
     expect(segments()).toContainValues(before);
     for (const index of three) {
@@ -144,3 +145,41 @@ test("an original that an outdated copy has displaced returns as the doctor advi
   expect(await world.request(1, "JOBS")).toMatchObject({ seq: 3 });
   await world.expectHealthy();
 });
+
+function leafConfig(hub: number, more = ""): string {
+  const remote = (account: string, user: string): string =>
+    `{ account: "${account}", url: "nats://${user}:${user}@${ip(hub)}:7422" }`;
+  return memberConfig(
+    `leafnodes { remotes: [${remote("$SYS", "s")}, ${remote("A", "a")}] }\n${more}`,
+  )
+    .replace(/cluster \{.*/, "")
+    .replace("/data", "/data, extension_hint: will_extend");
+}
+
+test.each([
+  ["a hub server", 0, 1],
+  ["a leaf node at the same hub server", 3, 1],
+  ["a leaf node at another hub server", 3, 2],
+])(
+  "a leaf node on a copy of %s stops, and joins as the doctor advises",
+  async (_, original, hub) => {
+    const world = await DiagnosedCluster.formed("leafnodes { port: 7422 }");
+    world.start(3, leafConfig(1, "server_tags: [t3]"));
+    await world.run(4000);
+    const placement = { tags: [`t${original}`] };
+    await world.request(original, "$JS.API.STREAM.CREATE.JOBS", { name: "JOBS", placement });
+    await world.request(1, "JOBS");
+    world.copyStore(original, 4);
+    world.delay(5, 5);
+    world.start(4, leafConfig(hub));
+    await expectOneStream(world);
+    expect(await world.get(original, "/healthz")).toContain('"ok"');
+    expect(await world.adviceFor(4, /^duplicate_peer .* copy of the store/)).toContain(
+      "an empty store_dir",
+    );
+    world.wipe(4);
+    world.start(4);
+    await world.run(6000);
+    await world.expectHealthy([0, 1, 2, 3, 4]);
+  },
+);

@@ -1,8 +1,9 @@
 // A disk fills up and later gets space again. JetStream must resume without a restart, and keep every acknowledged message.
 
 import { expect, test } from "bun:test";
+import { DiskError } from "../../../src/base/server-error.ts";
 import { seeds } from "../../support/seeds.ts";
-import { untilHealthy } from "./server-health.ts";
+import { healthOf, untilHealthy } from "./server-health.ts";
 import { createStream, lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -109,6 +110,89 @@ test.each(seeds(6))(
       await ledger.verify();
       expect(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded)).not.toContain('"lost"');
     }),
+);
+
+/** The volume keeps reporting free space. */
+function exhaust(cluster: StreamCluster, code: string): void {
+  cluster.machine(0).disk.fault = (action) => (action === "write" ? code : null);
+}
+
+test.each(["EDQUOT", "ENOSPC"])("a stream resumes after %s on a volume that is not full", (code) =>
+  standalone(1, async (cluster, ledger) => {
+    const engine = cluster.server(0)?.jetStream.engine;
+    exhaust(cluster, code);
+    expect(await ledger.publish(1)).toBe(false);
+    await cluster.pause(5000);
+    expect(cluster.server(0)?.jetStream.engine === engine).toBe(true);
+    free(cluster, 0);
+    await cluster.pause(1500);
+    expect(await ledger.publish(1)).toBe(true);
+    await ledger.verify();
+  }),
+);
+
+test("JetStream restarts after a queued change has failed for lack of space", () =>
+  standalone(1, async (cluster, ledger) => {
+    const reports: ((failure: DiskError) => void)[] = [];
+    const queue = {
+      isStalled: false,
+      failure: null as DiskError | null,
+      start: (onFailed: (failure: DiskError) => void) => reports.push(onFailed),
+      whenWritten: (onDone: (failure: DiskError | null) => void) =>
+        cluster.pause(1).then(() => onDone(queue.failure)),
+      close: (): void => {
+        queue.failure = null;
+      },
+    };
+    cluster.kill(0);
+    Object.assign(cluster.machine(0).disk, { queue });
+    cluster.start(0);
+    await untilHealthy(cluster);
+    queue.failure = new DiskError("EDQUOT", "write /data/jetstream/file: disk quota exceeded");
+    reports[0]?.(queue.failure);
+    await cluster.pause(2000);
+    expect(reports).toHaveLength(2);
+    await ledger.verify();
+  }));
+
+test.each(["quota", "disk"])(
+  "a memory stream outlasts a full %s, and postpones the restart",
+  (kind) =>
+    standalone(1, async (cluster, ledger) => {
+      await createStream(cluster, "M", { storage: "memory" });
+      await cluster.ask(0, "m", "kept", succeeded);
+      kind === "disk" ? fill(cluster, 0, 0) : exhaust(cluster, "EDQUOT");
+      expect(await ledger.publish(1)).toBe(false);
+      free(cluster, 0);
+      await cluster.pause(5000);
+      expect(await cluster.ask(0, "$JS.API.STREAM.MSG.GET.M", { seq: 1 }, succeeded)).toContain(
+        btoa("kept"),
+      );
+      await cluster.ask(0, "$JS.API.STREAM.DELETE.M", "", succeeded);
+      await cluster.pause(1500);
+      await ledger.verify();
+    }),
+);
+
+test.each(["/", "/messages/"])(
+  "a replica resumes after its quota for %s was exhausted",
+  async (part) => {
+    const cluster = new StreamCluster(1);
+    await cluster.play(async () => {
+      const ledger = new Ledger(cluster, ["S"]);
+      await createStream(cluster, "S", { num_replicas: 3 });
+      await lead(cluster, 0, "S");
+      cluster.machine(0).disk.fault = (action, path) =>
+        action === "write" && (path.includes(part) || path.includes("probe")) ? "EDQUOT" : null;
+      await ledger.publish(3);
+      await cluster.pause(8000);
+      expect(await healthOf(cluster, 0)).not.toBe("ok");
+      free(cluster, 0);
+      await untilHealthy(cluster);
+      await lead(cluster, 0, "S");
+      await ledger.verify();
+    });
+  },
 );
 
 test("JetStream stays off if a reload has disabled it meanwhile", () =>

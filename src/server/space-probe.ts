@@ -1,0 +1,32 @@
+// Finds out whether a store has space again after a failure that its volume's free space does not explain: a quota, a lack of inodes,
+// or another volume that holds some of the streams.
+
+import { failureOf } from "../base/server-error.ts";
+import type { Disk } from "../ports/disk.ts";
+
+/** A restart creates several files. */
+const probeFiles = 16;
+const probeFileBytes = 256 * 1024;
+
+/** `reason` is the text of the failure, which names its file. */
+export function hasSpaceAfter(disk: Disk, storeDirectory: string, reason: string): boolean {
+  const at = reason.indexOf(`${storeDirectory}/`);
+  const failed = at < 0 ? storeDirectory : reason.slice(at, reason.lastIndexOf("/"));
+  let isFull = false;
+  failureOf(() => {
+    isFull = disk.space(failed).free < probeFiles * probeFileBytes;
+  });
+  return !isFull && canWrite(disk, `${storeDirectory}/space-probe`);
+}
+
+function canWrite(disk: Disk, directory: string): boolean {
+  const failure = failureOf(() => {
+    disk.makeDirectory(directory);
+    for (let count = 0; count < probeFiles; count++) {
+      // This also reports an error of `close`, which is where NFS notices a quota.
+      disk.writeText(`${directory}/${count}`, "x".repeat(probeFileBytes));
+    }
+  });
+  failureOf(() => disk.removeDirectory(directory));
+  return failure === null;
+}
