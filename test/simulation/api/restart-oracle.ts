@@ -1,10 +1,10 @@
 // Plays one history twice: undisturbed, and with restarts, compacted logs, snapshots and leader changes between its chapters. Both
 // runs must give the same replies and deliveries, and every replica must hold the same messages under the same configuration.
 
-import { hasLastingFailure } from "../host/partial-failure.ts";
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { ClusterFaults, type FaultName } from "../streams/cluster-faults.ts";

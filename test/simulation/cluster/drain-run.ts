@@ -1,10 +1,10 @@
 // One simulated run of planned stops and step-downs with drawn subjects and subscribers, in a cluster with leaf nodes or a gateway. No
 // subscription, queue group or stream may get a core message twice.
 
-import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { runSeeds } from "../run-seeds.ts";
+import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const hub = [0, 1, 2];

@@ -58,7 +58,11 @@ export interface ProbedCluster {
  * Checks that the healthy majority serves at its own speed soon after the failure, and that no election follows. Yields the times
  * that the caller has to let pass.
  */
-export function* checkMajority({ write, terms, roundTripMillis }: ProbedCluster): Generator<number> {
+export function* checkMajority({
+  write,
+  terms,
+  roundTripMillis,
+}: ProbedCluster): Generator<number> {
   for (let waited = 0; waited < rerouteMillis; waited += probeMillis) {
     write();
     yield probeMillis;

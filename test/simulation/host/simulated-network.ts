@@ -105,7 +105,9 @@ export class SimulatedNetwork {
   /** An upper bound for the round trip between any two of these machines, without queues. */
   maxRoundTripMillis(addresses: readonly string[]): number {
     const links = addresses.flatMap((from) => addresses.map((to) => this.link(from, to)));
-    return 2 * Math.max(...links.map(({ delayMillis, jitterMillis }) => delayMillis + jitterMillis));
+    return (
+      2 * Math.max(...links.map(({ delayMillis, jitterMillis }) => delayMillis + jitterMillis))
+    );
   }
 
   /** Cuts the links between two machines in both directions. */

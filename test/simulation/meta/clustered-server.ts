@@ -1,7 +1,6 @@
 // Implements a simulated cluster server that runs the real meta group and replication code. A small key-value store takes the
 // place of a stream.
 
-import { transferWhileUnfit } from "../replication/unfit-groups.ts";
 import { ClusterService } from "../../../src/jetstream/meta-group/cluster-service.ts";
 import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import type { ReplicaHost } from "../../../src/jetstream/meta-group/placed-replicas.ts";
@@ -12,6 +11,7 @@ import { makeStorage } from "../../../src/storage/make-storage.ts";
 import type { SimulatedMachine, Simulation } from "../host/simulation.ts";
 import { KeyValueState } from "../replication/key-value-state.ts";
 import { SocketTransport } from "../replication/socket-transport.ts";
+import { transferWhileUnfit } from "../replication/unfit-groups.ts";
 
 const directory = "/data/cluster";
 const stateDirectory = "/data/state";

@@ -1,10 +1,9 @@
 // Simulates a cluster whose meta group creates, moves and deletes streams while servers fail. In the end, each server must have
 // exactly the replicas assigned to it.
 
-import { checkLastingFailure } from "../replication/unfit-groups.ts";
-import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { encodeMetaEntry, type MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts";
+import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";
 import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta-group/meta-state.ts";
 import { type Candidate, choosePeers } from "../../../src/jetstream/meta-group/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
@@ -13,6 +12,7 @@ import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.t
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "../replication/key-value-state.ts";
+import { checkLastingFailure } from "../replication/unfit-groups.ts";
 import { ClusteredServer } from "./clustered-server.ts";
 
 const maxStreams = 6;

@@ -2,11 +2,11 @@
 // that was acknowledged must reach every subscriber and the stream, with QoS 2 exactly once, and no will may outlast a reconnect.
 // The servers have different queue limits, and must agree on the sessions.
 
-import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
+import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 import { silenceMillis, Workloads } from "./run-workloads.ts";
 

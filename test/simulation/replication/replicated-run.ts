@@ -1,15 +1,15 @@
 // Simulates one seeded run of a cluster. Machines, disks and the network fail for a while and then recover, after which every
 // replica must hold every committed entry within a bounded time.
 
-import { checkLastingFailure } from "./unfit-groups.ts";
-import { encodePut } from "./key-value-state.ts";
 import { ServerError } from "../../../src/base/server-error.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";
+import { encodePut } from "./key-value-state.ts";
 import { PlayedGroup } from "./played-group.ts";
 import { ReplicatedServer } from "./replicated-server.ts";
+import { checkLastingFailure } from "./unfit-groups.ts";
 
 const keys = 12;
 const maxSteps = 150;
@@ -76,6 +76,8 @@ export class ReplicatedRun {
     this.#heal();
     this.#converge();
     if (this.#hasLastingFailure) {
+      // Servers exchange heartbeats only if they share a group, as all do in the meta group.
+      new PlayedGroup("all").found(this.#servers);
       checkLastingFailure(
         this.#simulation,
         new Map(this.#servers.map(({ address, running }) => [address, running?.replicator])),

@@ -1,7 +1,6 @@
 // Simulates one server of a cluster: a machine whose process runs the replicas of several groups. It can be killed, paused, wiped
 // or damaged, or lose power.
 
-import { transferWhileUnfit } from "./unfit-groups.ts";
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -16,6 +15,7 @@ import { makeStorage } from "../../../src/storage/make-storage.ts";
 import type { SimulatedMachine, Simulation } from "../host/simulation.ts";
 import { KeyValueState } from "./key-value-state.ts";
 import { SocketTransport } from "./socket-transport.ts";
+import { transferWhileUnfit } from "./unfit-groups.ts";
 
 const directory = "/data/raft";
 const stateDirectory = "/data/state";

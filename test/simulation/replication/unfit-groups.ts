@@ -14,7 +14,10 @@ function groupsOf(replicator: Replicator | undefined): readonly ReplicaGroup[] {
   return replicator?.names.flatMap((name) => replicator.group(name) ?? []) ?? [];
 }
 
-export function transferWhileUnfit({ clock, timers }: LogDeps, replicator: Replicator): UnfitLeader {
+export function transferWhileUnfit(
+  { clock, timers }: LogDeps,
+  replicator: Replicator,
+): UnfitLeader {
   return new UnfitLeader({
     clock,
     timers,

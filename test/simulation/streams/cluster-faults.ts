@@ -5,8 +5,8 @@ import { spyOn } from "bun:test";
 import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
 import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
 import { damageFile, damageRemovals } from "./file-damage.ts";
-import { localReplicas } from "./replica-comparison.ts";
 import { failLastingly } from "./lasting-failure.ts";
+import { localReplicas } from "./replica-comparison.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 import { type Load, success, type Workload } from "./workload.ts";
 
@@ -283,15 +283,21 @@ export class ClusterFaults {
     const cluster = this.#cluster;
     const at = await this.#likelyLeader();
     const other = cluster.machine((at + 1) % this.#load.size);
-    const failure = drawPartialFailure(cluster.simulation, cluster.machine(at).address, other.address);
+    const failure = drawPartialFailure(
+      cluster.simulation,
+      cluster.machine(at).address,
+      other.address,
+    );
     this.#onPartialFailure(failure);
     await this.#pause(this.#below(2) === 0 ? 2500 : 7000);
     await this.#run(500);
+    const victim = this.#below(3) === 0 ? this.#anyServer() : at;
+    // A crash takes effect at once, while the failure lasts. A clean stop needs the repair.
+    const ending = this.#below(2) === 0 ? this.#end(victim) : null;
     this.note("repair");
     failure.repair();
-    if (this.#below(2) === 0) {
-      const victim = this.#below(3) === 0 ? this.#anyServer() : at;
-      await this.#end(victim);
+    if (ending !== null) {
+      await ending;
       await this.#start(victim);
     }
   }

@@ -207,14 +207,14 @@ export class KeyOrderWorkload implements Workload {
   }
 
   /**
-   * A frozen server or a cut link can hold back a delivery that was correct when it was sent. After such a fault, a delivery is
+   * A frozen server, a cut link or a long line can hold back a delivery that was correct when it was sent. A delivery is then
    * judged by what had happened before its pull request. The same applies if it arrives in the instant of the confirmation on another
    * connection: a leader that commits a redelivery and then its acknowledgement sends both at once, on paths of different lengths.
    */
   #check(client: SimulatedClient, sequence: number, atRequest: Progress): void {
     const key = this.#keyOf.get(sequence) ?? "";
     const current = this.#current.get(key) ?? 0;
-    const isDelayed = this.#load.mayDelayMessages;
+    const isDelayed = this.#load.mayDelayMessages || this.#load.hasLine;
     const floor = isDelayed ? (atRequest.current.get(key) ?? 0) : current;
     this.#expect(sequence >= floor, `${sequence} was delivered after ${floor}`);
     const confirmation = this.#confirmed.get(sequence);

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { pickedSeeds } from "../../support/seeds.ts";
 import { runOf, runWithHistory } from "./stories.ts";
 import { StreamCluster } from "./stream-cluster.ts";
+import { ClusterRun, plots } from "./stream-cluster-run.ts";
 
 // With these seeds, a server once ignored a confirmed acknowledgement, or delivered after it had been replaced as the leader.
 for (const [story, picked] of [
@@ -16,6 +17,11 @@ for (const [story, picked] of [
     120_000,
   );
 }
+
+test("a redelivery may cross a long line while the leader confirms an acknowledgement", () =>
+  runWithHistory(
+    new ClusterRun(88, "keys", { ...plots.keys, faults: ["partialFailure"], faultCount: 1 }),
+  ));
 
 test("an ordered consumer is rejected while a server is not known to support it", async () => {
   const cluster = new StreamCluster(1);

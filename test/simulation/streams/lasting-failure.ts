@@ -46,12 +46,18 @@ export async function failLastingly(
     return (await cluster.client(at).request(subject, text, "", millis))?.body ?? "no response";
   };
   const [first = 0] = servers;
-  const config = { name: witness, num_replicas: 3 };
-  for (let tries = 1; !(await api(first, "CREATE", config)).includes('"created"'); tries++) {
+  const clusterOf = (at: number): string | undefined => cluster.server(at)?.clusterName.text;
+  // The stream uses every disk of the cluster, because an idle disk is not rated.
+  const replicas = servers.filter((at) => clusterOf(at) === clusterOf(first)).length;
+  const config = { name: witness, num_replicas: replicas };
+  for (let tries = 0, reply = ""; !reply.includes('"created"'); tries++) {
     if (tries === maxTries) {
-      throw new Error(`${witness} cannot be created: ${await api(first, "CREATE", config)}`);
+      throw new Error(`${witness} cannot be created: ${reply}`);
     }
     await pause(retryMillis);
+    reply = await api(first, "CREATE", config);
+    // A server that was evacuated takes no replica.
+    config.num_replicas = reply.includes("no suitable peers") ? 3 : config.num_replicas;
   }
   await pause(2 * retryMillis);
   await api(first, "LEADER.STEPDOWN", { placement: { preferred: cluster.server(victim)?.name } });
@@ -60,12 +66,20 @@ export async function failLastingly(
   const other = simulation.random.pick(servers.filter((at) => at !== victim));
   const failure = drawPartialFailure(simulation, ip(victim), ip(other));
   onFailure(failure);
-  const write = (): (() => readonly string[]) => publishThrough(cluster, servers);
+  const write = (): (() => readonly string[]) => {
+    if (clusterOf(victim) !== clusterOf(first)) {
+      // Only the meta group writes to that server's disk.
+      void api(first, "UPDATE", { ...config, description: `${simulation.time.monotonicMillis()}` });
+    }
+    return publishThrough(cluster, servers);
+  };
   const terms = (): string => servers.map((at) => termsAt(cluster.server(at), account)).join("; ");
   for (const millis of checkMajority({ write, terms, roundTripMillis })) {
     await pause(millis);
   }
-  const through = simulation.random.pick(servers);
+  const through = simulation.random.pick(
+    servers.filter((at) => cluster.server(at)?.jetStream.engine),
+  );
   const response = await api(through, "DELETE", null);
   if (!response.includes('"success"')) {
     throw new Error(`the meta leader does not serve the client of ${through}: ${response}`);
@@ -103,5 +117,9 @@ function publishThrough(
 function termsAt(server: Server | null, account: string): string {
   const status = server?.jetStream.engine?.cluster;
   const groups = [server?.accounts.system?.name ?? "", account].map((name) => status?.groups(name));
-  return JSON.stringify(groups).match(/(?<="term":)\d+/g)?.join() ?? "";
+  return (
+    JSON.stringify(groups)
+      .match(/(?<="term":)\d+/g)
+      ?.join() ?? ""
+  );
 }

@@ -1,11 +1,11 @@
 // One simulated run in which an operator works on a healthy cluster. Applications that never retry must see no error, no repeat and no
 // pause of a second. In some runs, the cluster first routes around a partial failure, and leaders step down while a disk is still bad.
 
-import { failLastingly } from "./lasting-failure.ts";
-import { hasLastingFailure } from "../host/partial-failure.ts";
 import { type DrawnLine, lineOfSeed } from "../host/drawn-line.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { Application } from "./application.ts";
 import { Conversations } from "./conversations.ts";
+import { failLastingly } from "./lasting-failure.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";

@@ -1,8 +1,8 @@
 // One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the checks of the workload afterwards.
 // A story says which workload and which faults belong together.
 
-import { hasLastingFailure } from "../host/partial-failure.ts";
 import { type DrawnLine, drawLine, lineOfSeed } from "../host/drawn-line.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { BucketWorkload } from "./bucket-workload.ts";
 import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
@@ -224,6 +224,7 @@ export class ClusterRun {
       story === "partial" || (layout !== "one" && hasLastingFailure(seed));
     this.#line = this.#layLine(seed);
     this.#load = new Load(this.#cluster, this.#cluster.alive.length);
+    this.#load.hasLine = this.#line !== null;
     if (plot.cachesWrites && (seed % 7) % 2 === 0) {
       this.#load.streamSettings = { storage: "memory" };
     }

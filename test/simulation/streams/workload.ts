@@ -35,6 +35,8 @@ export class Load {
   readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
   /** A fault has held messages back, so clients of different servers may receive them in another order than they were sent. */
   mayDelayMessages = false;
+  /** Some servers are at the end of a long or thin line, which has the same effect. */
+  hasLine = false;
   /** A server's monotonic clock has stood still, which voids the guarantees that rest on a lease. */
   hasClockStopped = false;
   /** The server that may not know yet that another leader has replaced it. Its info responses can be out of date. */

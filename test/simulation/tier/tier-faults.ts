@@ -1,16 +1,16 @@
 // Injects the faults of a tiered storage simulation, and counts those that really occurred. Each fault ends with all servers
 // running, the network healed and the bucket reachable.
 
-import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
-import { failLastingly } from "../streams/lasting-failure.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
+import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
 import {
   type ObjectFault,
   type ObjectRequest,
   objectFaults,
 } from "../host/simulated-object-store.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
+import { failLastingly } from "../streams/lasting-failure.ts";
 import { localReplicas } from "../streams/replica-comparison.ts";
 import { untilHealthy } from "../streams/server-health.ts";
 import type { StreamCluster } from "../streams/stream-cluster.ts";
@@ -331,7 +331,11 @@ export class TierFaults {
     const cluster = this.#cluster;
     const at = await this.#nextSender("put");
     const other = cluster.machine(this.#random.pick(this.servers.filter((one) => one !== at)));
-    const failure = drawPartialFailure(cluster.simulation, cluster.machine(at).address, other.address);
+    const failure = drawPartialFailure(
+      cluster.simulation,
+      cluster.machine(at).address,
+      other.address,
+    );
     this.#onPartialFailure(failure);
     await cluster.pause(1000 + this.#random.below(7000));
     this.#repair(at, failure);

@@ -2,10 +2,10 @@
 // After each operation, a copy of the bucket must restore to a state that the oracle had. After the faults, it checks
 // the bucket, restores the stream on another server, and deletes both copies.
 
-import { hasLastingFailure } from "../host/partial-failure.ts";
 import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
 import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
 import { lineOfSeed } from "../host/drawn-line.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { untilHealthy } from "../streams/server-health.ts";
 import type { StreamCluster } from "../streams/stream-cluster.ts";
