@@ -1,11 +1,10 @@
 // Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
-import { HeldChunks, type SnapshotItem } from "./held-chunks.ts";
-import type { LogDeps } from "../storage/log/log-deps.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { hasFeature } from "../formats/peer-features.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
+import type { LogDeps } from "../storage/log/log-deps.ts";
 import type {
   ChunkRequest,
   GroupItem,
@@ -13,6 +12,7 @@ import type {
   SnapshotRequest,
   SnapshotStatus,
 } from "./frame.ts";
+import { HeldChunks, type SnapshotItem } from "./held-chunks.ts";
 import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import { OutgoingSnapshot } from "./outgoing-snapshot.ts";
 import type { ReplicaGroup } from "./replica-group.ts";

@@ -1,11 +1,11 @@
 // Checks that a cluster routes around a server with a bad disk or a partial partition, and that nothing moves without such a cause.
 
-import { untilReplicasAgree } from "./replica-comparison.ts";
-import { IncomingSnapshot } from "../../../src/replication/incoming-snapshot.ts";
 import { expect, spyOn, test } from "bun:test";
+import { IncomingSnapshot } from "../../../src/replication/incoming-snapshot.ts";
 import { SnapshotTransfers } from "../../../src/replication/snapshot-transfers.ts";
 import type { Application } from "./application.ts";
 import { clientsAt, leaderOf, prepare, runDuring, storedBodies } from "./maintained-stream.ts";
+import { untilReplicasAgree } from "./replica-comparison.ts";
 import { healthOf, termsOf, untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
