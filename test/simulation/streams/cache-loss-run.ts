@@ -2,7 +2,12 @@
 // stream must resume with identical replicas, and may lack only recent messages that a warning has announced.
 
 import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
-import { drawPartialFailure, type PartialFailure } from "../host/partial-failure.ts";
+import {
+  drawPartialFailure,
+  hasLastingFailure,
+  type PartialFailure,
+} from "../host/partial-failure.ts";
+import { failLastingly } from "./lasting-failure.ts";
 import { localReplicas, type StoredMessage, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
 import { createStream, publish } from "./stored-files.ts";
@@ -34,6 +39,7 @@ export class CacheLossRun {
   tornOverlaps = 0;
   /** The failures that left a journal's write mixed with the old batches of a recycled file. */
   tornRecycledFiles = 0;
+  readonly #failsLastingly: boolean;
   readonly #recycles: boolean;
   readonly #storage: "file" | "memory";
   readonly #rounds: number;
@@ -48,7 +54,9 @@ export class CacheLossRun {
 
   constructor(seed: number) {
     this.#servers = seed % 10 === 5 ? [0, 1, 2, 3, 4] : [0, 1, 2];
-    this.#cluster = new StreamCluster(seed, this.#servers);
+    this.#failsLastingly = hasLastingFailure(seed);
+    // The default applies to the stream with which a lasting failure is checked.
+    this.#cluster = new StreamCluster(seed, this.#servers, { cachesWrites: this.#failsLastingly });
     this.#limit = this.#cluster.simulation.random.pick(limits);
     this.#storage = seed % 3 === 0 ? "memory" : "file";
     this.#recycles = seed % 3 === 1;
@@ -82,6 +90,15 @@ export class CacheLossRun {
       }
       for (let round = 0; round < this.#rounds; round++) {
         await this.#round();
+      }
+      if (this.#failsLastingly) {
+        const { repair } = await failLastingly(cluster, {
+          servers: this.#servers,
+          victim: cluster.simulation.random.pick(this.#servers),
+          onFailure: ({ description }) => this.history.push(`lasting: ${description}`),
+        });
+        repair();
+        this.#checkContents(await untilReplicasAgree(cluster, "S"));
       }
     });
   }
