@@ -2,11 +2,13 @@
 
 import { plural } from "../base/plural.ts";
 import { messageOf } from "../base/server-error.ts";
+import { claimAccounts } from "../client/migrate/account-claim.ts";
 import {
-  claimTarget,
   copyStreams,
   cutOver,
+  deleteTemporaries,
   reopenStreams,
+  reportOrphanedCopies,
   undoMigration,
 } from "../client/migrate/migration.ts";
 import {
@@ -124,14 +126,17 @@ async function run(line: CommandLine, { host, print }: CommandDeps): Promise<num
   using resources = new DisposableStack();
   const origin = await reach(host, "origin", flags, resources);
   if (action === "reopen") {
+    await claimAccounts([origin]);
     await reopenStreams({ origin, report }, selection, flags.has("force"));
     report("the origin accepts writes");
     return 0;
   }
   const deps = { origin, target: await reach(host, "target", flags, resources), report };
   if (action !== "plan") {
-    await claimTarget(deps.target);
+    await claimAccounts([origin, deps.target]);
+    await deleteTemporaries(deps.target);
   }
+  await reportOrphanedCopies(deps);
   if (action === "undo") {
     await undoMigration(deps, selection);
     report("the origin accepts writes");

@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, beforeEach, expect, spyOn, test } from "bun:test";
 import { ClientConnection, type Request } from "../../src/client/client-connection.ts";
+import { migrationCopyKey } from "../../src/protocol/migration-copy.ts";
 import {
   type Deployment,
   isOpen,
@@ -197,16 +198,119 @@ test("the target stays closed if an application restores the origin's settings d
   expect(await isOpen(to, "S.a")).toBe(false);
 });
 
-test("a second command is refused while one is running", async () => {
+test("a second command is refused while one is running, whatever its target", async () => {
+  await using other = await startDeployment(1);
   await addJobs();
-  let second = "";
-  await intercepted("cutover", async ({ subject }) => {
-    if (subject.includes(".RESET.")) {
-      second = await migrate(from, to, "undo");
+  const outputs: string[] = [];
+  const first = await intercepted("cutover", async ({ subject }) => {
+    if (subject.includes(".RESET.") && outputs.length === 0) {
+      outputs.push(await migrate(from, to, "undo"));
+      outputs.push(await migrate(from, to, "reopen"));
+      outputs.push(await migrate(from, other, "cutover"));
+      outputs.push(await migrate(other, to, "copy"));
     }
     return false;
   });
-  expect(second).toContain("another migrate command is working");
+  expect(outputs).toEqual(
+    new Array(4).fill(expect.stringContaining("another migrate command is working")),
+  );
+  expect(first).toEndWith("exit 0");
+});
+
+test("a command stops when another has claimed the account without noticing it", async () => {
+  await addJobs();
+  const output = await intercepted("cutover", async ({ subject }) => {
+    if (subject.includes(".RESET.")) {
+      from.session.connection.publish("_MIGRATE.running", "other");
+      await from.session.connection.flush();
+    }
+    return false;
+  });
+  expect(output).toContain("another migrate command has started");
+  expect(await isOpen(to, "S.a")).toBe(false);
+});
+
+test("a copy does not open if the origin has used its sequences again", async () => {
+  await addJobs();
+  await requireMigrate(from, to, "copy");
+  await from.session.require("STREAM.DELETE.S");
+  await addJobs();
+  // A stream that loses messages in a crash keeps its creation time.
+  const { created } = await from.session.require("STREAM.INFO.S");
+  const { config } = await to.session.require("STREAM.INFO.S");
+  const marker = { ...JSON.parse(config.metadata[migrationCopyKey]), origin: created };
+  config.metadata[migrationCopyKey] = JSON.stringify(marker);
+  await to.session.require("STREAM.UPDATE.S", config);
+  expect(await migrate(from, to, "cutover")).toContain("message 4 differs at the target");
+  expect([await isOpen(from, "S.a"), await isOpen(to, "S.a")]).toEqual([true, false]);
+});
+
+test("a verified copy does not open if it has lost messages since an interruption", async () => {
+  await addJobs();
+  let pauses = 0;
+  await intercepted("cutover", ({ subject }) => subject.includes(".PAUSE.") && ++pauses === 2);
+  await to.session.require("STREAM.PURGE.S");
+  expect(await migrate(from, to, "cutover")).toContain("now lacks messages");
+  await requireMigrate(from, to, "undo");
+  expect(await consume(from, "S", "worker", "+++")).toEqual([2, 3, 4]);
+});
+
+test("a recreated stream does not replace the closed stream", async () => {
+  await addJobs();
+  await requireMigrate(from, to, "cutover");
+  const before = await contentsOf(from.session);
+  await to.session.require("STREAM.DELETE.S");
+  await addStream(to, "S");
+  for (const count of [0, 9]) {
+    await publishMany(to, count, () => "S.a");
+    expect(await migrate(to, from, "copy --replace")).toContain("does not continue the closed");
+  }
+  expect(await contentsOf(from.session)).toEqual(before);
+});
+
+test("a stream stores all that another republishes during the cutover", async () => {
+  await addStream(from, "AUDIT");
+  await addStream(from, "S", { republish: { src: "S.>", dest: "AUDIT.>" } });
+  const output = await intercepted("cutover", async ({ subject }) => {
+    for (let turn = 0; subject.endsWith(".UPDATE.S") && turn < 10; turn++) {
+      await from.session.connection.request("S.a").catch(() => null);
+    }
+    for (let turn = 0; subject.endsWith(".UPDATE.AUDIT") && turn < 10; turn++) {
+      await to.session.connection.request("S.a").catch(() => null);
+    }
+    return false;
+  });
+  expect(output).toEndWith("exit 0");
+  const { S, AUDIT } = await contentsOf(to.session);
+  expect([S.last, AUDIT.last]).toEqual([20, 20]);
+});
+
+test("a consumer keeps its unfinished messages from before its start time", async () => {
+  await addStream(from, "S");
+  await publishMany(from, 2, () => "S.a");
+  await addConsumer(from, "S", "early", {
+    deliver_policy: "by_start_time",
+    opt_start_time: "2199-01-01T00:00:00Z",
+  });
+  await publishMany(from, 3, () => "S.a");
+  expect(await consume(from, "S", "early", "+")).toEqual([3]);
+  await requireMigrate(from, to, "cutover");
+  expect(await consume(to, "S", "early", "+++")).toEqual([4, 5]);
+});
+
+test("undo names the streams that it leaves at the target", async () => {
+  const { config } = await addStream(from, "OPENED");
+  await addStream(from, "DELETED");
+  await requireMigrate(from, to, "copy");
+  await from.session.require("STREAM.DELETE.DELETED");
+  await to.session.require("STREAM.UPDATE.OPENED", config);
+  const output = await requireMigrate(from, to, "undo");
+  expect(output).toContain("an unfinished copy of DELETED");
+  expect(output).toContain("an open stream OPENED");
+});
+
+test("a cutover without streams fails", async () => {
+  expect(await migrate(from, to, "cutover")).toMatch(/no stream to move.*\nexit 1/);
 });
 
 test("the copy of a stream that was recreated is refused", async () => {

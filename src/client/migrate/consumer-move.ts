@@ -1,6 +1,7 @@
 // Moves the consumers of one stream. Each continues at its oldest unacknowledged message, because no API reports which later
 // messages are acknowledged.
 
+import { parseGoTime } from "../../formats/go-time.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { fieldsIn } from "../account-survey.ts";
 import { apiErrorCode } from "../api-request.ts";
@@ -39,6 +40,12 @@ export async function movingConsumers(side: Side, stream: string): Promise<reado
 /** Client libraries give their ordered consumers five minutes at most. */
 function isLongLived({ inactive_threshold: nanos }: JsonObject): boolean {
   return Number(JSON.stringify(nanos)) > 300e9;
+}
+
+/** A consumer that was created before its start time delivers every message since its creation. */
+function predatesStartTime({ config, info }: Consumer): boolean {
+  const start = parseGoTime(new Fields(config).string("opt_start_time", ""));
+  return start !== null && start > (parseGoTime(info.string("created", "")) ?? 0n);
 }
 
 export class ConsumerMove {
@@ -88,30 +95,46 @@ export class ConsumerMove {
       const seq = Math.max(Math.min(done, last) + 1, new Fields(config).number("opt_start_seq", 0));
       const request = `CONSUMER.RESET.${this.#stream}.${name}`;
       const reply = await this.#target.attempt(request, { seq });
-      if (reply.ok || reply.refusal.description.endsWith("below start time")) {
+      const isBeforeStart = !reply.ok && reply.refusal.description.endsWith("below start time");
+      if (reply.ok || (isBeforeStart && !(await this.#skipsMessages(consumer)))) {
         return;
       }
-      if (!reply.refusal.description.endsWith("not allowed")) {
+      if (!(isBeforeStart || reply.refusal.description.endsWith("not allowed"))) {
         throw this.#target.failure(request, reply.refusal);
       }
-      // nats-server cannot reset a consumer with this deliver policy.
+      // The target cannot reset a consumer with this deliver policy to that sequence.
       const isAtEnd =
         config["deliver_policy"] === "new" && isSettled && info.number("num_pending", 0) === 0;
-      const start = isAtEnd ? {} : { deliver_policy: "by_start_sequence", opt_start_seq: seq };
+      const start = isAtEnd
+        ? {}
+        : { deliver_policy: "by_start_sequence", opt_start_seq: seq, opt_start_time: undefined };
       await this.#delete(name);
       await this.#create(name, { ...pausedConfig(consumer), ...start });
     });
+  }
+
+  /** Whether the target's consumer, which begins at its start time, may lack messages that the origin's has not finished. */
+  async #skipsMessages(consumer: Consumer): Promise<boolean> {
+    if (!predatesStartTime(consumer)) {
+      return false;
+    }
+    const { name, info, unacknowledged } = consumer;
+    const moved = await this.#target.api(`CONSUMER.INFO.${this.#stream}.${name}`);
+    return unacknowledged > 0 || moved.number("num_pending", 0) < info.number("num_pending", 0);
   }
 
   /**
    * Until its first acknowledgement, a consumer of nats-server may not report where it began. That is found by counting back its
    * deliveries, or else its pending messages. Redeliveries and removals make the result too low, which loses nothing.
    */
-  async #sequenceBeforeStart({ config, info }: Consumer, last: number): Promise<number> {
+  async #sequenceBeforeStart(consumer: Consumer, last: number): Promise<number> {
+    const { config, info } = consumer;
     const delivered = fieldsIn(info, "delivered");
     const count = delivered.number("consumer_seq", 0) || info.number("num_pending", 0);
     const end = Math.min(last, delivered.number("stream_seq", 0) || last);
-    if (!["new", "last"].includes(String(config["deliver_policy"]))) {
+    if (
+      !(["new", "last"].includes(String(config["deliver_policy"])) || predatesStartTime(consumer))
+    ) {
       return 0;
     }
     const fields = new Fields(config);

@@ -5,7 +5,13 @@ import { fieldsIn } from "../account-survey.ts";
 import { type Consumer, canPause, movingConsumers } from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
 import { isReopened } from "./origin-fence.ts";
-import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
+import {
+  eachConcurrently,
+  migrationError,
+  type Side,
+  type StreamInfo,
+  timeNanosOf,
+} from "./side.ts";
 import {
   closedMarkerOf,
   closedSubject,
@@ -108,6 +114,20 @@ export function isRetired(stream: StreamInfo | null): boolean {
   );
 }
 
+/** Whether `stream` was recreated or has lost its end since it moved, so that only the retired stream has those messages. */
+function hasDiverged(stream: StreamInfo, retired: StreamInfo): boolean {
+  const last = closedMarkerOf(retired.config)?.last ?? 0;
+  const lastNanos = timeNanosOf(retired, "last_ts");
+  const reusesSequences =
+    stream.messages > 0 &&
+    stream.first <= last &&
+    lastNanos > 0n &&
+    timeNanosOf(stream, "first_ts") > lastNanos;
+  return (
+    retired.messages > 0 && !isMirror(retired.config) && (stream.last < last || reusesSequences)
+  );
+}
+
 export async function planMigration(sides: Sides, selection: Selection): Promise<Plan> {
   const { origin, target } = sides;
   const account = await target.api("INFO");
@@ -138,6 +158,10 @@ export async function planMigration(sides: Sides, selection: Selection): Promise
     };
   });
   const errors = those([
+    [
+      pairs.length === 0,
+      "there is no stream to move: check the origin's account and the selection",
+    ],
     [
       !origin.isAtLeast(10),
       `the origin is nats-server ${origin.version}, and must be 2.10 or later`,
@@ -191,8 +215,15 @@ function stageErrors(
       isReopened(stream.config),
       "another client has opened it at the origin again, by updating its subjects",
     ],
-    [stage === "elsewhere", "it has already moved to another target"],
+    [
+      stage === "elsewhere",
+      "it has already moved, and this target does not have it: if it was lost, use reopen --force",
+    ],
     [isTaken && !isRetired(copy), "the target has a stream of this name"],
+    [
+      isTaken && hasDiverged(stream, copy),
+      "it does not continue the closed stream at the target, whose messages would be lost: reopen or delete that stream",
+    ],
     [
       isTaken && !replaces,
       "the target has the closed stream that an earlier migration left: --replace deletes it",

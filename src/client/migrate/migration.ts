@@ -3,6 +3,7 @@
 
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
+import { Fields } from "../../formats/json-fields.ts";
 import { drainConsumers } from "./consumer-move.ts";
 import {
   isRetired,
@@ -12,7 +13,7 @@ import {
   selectedNames,
   streamPairs,
 } from "./migration-plan.ts";
-import { closeOrigin, markMoved, reopenOrigin } from "./origin-fence.ts";
+import { closeOrigin, markMoved, reopenOrigin, undecided } from "./origin-fence.ts";
 import { eachConcurrently, migrationError, type Side } from "./side.ts";
 import { closedMarkerOf, copyMarkerOf, subjectPrefix, temporaryPrefix } from "./stream-configs.ts";
 import { type MoveDeps, StreamMove } from "./stream-move.ts";
@@ -21,21 +22,9 @@ import { type MoveDeps, StreamMove } from "./stream-move.ts";
 const shortRoundMillis = 500;
 const maxRounds = 10;
 
-/** Rejects if another command is working on the target's account. The claim ends with the connection. */
-export async function claimTarget(target: Side): Promise<void> {
-  const subject = `${subjectPrefix}.running`;
+/** Deletes the temporary streams that an interrupted command has left. */
+export async function deleteTemporaries(target: Side): Promise<void> {
   const payload = new Uint8Array(0);
-  const [capturing] = await target.streamNames(subject);
-  if (
-    capturing === undefined &&
-    (await target.send({ subject, payload, timeoutMillis: 2000 })).ok
-  ) {
-    throw migrationError("another migrate command is working on the target's account");
-  }
-  target.client.subscribe(subject, {
-    onError: () => undefined,
-    onMessage: ({ reply }) => reply !== "" && target.client.post({ subject: reply, payload }),
-  });
   for (const name of await target.streamNames(`${subjectPrefix}.temporary.*`)) {
     if (name.startsWith(temporaryPrefix)) {
       // An interrupted restore cannot be deleted, but ends by itself.
@@ -121,7 +110,9 @@ async function switchOver(
   const advice = "the origin may be closed: run cutover again, or undo";
   try {
     report(`closing ${plural(closing.length, noun)} at the origin`);
-    await each(closing, ({ name }) => closeOrigin(origin, name));
+    for (const wave of republishOrder(closing)) {
+      await each(wave, ({ name }) => closeOrigin(origin, name));
+    }
     await drainConsumers(
       origin,
       closing.map(({ name }) => name),
@@ -142,8 +133,11 @@ async function switchOver(
   try {
     report("recording the move at the origin");
     await each(closing, (move) => move.commit());
+    await each(moves, (move) => move.requireComplete());
     report(`opening ${plural(moves.length, noun)} at the target`);
-    await each(moves, (move) => move.open());
+    for (const wave of republishOrder(moves).toReversed()) {
+      await each(wave, (move) => move.open());
+    }
   } catch (failure) {
     throw migrationError(`${messageOrRethrow(failure)}; ${advice}`);
   }
@@ -164,22 +158,43 @@ export async function undoMigration(deps: MoveDeps, selection: Selection): Promi
     .map(({ name }) => name);
   if (moved.length > 0) {
     throw migrationError(
-      `cannot undo, because these streams have moved and may have newer messages: ${moved.join(", ")}. Finish the cutover and migrate back, or leave them out with --exclude`,
+      `cannot undo, because these streams have moved and may have newer messages: ${moved.join(", ")}. Finish the cutover and migrate back, or leave them out with --exclude. If the target has lost them, use reopen --force`,
     );
   }
   await each(
     pairs.filter(({ stage }) => stage !== "new"),
     async ({ name, stage, copy }) => {
       if (stage === "committed") {
-        await markMoved(origin, name, "");
+        await markMoved(origin, name, undecided);
       }
       await reopenOrigin(origin, name);
       if (copy !== null && copyMarkerOf(copy.config) !== null) {
         await target.deleteStream(name);
       }
-      report(`${name}: open at the origin, and its copy is deleted`);
+      report(`${name}: open at the origin, and the target has no copy`);
     },
   );
+  for (const { name, copy } of pairs) {
+    if (copy !== null && (copyMarkerOf(copy.config) ?? closedMarkerOf(copy.config)) === null) {
+      report(`warning: the target also has an open stream ${name}, which was left unchanged`);
+    }
+  }
+}
+
+/** These copies are not deleted, because they may belong to a migration from another origin. */
+export async function reportOrphanedCopies({ origin, target, report }: MoveDeps): Promise<void> {
+  const known = new Set(await origin.streamNames());
+  const others = (await target.streamNames()).filter(
+    (name) => !(known.has(name) || name.startsWith(temporaryPrefix)),
+  );
+  await eachConcurrently(others, maxConcurrentStreams, async (name) => {
+    const reply = await target.attempt(`STREAM.INFO.${name}`);
+    if (reply.ok && copyMarkerOf(new Fields(reply.value).object("config") ?? {}) !== null) {
+      report(
+        `warning: the target has an unfinished copy of ${name}, and the origin has no such stream: delete the copy, unless another migration needs it`,
+      );
+    }
+  });
 }
 
 /** Reopens the origin without asking the target, which may be down. Only `isForced` reopens streams that may have opened there. */
@@ -204,6 +219,11 @@ export async function reopenStreams(
     await reopenOrigin(origin, name);
     report(`${name}: open at the origin`);
   });
+}
+
+/** Another stream may store what a stream republishes, so the republishing streams close first and open last. */
+function republishOrder(moves: readonly StreamMove[]): readonly (readonly StreamMove[])[] {
+  return [moves.filter((move) => move.republishes), moves.filter((move) => !move.republishes)];
 }
 
 function uncommitted(moves: readonly StreamMove[]): readonly StreamMove[] {

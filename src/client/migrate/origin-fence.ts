@@ -6,6 +6,7 @@ import { apiErrorCode } from "../api-request.ts";
 import { movingConsumers, pauseConsumers, pausesOf, resumeConsumers } from "./consumer-move.ts";
 import { migrationError, type Side } from "./side.ts";
 import {
+  type ClosedMarker,
   closedConfig,
   closedMarkerOf,
   closedSubject,
@@ -20,12 +21,16 @@ const earlyRejections: ReadonlySet<number | null> = new Set([
   apiErrorCode.storeFailed,
 ]);
 
+type Decision = Pick<ClosedMarker, "movedTo" | "last">;
+
+export const undecided: Decision = { movedTo: "", last: 0 };
+
 /** When this resolves, the stream has stored every message that it will ever acknowledge. */
 export async function closeOrigin(origin: Side, name: string): Promise<void> {
   const consumers = await movingConsumers(origin, name);
   const { config } = await origin.stream(name);
   if (closedMarkerOf(config) === null) {
-    await writeMarker(origin, config, pausesOf(consumers), "");
+    await writeMarker(origin, config, pausesOf(consumers), undecided);
   }
   await pauseConsumers(origin, name, consumers);
   if (!(isMirror(config) || config["sealed"] || config["no_ack"])) {
@@ -33,16 +38,16 @@ export async function closeOrigin(origin: Side, name: string): Promise<void> {
   }
 }
 
-/** Records which copy may open, or with "" that none may. */
-export async function markMoved(origin: Side, name: string, movedTo: string): Promise<void> {
+/** Records which copy may open, or with `undecided` that none may. */
+export async function markMoved(origin: Side, name: string, decision: Decision): Promise<void> {
   const { config } = await origin.stream(name);
   const marker = closedMarkerOf(config);
-  if (marker === null || (movedTo !== "" && isReopened(config))) {
+  if (marker === null || (decision.movedTo !== "" && isReopened(config))) {
     throw migrationError(
       "another client has updated the stream at the origin, which opened it again",
     );
   }
-  await writeMarker(origin, config, marker.pauses, movedTo);
+  await writeMarker(origin, config, marker.pauses, decision);
 }
 
 /** Whether an update has restored the subjects of a stream that still has its marker. */
@@ -68,10 +73,10 @@ function writeMarker(
   origin: Side,
   config: JsonObject,
   pauses: JsonObject,
-  movedTo: string,
+  decision: Decision,
 ): Promise<void> {
   return origin.update(
-    closedConfig(originalConfig(config), { pauses, movedTo }, !origin.isAtLeast(11)),
+    closedConfig(originalConfig(config), { pauses, ...decision }, !origin.isAtLeast(11)),
   );
 }
 

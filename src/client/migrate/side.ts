@@ -2,8 +2,9 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
-import type { Result } from "../../base/result.ts";
+import { type Result, refused } from "../../base/result.ts";
 import { ServerError } from "../../base/server-error.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
 import {
   Fields,
   type JsonObject,
@@ -42,6 +43,11 @@ export interface StreamInfo {
   readonly reply: Fields;
 }
 
+/** The time of the stream's first or last message; not positive if the server reports none. */
+export function timeNanosOf({ reply }: StreamInfo, key: "first_ts" | "last_ts"): bigint {
+  return parseGoTime(fieldsIn(reply, "state").string(key, "")) ?? 0n;
+}
+
 export function migrationError(message: string): ServerError {
   return new ServerError("migrate", message);
 }
@@ -78,6 +84,7 @@ export class Side {
   /** Requests that wait for a free slot. The callers' concurrency bounds their number. */
   readonly #waiting: (() => void)[] = [];
   #freeSlots: number;
+  #stopReason: string | null = null;
 
   constructor(
     deps: SideDeps,
@@ -121,16 +128,24 @@ export class Side {
     return true;
   }
 
+  /** Makes every further request fail with this reason. */
+  stop(reason: string): void {
+    this.#stopReason = reason;
+  }
+
   /** Sends one request to any subject. An empty reply counts as an empty object. */
   async send(request: Request): Promise<ApiReply> {
     if (--this.#freeSlots < 0) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    const reply = await requestApi(this.client, request, (text) =>
-      text.includes('"config":') && !text.includes('"deleted":[')
-        ? parseRelayedObject(text)
-        : parseJsonObject(text || "{}"),
-    );
+    const reply: ApiReply =
+      this.#stopReason !== null
+        ? refused({ code: null, description: this.#stopReason })
+        : await requestApi(this.client, request, (text) =>
+            text.includes('"config":') && !text.includes('"deleted":[')
+              ? parseRelayedObject(text)
+              : parseJsonObject(text || "{}"),
+          );
     this.#freeSlots++;
     this.#waiting.shift()?.();
     return reply;

@@ -35,6 +35,8 @@ export interface ClosedMarker {
   readonly pauses: JsonObject;
   /** The ID of the verified copy that may open; "" before that decision. */
   readonly movedTo: string;
+  /** The last sequence of that copy when it was verified. */
+  readonly last: number;
 }
 
 export function copyMarkerOf(config: JsonObject): CopyMarker | null {
@@ -55,6 +57,7 @@ export function closedMarkerOf(config: JsonObject): ClosedMarker | null {
       settings: fields.object("settings") ?? {},
       pauses: fields.object("pauses") ?? {},
       movedTo: fields.string("movedTo", ""),
+      last: fields.number("last", 0),
     }
   );
 }

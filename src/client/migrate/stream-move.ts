@@ -4,13 +4,12 @@ import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";
-import { fieldsIn } from "../account-survey.ts";
 import { ConsumerMove, resumeConsumers } from "./consumer-move.ts";
 import { applyRemovals, compareRange, type Sides, trimCopy } from "./copy-check.ts";
 import type { PlannedStream } from "./migration-plan.ts";
 import { MirrorFeed, placeholder, temporaryStream } from "./mirror-feed.ts";
 import { markMoved } from "./origin-fence.ts";
-import { migrationError, type StreamInfo } from "./side.ts";
+import { migrationError, type StreamInfo, timeNanosOf } from "./side.ts";
 import {
   type CopyMarker,
   closedMarkerOf,
@@ -19,8 +18,15 @@ import {
   isMirror,
   isRestoredWhole,
   originalConfig,
+  sourcesOf,
 } from "./stream-configs.ts";
-import { expiresBefore, type Message, type MessagePages, readMessages } from "./stream-reader.ts";
+import {
+  expiresBefore,
+  lastSequenceUpTo,
+  type Message,
+  type MessagePages,
+  readMessages,
+} from "./stream-reader.ts";
 import { requireRestorable, restoreStream, withoutSourceIdentity } from "./stream-restore.ts";
 
 const maxBatchBytes: number = 4 * 1024 * 1024;
@@ -40,6 +46,7 @@ export interface MoveDeps extends Sides {
 export class StreamMove implements Disposable {
   readonly name: string;
   readonly isMirror: boolean;
+  readonly republishes: boolean;
   /** The origin has recorded that this copy may open. */
   isCommitted: boolean;
   readonly #deps: MoveDeps;
@@ -59,6 +66,7 @@ export class StreamMove implements Disposable {
     this.#deps = deps;
     this.#planned = planned;
     this.#config = originalConfig(stream.config);
+    this.republishes = Boolean(this.#config["republish"]);
     this.#consumers = new ConsumerMove(deps, stream.name);
     this.#reportedAt = deps.target.deps.clock.monotonicMillis();
     this.#marker = (copy && copyMarkerOf(copy.config)) ?? {
@@ -145,8 +153,29 @@ export class StreamMove implements Disposable {
   }
 
   async commit(): Promise<void> {
-    await markMoved(this.#deps.origin, this.name, this.#marker.id);
+    const { id, verified } = this.#marker;
+    await markMoved(this.#deps.origin, this.name, { movedTo: id, last: verified });
     this.isCommitted = true;
+  }
+
+  /** Since the verification, the target may have lost messages in a restart, or an update may have opened the origin briefly. */
+  async requireComplete(): Promise<void> {
+    if (this.isMirror) {
+      return;
+    }
+    const copy = await this.#deps.target.stream(this.name);
+    const { config, last, messages } = await this.#deps.origin.stream(this.name);
+    const changesWhileClosed =
+      config["allow_msg_ttl"] || config["allow_msg_schedules"] || sourcesOf(config).length > 0;
+    // The workers of a work queue may have started at the target before an interruption.
+    const isComplete = changesWhileClosed
+      ? copy.last >= (closedMarkerOf(config)?.last ?? 0)
+      : copy.last === last && (config["retention"] === "workqueue" || copy.messages >= messages);
+    if (!isComplete) {
+      throw migrationError(
+        "the verified copy now lacks messages of the origin: undo the migration of this stream, and copy it again",
+      );
+    }
   }
 
   /** The update comes last, because it removes the marker by which a later run would know that steps remain. */
@@ -181,7 +210,10 @@ export class StreamMove implements Disposable {
       await this.#feedUpTo(this.#feed, stream);
       await trimCopy(target, stream);
     }
-    await compareRange(this.#deps, stream, this.#marker.verified + 1, stream.last, (at) =>
+    // An origin that loses its newest messages in a crash uses their sequences again, so the newest verified one is compared again.
+    const { verified } = this.#marker;
+    const from = (await lastSequenceUpTo(this.#deps.origin, stream, verified)) ?? verified + 1;
+    await compareRange(this.#deps, stream, from, stream.last, (at) =>
       this.#progress("verifying", stream, at),
     );
     this.#marker = { ...this.#marker, verified: stream.last };
@@ -246,7 +278,7 @@ export class StreamMove implements Disposable {
       }
     }
     if ((batch.at(-1)?.sequence ?? position) < stream.last) {
-      const lastNanos = parseGoTime(fieldsIn(stream.reply, "state").string("last_ts", "")) ?? 0n;
+      const lastNanos = timeNanosOf(stream, "last_ts");
       batch.push(
         placeholder(
           stream.last,

@@ -74,6 +74,27 @@ export async function readMessage(
   return (await getRange(side, stream, sequence, sequence)).found[0] ?? null;
 }
 
+/** The sequence of the newest message up to `to`, or null if there is none. */
+export async function lastSequenceUpTo(
+  side: Side,
+  { name, first }: StreamInfo,
+  to: number,
+): Promise<number | null> {
+  let last: number | null = null;
+  let [low, high] = [Math.max(1, first), to];
+  for (let middle = high; low <= high; middle = low + Math.floor((high - low) / 2)) {
+    const { found, next } = await getRange(side, name, middle, middle);
+    const sequence = found[0]?.sequence ?? next;
+    if (sequence <= to) {
+      last = sequence;
+      low = sequence + 1;
+    } else {
+      high = middle - 1;
+    }
+  }
+  return last;
+}
+
 /** Whether the message's own TTL ends before this time. */
 export function expiresBefore({ headers, timeNanos }: Message, wallMillis: number): boolean {
   const ttl = headers.length === 0 ? null : headerValue(headers, "Nats-TTL");
