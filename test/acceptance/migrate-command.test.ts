@@ -309,6 +309,20 @@ test("undo names the streams that it leaves at the target", async () => {
   expect(output).toContain("an open stream OPENED");
 });
 
+test("schedules do not move to a release of Midge that ignores the marker of a copy", async () => {
+  await addStream(from, "S", { allow_msg_schedules: true });
+  const output = await intercepted("cutover", async ({ subject }) => {
+    if (subject.includes(".RESET.")) {
+      const name = subject.split(".").at(-2);
+      const { config } = await to.session.require(`STREAM.INFO.${name}`);
+      await to.session.require(`STREAM.UPDATE.${name}`, { ...config, metadata: {} });
+    }
+    return false;
+  });
+  expect(output).toContain("would not run its schedules");
+  expect(await contentsOf(to.session)).toEqual({});
+});
+
 test("a cutover without streams fails", async () => {
   expect(await migrate(from, to, "cutover")).toMatch(/no stream to move.*\nexit 1/);
 });

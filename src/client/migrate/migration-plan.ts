@@ -299,7 +299,6 @@ async function targetErrors(
     }
   }
   overlapping.delete(String(config["name"]));
-  const isNatsServer = String(target.client.serverInfo["go"]).startsWith("go");
   const isStandalone = !target.client.serverInfo["cluster"] && target.prefix === "$JS.API";
   return those([
     [
@@ -311,7 +310,7 @@ async function targetErrors(
       `it has ${replicasOf(config)} replicas, and the target is not a cluster`,
     ],
     [
-      isNatsServer && config["allow_msg_schedules"] && config["storage"] === "file",
+      target.isNatsServer && config["allow_msg_schedules"] && config["storage"] === "file",
       "nats-server would not run the schedules of a copy in file storage: back it up and restore it instead",
     ],
     [needsMaxBytes && config["max_bytes"] === -1, "the target's account requires max_bytes"],

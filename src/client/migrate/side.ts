@@ -105,6 +105,10 @@ export class Side {
     return String(this.client.serverInfo["version"]);
   }
 
+  get isNatsServer(): boolean {
+    return String(this.client.serverInfo["go"]).startsWith("go");
+  }
+
   /** Whether the server has the API of nats-server 2.`minor`. */
   isAtLeast(minor: number): boolean {
     const [major = 0, own = 0] = this.version.split(".").map(Number);

@@ -93,6 +93,9 @@ export class StreamMove implements Disposable {
         throw migrationError(`the target rejects its settings: ${reply.refusal.description}`);
       }
       await target.deleteStream(trial.name);
+      if (this.#config["allow_msg_schedules"] && !target.isNatsServer) {
+        await this.#requireScheduleSupport();
+      }
     }
     if (!isRestoredWhole(this.#config)) {
       const skipped =
@@ -198,6 +201,31 @@ export class StreamMove implements Disposable {
     // The time makes every update a change, which tells a mirror of Midge to end its backoff.
     const marker = { ...this.#marker, updated: this.#deps.target.deps.clock.wallMillis() };
     return copyConfig(this.#config, marker, this.#planned.needsMaxBytes);
+  }
+
+  /** Midge does not report its release to clients. The first to run the schedules of a copy also resets any consumer of a copy. */
+  async #requireScheduleSupport(): Promise<void> {
+    const { target } = this.#deps;
+    const { name, subjects } = temporaryStream(target);
+    await target.api(`STREAM.CREATE.${name}`, {
+      ...this.#copyConfig,
+      name,
+      subjects,
+      mirror: undefined,
+      retention: "limits",
+    });
+    await target.api(`CONSUMER.CREATE.${name}.trial`, {
+      stream_name: name,
+      config: { durable_name: "trial", deliver_policy: "new", ack_policy: "explicit" },
+    });
+    const request = `CONSUMER.RESET.${name}.trial`;
+    const reply = await target.attempt(request, { seq: 1 });
+    await target.deleteStream(name);
+    if (!reply.ok) {
+      throw reply.refusal.description.endsWith("not allowed")
+        ? migrationError("the target would not run its schedules: upgrade it to Midge 1.3 or later")
+        : target.failure(request, reply.refusal);
+    }
   }
 
   async #synchronize(stream: StreamInfo): Promise<void> {
