@@ -14,12 +14,12 @@ import {
 import {
   type Plan,
   planMigration,
-  replicasOf,
   type Selection,
   type Stage,
   selectedNames,
 } from "../client/migrate/migration-plan.ts";
 import { migrationError, Side } from "../client/migrate/side.ts";
+import { replicasOf } from "../client/migrate/stream-configs.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import type { Host } from "../ports/host.ts";
 import { logIn } from "./client-login.ts";
@@ -36,10 +36,14 @@ import type { Flag } from "./flag-scanner.ts";
 import { loginFlags } from "./login-settings.ts";
 
 const sideSettings: readonly string[] = ["context", "creds", "tlsca", "tlscert", "tlskey"];
-const replaceFlags: readonly Flag[] = [
+const moveFlags: readonly Flag[] = [
   {
     names: ["replace"],
     help: "delete the closed streams that an earlier migration left at the target",
+  },
+  {
+    names: ["no-guard"],
+    help: "create no guard stream, so that a client's update can open a closed stream",
   },
 ];
 
@@ -64,9 +68,9 @@ To move back, swap --from and --to, and add --replace.`,
     { names: ["exclude"], value: "NAME", help: "leave this stream out; can be repeated" },
   ],
   actions: {
-    plan: replaceFlags,
-    copy: replaceFlags,
-    cutover: replaceFlags,
+    plan: moveFlags,
+    copy: moveFlags,
+    cutover: moveFlags,
     undo: [],
     reopen: [
       {
@@ -121,6 +125,7 @@ async function run(line: CommandLine, { host, print }: CommandDeps): Promise<num
     included: valuesOf("stream"),
     excluded: valuesOf("exclude"),
     replaces: flags.has("replace"),
+    createsGuards: !flags.has("no-guard"),
   };
   const report: Report = (text) => print(`${printable(text)}\n`);
   using resources = new DisposableStack();

@@ -3,6 +3,7 @@
 import { plural } from "../base/plural.ts";
 import { messageOf, ServerError } from "../base/server-error.ts";
 import { AccountSurvey, type SurveyedCluster } from "../client/account-survey.ts";
+import { guardName } from "../client/migrate/subject-guard.ts";
 import {
   RecordComparison,
   type RecordDeps,
@@ -124,7 +125,8 @@ async function reach(
     const own = recorded.includes(unnamed) ? unnamed : account || (await survey.accountName());
     const name = own || unnamed;
     const isNamedByDomain = name !== unnamed && flags.has("js-domain");
-    found.push({ ...listed, name, survey, isNamedByDomain });
+    const streams = listed.streams.filter((stream) => stream !== guardName);
+    found.push({ ...listed, streams, name, survey, isNamedByDomain });
   }
   for (const { domain, isNamedByDomain, ...one } of found) {
     // One account has separate streams in each domain.

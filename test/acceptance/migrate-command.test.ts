@@ -68,6 +68,17 @@ function atChange(step: number): (request: Request) => boolean {
     /\.(?:CREATE|UPDATE|DELETE|RESTORE|PURGE|PAUSE|RESET)\./.test(subject) && ++changes === step;
 }
 
+async function isGuarded({ session }: Deployment): Promise<boolean> {
+  const { streams } = await session.require("STREAM.NAMES", { subject: "S.>" });
+  return String(streams) === "_MIGRATE_GUARD";
+}
+
+async function expectOneSideGuarded(): Promise<void> {
+  if ((await to.session.api("STREAM.INFO.S")).config) {
+    expect([await isGuarded(from), await isGuarded(to)]).toContain(true);
+  }
+}
+
 test("every kind of stream keeps its settings, messages and consumers", () =>
   moveVariedAccount(from, to, true));
 
@@ -88,10 +99,18 @@ test.each(["cutover", "undo"])(
         break;
       }
       expect(output).toContain("killed");
+      if (output.includes("the target accepts writes")) {
+        // Only the deletion of the target's guard remains.
+        await requireMigrate(from, to, "cutover");
+        expect(await contentsOf(to.session)).toEqual(before);
+        continue;
+      }
       expect(await isOpen(to, "S.a")).toBe(false);
+      await expectOneSideGuarded();
       // Each of these runs of undo is killed after one change.
       for (let run = 0; action === "undo" && run < 3; run++) {
         await intercepted(action, atChange(2));
+        await expectOneSideGuarded();
       }
       await requireMigrate(from, to, action);
       const [open, closed] = action === "undo" ? [from, to] : [to, from];
@@ -101,6 +120,7 @@ test.each(["cutover", "undo"])(
       expect((await contentsOf(closed.session)).S?.messages).toEqual(
         action === "undo" ? undefined : before.S.messages,
       );
+      expect(await isGuarded(closed)).toBe(action === "cutover");
     }
     expect(step).toBeGreaterThan(15);
   },
@@ -110,7 +130,7 @@ test("a long stream moves in batches into an account that requires max_bytes", a
   await using limited = await startDeployment(
     1,
     undefined,
-    "{ max_bytes_required: true, max_file: 20MB, max_streams: 2 }",
+    "{ max_bytes_required: true, max_file: 20MB, max_streams: 3 }",
   );
   await addStream(from, "S", { max_bytes: 10_000_000 });
   await publishMany(from, 40_000, (at) => `S.${at % 100}`);
@@ -126,12 +146,12 @@ test("a long stream moves in batches into an account that requires max_bytes", a
   await addStream(from, "T");
   const plan = await migrate(from, limited, "plan");
   expect(plan).toContain("T cannot move: the target's account requires max_bytes");
-  expect(plan).toContain("max_streams of 2, and the migration needs 3");
+  expect(plan).toContain("max_streams of 3, and the migration needs 4");
 });
 
 test("the settings of Midge's extensions move too", async () => {
   await addStream(from, "S", { metadata: { "midge.reads": "linearizable" } });
-  await addStream(from, "DEAD");
+  await addStream(from, "DEAD", { subjects: ["DEAD.a"] });
   await addStream(from, "CACHED", {
     storage: "memory",
     metadata: { "midge.write_caching": "true" },
@@ -187,10 +207,46 @@ test("a copy that lacks a message does not open, and the origin reopens", async 
   expect(await isOpen(to, "S.a")).toBe(false);
 });
 
-test("the target stays closed if an application restores the origin's settings during the pause", async () => {
+test("a stream stays guarded while others move, move back or are undone", async () => {
+  await addStream(from, "S");
+  const { config } = await addStream(from, "T");
+  await requireMigrate(from, to, "copy");
+  await from.session.require("STREAM.UPDATE.T", { ...config, subjects: ["other"] });
+  await requireMigrate(from, to, "undo --stream T");
+  await requireMigrate(from, to, "cutover --stream T");
+  expect(await isGuarded(to)).toBe(true);
+  await requireMigrate(from, to, "cutover");
+  expect(Object.keys(await contentsOf(to.session))).toEqual(["S", "T"]);
+  await requireMigrate(to, from, "undo");
+  await requireMigrate(to, from, "cutover --replace --stream T");
+  expect([await isGuarded(from), await isOpen(from, "other")]).toEqual([true, true]);
+});
+
+test("an origin without space for the guard moves only with --no-guard", async () => {
+  await using full = await startDeployment(1, undefined, "{ max_streams: 1 }");
+  await addStream(full, "S");
+  expect(await migrate(full, to, "cutover")).toEndWith("or use --no-guard\nexit 1");
+  expect(await contentsOf(to.session)).toEqual({});
+  await requireMigrate(full, to, "cutover --no-guard");
+  expect([await isOpen(full, "S.a"), await isOpen(to, "S.a")]).toEqual([false, true]);
+});
+
+test("the target stays closed if an application opens the origin just before it is guarded", async () => {
+  const { config } = await addStream(from, "S");
+  const output = await intercepted("cutover", async ({ subject }) => {
+    if (subject.endsWith(".UPDATE._MIGRATE_GUARD") && (await isGuarded(to))) {
+      await from.session.require("STREAM.UPDATE.S", config);
+    }
+    return false;
+  });
+  expect(output).toMatch(/subjects overlap.*open again/);
+  expect([await isOpen(from, "S.a"), await isGuarded(to)]).toEqual([true, true]);
+});
+
+test("without guards, the target stays closed if an application restores the origin's settings during the pause", async () => {
   await addJobs();
   const { config } = await from.session.require("STREAM.INFO.S");
-  const output = await intercepted("cutover", async ({ subject }) => {
+  const output = await intercepted("cutover --no-guard", async ({ subject }) => {
     await (subject.includes(".RESET.") ? from.session.require("STREAM.UPDATE.S", config) : null);
     return false;
   });
@@ -301,7 +357,7 @@ test("a consumer keeps its unfinished messages from before its start time", asyn
 test("undo names the streams that it leaves at the target", async () => {
   const { config } = await addStream(from, "OPENED");
   await addStream(from, "DELETED");
-  await requireMigrate(from, to, "copy");
+  await requireMigrate(from, to, "copy --no-guard");
   await from.session.require("STREAM.DELETE.DELETED");
   await to.session.require("STREAM.UPDATE.OPENED", config);
   const output = await requireMigrate(from, to, "undo");

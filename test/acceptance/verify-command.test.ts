@@ -178,3 +178,11 @@ test("a record that was cut or edited is rejected", async () => {
     expect(await verify("compare", "a")).toContain("is damaged");
   }
 });
+
+test("the guard stream of a migration is not a difference", async () => {
+  await using setup = await setUp();
+  await fill(setup.session, "S", 1);
+  await fill(setup.session, "_MIGRATE_GUARD", 0);
+  expect(await setup.verify("record", "a")).toContain("recorded 1 stream ");
+  expect(await setup.verify("compare", "a")).toEndWith("0 expected changes\nexit 0");
+});

@@ -63,7 +63,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "client",
-    mayImport: ["base", "ports", "formats", "protocol"],
+    mayImport: ["base", "ports", "formats", "subjects", "protocol"],
     holds: "a small NATS client for dashboard sessions and commands",
   },
   {

@@ -19,10 +19,12 @@ import {
   isMirror,
   originalConfig,
   ownMetadata,
+  replicasOf,
   sourcesOf,
   subjectPrefix,
   temporaryPrefix,
 } from "./stream-configs.ts";
+import { guardName, guardReplicas, hasGuard } from "./subject-guard.ts";
 
 export const maxConcurrentStreams = 16;
 
@@ -32,6 +34,7 @@ export interface Selection {
   readonly excluded: readonly string[];
   /** Whether to delete the closed streams that an earlier migration has left at the target. */
   readonly replaces: boolean;
+  readonly createsGuards: boolean;
 }
 
 /** The origin accepts writes in the first two stages, and the target in "moved". "elsewhere" has moved, but not to this target. */
@@ -54,6 +57,7 @@ export interface PlannedStream extends StreamPair {
 }
 
 export interface Plan {
+  readonly createsGuards: boolean;
   readonly streams: readonly PlannedStream[];
   /** What concerns the whole migration. */
   readonly errors: readonly string[];
@@ -185,15 +189,20 @@ export async function planMigration(sides: Sides, selection: Selection): Promise
       "the target has a lower max_payload: a larger message stops the copy",
     ],
   ]);
+  const { createsGuards } = selection;
+  const guarded = createsGuards ? pairs.filter(({ stage }) => stage !== "moved") : [];
+  const replicas = guardReplicas(guarded.map(({ stream }) => originalConfig(stream.config)));
   return {
+    createsGuards,
     streams,
-    errors: [...errors, ...limitErrors(account, streams), ...(await permissionErrors(sides))],
+    errors: [
+      ...errors,
+      ...limitErrors(account, streams, (await hasGuard(target)) ? 0 : replicas),
+      ...(await originLimitErrors(origin, replicas)),
+      ...(await permissionErrors(sides)),
+    ],
     notes,
   };
-}
-
-export function replicasOf(config: JsonObject): number {
-  return Number(config["num_replicas"]) || 1;
 }
 
 function those(rules: readonly (readonly [applies: unknown, text: string])[]): readonly string[] {
@@ -298,6 +307,7 @@ async function targetErrors(
       overlapping.add(name);
     }
   }
+  overlapping.delete(guardName);
   overlapping.delete(String(config["name"]));
   const isStandalone = !target.client.serverInfo["cluster"] && target.prefix === "$JS.API";
   return those([
@@ -323,8 +333,23 @@ function tierOf(account: Fields, config: JsonObject): Fields {
     : account;
 }
 
+async function originLimitErrors(origin: Side, replicas: number): Promise<readonly string[]> {
+  const tier = tierOf(await origin.api("INFO"), { num_replicas: replicas });
+  const limit = fieldsIn(tier, "limits").number("max_streams", -1);
+  return those([
+    [
+      replicas > 0 && limit > 0 && tier.number("streams", 0) >= limit && !(await hasGuard(origin)),
+      `the origin's account has reached its max_streams of ${limit}, and needs the stream ${guardName}: raise the limit, or use --no-guard`,
+    ],
+  ]);
+}
+
 /** Without tiers, an account's limit counts every replica. The limit of a tier counts one, and its usage all of them. */
-function limitErrors(account: Fields, streams: readonly PlannedStream[]): readonly string[] {
+function limitErrors(
+  account: Fields,
+  streams: readonly PlannedStream[],
+  newGuardReplicas: number,
+): readonly string[] {
   const waiting = streams.filter(({ stage }) => stage === "new" || stage === "copying");
   const groups = Map.groupBy(waiting, ({ stream }) =>
     account.has("tiers") ? replicasOf(stream.config) : 1,
@@ -352,11 +377,18 @@ function limitErrors(account: Fields, streams: readonly PlannedStream[]): readon
         stream.config["storage"] === storage
           ? (stream.bytes - (copy?.bytes ?? 0)) * replicasOf(stream.config)
           : 0;
+    let guards = Number(
+      account.has("tiers") ? newGuardReplicas === replicas : newGuardReplicas > 0,
+    );
     let temporaries = maxConcurrentStreams;
     return [
       ...exceeds("storage", bytesIn("file"), replicas),
       ...exceeds("memory", bytesIn("memory"), replicas),
-      ...exceeds("streams", ({ copy }) => (copy === null ? 1 : 0) + (temporaries-- > 0 ? 1 : 0)),
+      ...exceeds(
+        "streams",
+        ({ copy }) =>
+          (copy === null ? 1 : 0) + (temporaries-- > 0 ? 1 : 0) + (guards-- > 0 ? 1 : 0),
+      ),
     ];
   });
 }

@@ -1,26 +1,39 @@
 // Runs the steps of a migration over all of its streams. A copy opens only after the origin has recorded that it may, and the origin
-// reopens only after that record is withdrawn, so the two never accept writes at once.
+// reopens only after that record is withdrawn, so the two never accept writes at once. A guard keeps other clients from opening
+// the closed side: the origin's holds the subjects before that record is written, and the target's releases them after it.
 
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
-import { Fields } from "../../formats/json-fields.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { drainConsumers } from "./consumer-move.ts";
 import {
   isRetired,
   maxConcurrentStreams,
   type Plan,
   type Selection,
+  type StreamPair,
   selectedNames,
   streamPairs,
 } from "./migration-plan.ts";
 import { closeOrigin, markMoved, reopenOrigin, undecided } from "./origin-fence.ts";
 import { eachConcurrently, migrationError, type Side } from "./side.ts";
-import { closedMarkerOf, copyMarkerOf, subjectPrefix, temporaryPrefix } from "./stream-configs.ts";
+import {
+  closedMarkerOf,
+  copyMarkerOf,
+  originalConfig,
+  subjectPrefix,
+  temporaryPrefix,
+} from "./stream-configs.ts";
 import { type MoveDeps, StreamMove } from "./stream-move.ts";
+import { createGuard, deleteUnusedGuard, holdSubjects, releaseSubjects } from "./subject-guard.ts";
 
 /** Writes pause for about one round of catching up, so rounds are repeated until one is this short, or no longer shorter. */
 const shortRoundMillis = 500;
 const maxRounds = 10;
+
+interface Named {
+  readonly name: string;
+}
 
 /** Deletes the temporary streams that an interrupted command has left. */
 export async function deleteTemporaries(target: Side): Promise<void> {
@@ -51,6 +64,9 @@ export async function cutOver(deps: MoveDeps, plan: Plan): Promise<void> {
   using resources = new DisposableStack();
   const moves = await fill(deps, plan, resources);
   await each(uncommitted(moves), (move) => move.createConsumers());
+  if (plan.createsGuards) {
+    await createGuard(deps.origin, await currentConfigs(deps.origin, moves));
+  }
   for (let round = 1, former = Number.POSITIVE_INFINITY; round <= maxRounds; round++) {
     const start = clock.monotonicMillis();
     await each(uncommitted(moves), (move) => move.catchUp());
@@ -77,6 +93,7 @@ export async function cutOver(deps: MoveDeps, plan: Plan): Promise<void> {
       "mirror",
     );
   }
+  await deleteUnusedGuard(deps.target);
 }
 
 async function fill(
@@ -85,6 +102,10 @@ async function fill(
   resources: DisposableStack,
 ): Promise<readonly StreamMove[]> {
   const waiting = plan.streams.filter(({ stage }) => stage !== "moved");
+  if (plan.createsGuards) {
+    await createGuard(deps.target, configsOf(waiting));
+  }
+  await holdSubjects(deps.target, configsOf(waiting));
   for (const { stream } of waiting.filter(({ copy }) => isRetired(copy))) {
     await deps.target.deleteStream(stream.name);
     deps.report(
@@ -92,7 +113,13 @@ async function fill(
     );
   }
   const moves = waiting.map((planned) => resources.use(new StreamMove(deps, planned)));
-  await each(uncommitted(moves), (move) => move.prepare());
+  try {
+    await each(uncommitted(moves), (move) => move.prepare());
+  } catch (failure) {
+    // If this fails too, undo releases the subjects.
+    await releaseAbsent(deps.target, moves).catch(messageOrRethrow);
+    throw failure;
+  }
   deps.report(`copying ${plural(uncommitted(moves).length, "stream")}`);
   await each(uncommitted(moves), async (move) => {
     await move.catchUp();
@@ -102,17 +129,20 @@ async function fill(
 }
 
 async function switchOver(
-  { origin, report }: MoveDeps,
+  { origin, target, report }: MoveDeps,
   moves: readonly StreamMove[],
   noun: string,
 ): Promise<void> {
   const closing = uncommitted(moves);
   const advice = "the origin may be closed: run cutover again, or undo";
+  let configs: readonly JsonObject[];
   try {
     report(`closing ${plural(closing.length, noun)} at the origin`);
     for (const wave of republishOrder(closing)) {
       await each(wave, ({ name }) => closeOrigin(origin, name));
     }
+    configs = await currentConfigs(origin, moves);
+    await holdSubjects(origin, configs);
     await drainConsumers(
       origin,
       closing.map(({ name }) => name),
@@ -122,7 +152,7 @@ async function switchOver(
   } catch (failure) {
     const isReopened =
       closing.length === moves.length &&
-      (await each(closing, ({ name }) => reopenOrigin(origin, name)).then(
+      (await reopenAll(origin, closing).then(
         () => true,
         () => false,
       ));
@@ -134,6 +164,7 @@ async function switchOver(
     report("recording the move at the origin");
     await each(closing, (move) => move.commit());
     await each(moves, (move) => move.requireComplete());
+    await releaseSubjects(target, configs);
     report(`opening ${plural(moves.length, noun)} at the target`);
     for (const wave of republishOrder(moves).toReversed()) {
       await each(wave, (move) => move.open());
@@ -161,19 +192,19 @@ export async function undoMigration(deps: MoveDeps, selection: Selection): Promi
       `cannot undo, because these streams have moved and may have newer messages: ${moved.join(", ")}. Finish the cutover and migrate back, or leave them out with --exclude. If the target has lost them, use reopen --force`,
     );
   }
-  await each(
-    pairs.filter(({ stage }) => stage !== "new"),
-    async ({ name, stage, copy }) => {
-      if (stage === "committed") {
-        await markMoved(origin, name, undecided);
-      }
-      await reopenOrigin(origin, name);
-      if (copy !== null && copyMarkerOf(copy.config) !== null) {
-        await target.deleteStream(name);
-      }
-      report(`${name}: open at the origin, and the target has no copy`);
-    },
-  );
+  const committed = pairs.filter(({ stage }) => stage === "committed");
+  const started = pairs.filter(({ stage }) => stage !== "new");
+  // An interrupted cutover may have released these subjects.
+  await holdSubjects(target, configsOf(committed));
+  await each(committed, ({ name }) => markMoved(origin, name, undecided));
+  await reopenAll(origin, started);
+  await each(started, async ({ name, copy }) => {
+    if (copy !== null && copyMarkerOf(copy.config) !== null) {
+      await target.deleteStream(name);
+    }
+    report(`${name}: open at the origin, and the target has no copy`);
+  });
+  await releaseAbsent(target, pairs);
   for (const { name, copy } of pairs) {
     if (copy !== null && (copyMarkerOf(copy.config) ?? closedMarkerOf(copy.config)) === null) {
       report(`warning: the target also has an open stream ${name}, which was left unchanged`);
@@ -203,7 +234,7 @@ export async function reopenStreams(
   selection: Selection,
   isForced: boolean,
 ): Promise<void> {
-  const closed: { name: string }[] = [];
+  const closed: Named[] = [];
   for (const name of await selectedNames(origin, selection)) {
     const marker = closedMarkerOf((await origin.stream(name)).config);
     if (marker?.movedTo && !isForced) {
@@ -215,10 +246,45 @@ export async function reopenStreams(
       closed.push({ name });
     }
   }
-  await each(closed, async ({ name }) => {
-    await reopenOrigin(origin, name);
+  await reopenAll(origin, closed);
+  for (const { name } of closed) {
     report(`${name}: open at the origin`);
+  }
+}
+
+async function reopenAll(origin: Side, streams: readonly Named[]): Promise<void> {
+  await releaseSubjects(
+    origin,
+    streams.map(({ name }) => ({ name })),
+  );
+  await each(streams, ({ name }) => reopenOrigin(origin, name));
+  await deleteUnusedGuard(origin);
+}
+
+/** Releases the subjects of the streams that have neither a copy nor a closed stream at the target. */
+async function releaseAbsent(target: Side, streams: readonly Named[]): Promise<void> {
+  const existing = new Set(await target.streamNames());
+  await releaseSubjects(
+    target,
+    streams.flatMap(({ name }) => (existing.has(name) ? [] : { name })),
+  );
+  await deleteUnusedGuard(target);
+}
+
+function configsOf(pairs: readonly StreamPair[]): readonly JsonObject[] {
+  return pairs.map(({ stream }) => originalConfig(stream.config));
+}
+
+/** The subjects may have changed since the plan was made. */
+async function currentConfigs(
+  origin: Side,
+  streams: readonly Named[],
+): Promise<readonly JsonObject[]> {
+  const configs: JsonObject[] = [];
+  await each(streams, async ({ name }) => {
+    configs.push(originalConfig((await origin.stream(name)).config));
   });
+  return configs;
 }
 
 /** Another stream may store what a stream republishes, so the republishing streams close first and open last. */
@@ -230,7 +296,7 @@ function uncommitted(moves: readonly StreamMove[]): readonly StreamMove[] {
   return moves.filter((move) => !move.isCommitted);
 }
 
-function each<Stream extends { readonly name: string }>(
+function each<Stream extends Named>(
   streams: readonly Stream[],
   work: (stream: Stream) => Promise<void>,
 ): Promise<void> {

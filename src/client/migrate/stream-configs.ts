@@ -80,6 +80,10 @@ export function originalConfig(config: JsonObject): JsonObject {
   return { ...config, ...closedMarkerOf(config)?.settings, metadata: ownMetadata(config) };
 }
 
+export function replicasOf(config: JsonObject): number {
+  return Number(config["num_replicas"]) || 1;
+}
+
 export function sourcesOf(config: JsonObject): readonly JsonObject[] {
   return new Fields(config).array("sources").filter(isJsonObject);
 }

@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { Kvm } from "@nats-io/kv";
 import { headers, type Msg } from "@nats-io/transport-node";
 import type { Json } from "../nats-stores/api-session.ts";
-import { serverCommand } from "../server-process.ts";
 import { waitUntil } from "../wait-until.ts";
 import { type Deployment, isOpen, migrate, requireMigrate } from "./deployment.ts";
 import { addConsumer, addStream } from "./varied-account.ts";
@@ -17,6 +16,8 @@ const retentions: Readonly<Record<string, string>> = {
 };
 const streams: readonly string[] = Object.keys(retentions);
 const key = "$KV.live.count";
+/** The command always runs from this source tree, also if MIDGE_SERVER names a build for the servers. */
+const main = `${import.meta.dir}/../../../src/cli/main.ts`;
 const paceMillis = 10;
 
 class Applications {
@@ -143,7 +144,7 @@ async function killAt(
   text: string,
 ): Promise<void> {
   const child = Bun.spawn(
-    [...serverCommand(), "migrate", ...words.split(" "), "--from", from.url, "--to", to.url],
+    [process.execPath, main, "migrate", ...words.split(" "), "--from", from.url, "--to", to.url],
     { timeout: 120_000 },
   );
   let output = "";

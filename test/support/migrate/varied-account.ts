@@ -108,6 +108,7 @@ async function fill(side: Deployment): Promise<void> {
     subject_transform: { src: "MEMORY.>", dest: "MEMORY.x.>" },
   });
   await addStream(side, "EMPTY", { max_msg_size: 4 });
+  await addStream(side, "LITERAL", { subjects: ["literal"] });
   await addStream(side, "PURGED");
   const sealed = await addStream(side, "SEALED");
   await addStream(side, "MIRROR", { subjects: [], mirror: { name: "LOG" } });
@@ -192,6 +193,17 @@ async function change(side: Deployment): Promise<void> {
   await (await new Objm(session.connection).open("files")).delete("dropped");
 }
 
+/** Declares the streams as an application does at startup, and publishes to the one whose subject the guard holds. */
+async function requireGuarded({ session }: Deployment, contents: Json): Promise<void> {
+  for (const name of ["LITERAL", "JOBS", "KV_keys", "OBJ_files"]) {
+    const { error } = await session.api(`STREAM.UPDATE.${name}`, contents[name].config);
+    assert.match(`${name}: ${error?.description}`, /subjects overlap/);
+  }
+  await assert.rejects(session.connection.request("JOBS.a"), /no responders/);
+  await assert.rejects(session.connection.request("literal", "", { timeout: 200 }), /timeout/);
+  assert.equal((await session.require("STREAM.INFO._MIGRATE_GUARD")).state.messages, 0);
+}
+
 export async function moveVariedAccount(
   from: Deployment,
   to: Deployment,
@@ -203,7 +215,9 @@ export async function moveVariedAccount(
   await requireMigrate(from, to, "copy");
   await change(from);
   const before = await contentsOf(from.session);
+  await requireGuarded(to, before);
   await requireMigrate(from, to, "cutover");
+  await requireGuarded(from, before);
   for (const name of isToMidge ? [] : ["fresh", "idle"]) {
     Object.assign(before.LOG.consumers[name], {
       deliver_policy: "by_start_sequence",
