@@ -164,11 +164,7 @@ export class CacheLossRun {
     this.history.push(`${Math.round(failedMillis)} fail ${failed.join(" ")}`);
     this.#isBusy = false;
     for (const at of failed) {
-      const { disk } = cluster.machine(at);
-      this.tornOverlaps += disk.overwriting.length > 1 ? 1 : 0;
-      // A killed process leaves all of the stream's writes, but not the journal's queue.
-      random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
-      this.tornRecycledFiles += disk.tornRecycledFiles;
+      this.#crash(at);
       seen[at] = 0;
     }
     await clients;
@@ -192,6 +188,16 @@ export class CacheLossRun {
       : (this.#storage === "memory" ? partialMillis : failedMillis) - maxLostMillis;
     this.#checkLoss(log, failed.length * 2 > this.#servers.length ? lossFromMillis : Infinity);
     this.#checkContents(messages);
+  }
+
+  #crash(at: number): void {
+    const cluster = this.#cluster;
+    const { random } = cluster.simulation;
+    const { disk } = cluster.machine(at);
+    this.tornOverlaps += disk.overwriting.length > 1 ? 1 : 0;
+    // A killed process leaves all of the stream's writes, but not the journal's queue.
+    random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
+    this.tornRecycledFiles += disk.tornRecycledFiles;
   }
 
   #checkLoss(log: string, lossFromMillis: number): void {
