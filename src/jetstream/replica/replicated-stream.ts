@@ -19,6 +19,7 @@ import type {
   SnapshotSource,
   SnapshotTarget,
 } from "../../replication/replicated-state.ts";
+import { incompleteCopy } from "../../replication/volatile-log.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
@@ -381,6 +382,9 @@ export class ReplicatedStream implements ReplicatedState {
 
   get failure(): string | null {
     const { failure } = this.stream;
+    if (failure === null && this.replica.isContradicted) {
+      return incompleteCopy;
+    }
     return failure === null || failure === haltReason
       ? failure
       : `this replica has stopped because its storage failed (${failure}); free space or repair the disk, then restart the server`;

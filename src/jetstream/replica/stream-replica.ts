@@ -7,8 +7,12 @@ import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
+import { MessageView } from "../store/message-view.ts";
+import { attemptRead } from "../store/unreadable.ts";
+import { usesCaching } from "../stream/config/caching-config.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
+import type { StreamEntry } from "../stream/stream-entry.ts";
 import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
 import { ConsumerCapture } from "./consumer-capture.ts";
 import { consumerEntry } from "./consumer-recorder.ts";
@@ -35,6 +39,8 @@ export class StreamReplica {
   readonly clock: StateClock;
   /** A snapshot from this replica had consumers that were ahead of its index, so a receiver before 1.2.4 applies some changes twice. */
   hasSentAhead = false;
+  /** The store has a message that every log has lost, and an entry has used its sequence again. The store must be discarded. */
+  isContradicted = false;
   /** Counts the creations, updates and deletions of the consumers that are kept. */
   definitionChanges = 0;
   /** The consumers that this replica must create as the leader, because the log that had them is lost. */
@@ -54,7 +60,7 @@ export class StreamReplica {
   /**
    * Applies the entry at log index `index` (1-based). Entries arrive in order, but may be replayed from any earlier index: a
    * consumer skips the entries that it has, and applying a stream entry twice changes nothing. Returns false for a malformed
-   * entry or one of a later version; the replica must then stop.
+   * entry, one of a later version or one that contradicts the store; the replica must then stop.
    */
   apply(index: number, bytes: Uint8Array): boolean {
     if (isChanges(bytes)) {
@@ -68,8 +74,8 @@ export class StreamReplica {
       const known = this.consumers.get(entry.name);
       return (known !== undefined && index <= known.index) || this.#change(index, entry);
     }
-    this.stream.replay(entry);
-    return true;
+    this.#replay(entry);
+    return !this.isContradicted;
   }
 
   /** Like `apply`, but only for the consumers. The leader's committer applies the changes of the stream. */
@@ -138,14 +144,46 @@ export class StreamReplica {
         }
         changed.push(consumer);
       } else if (includesStream) {
-        this.stream.replay(change);
+        this.#replay(change);
       }
     }
     for (const consumer of changed) {
       consumer.index = index;
     }
     clearList(changed);
-    return !reader.isBroken;
+    return !(reader.isBroken || this.isContradicted);
+  }
+
+  #replay(entry: StreamEntry): void {
+    if (entry.kind === "append") {
+      this.isContradicted ||= this.#contradicts(entry);
+    } else if (entry.kind === "batch") {
+      this.isContradicted ||= entry.drafts.some((draft) => this.#contradicts(draft));
+    }
+    this.stream.replay(entry);
+  }
+
+  /**
+   * Whether the store has an older message at a sequence of this draft. With write caching, part of a snapshot can outlive its
+   * entries: the sender's disk is lost, and the other replicas crash before they have synced them.
+   */
+  #contradicts(draft: MessageDraft): boolean {
+    const { store, config, settings } = this.stream;
+    if (
+      draft.sequence > store.state.lastSequence ||
+      draft.timeMicros <= store.state.lastTimeMicros ||
+      !usesCaching(config, settings.cachesWrites) ||
+      store.tier?.archive
+    ) {
+      return false;
+    }
+    const sequence = store.nextPresent(draft.sequence);
+    const view = new MessageView();
+    return (
+      sequence <= draft.endSequence &&
+      attemptRead(() => store.describe(sequence, view)) === true &&
+      view.timeMicros < draft.timeMicros
+    );
   }
 
   /** A consumer whose configuration is unchanged only gets a new ledger, which is much cheaper than creating it. */

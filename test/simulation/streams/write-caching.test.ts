@@ -345,3 +345,43 @@ test("after a quorum's power failure the replicas are identical, and a warning c
   }
   expect([lost, torn, recycled, consumed]).not.toContain(0);
 }, 600_000);
+
+test("a partial copy of lost messages is discarded when their sequences are used again", () =>
+  withStream(choice("true"), async (cluster) => {
+    const large = (letter: string): string[] => new Array(4).fill(letter.repeat(600_000));
+    cluster.start(3);
+    await untilHealthy(cluster);
+    await cluster.stop(2);
+    cluster.kill(2);
+    await publish(cluster, 0, "S", large("x"));
+    await cluster.pause(8000);
+    delaySyncs(cluster, stalledMillis, [1]);
+    await publish(cluster, 0, "S", [...large("y"), ...large("y")]);
+    cluster.delayFrom(2, 0, 1);
+    cluster.start(2);
+    const copied = (): number => localReplicas(cluster, "S").get(2)?.store.state.messages ?? 0;
+    for (let left = 20_000; left > 0 && copied() < 8; left--) {
+      await cluster.pause(1);
+    }
+    cluster.losePower(0);
+    cluster.losePower(1);
+    await cluster.pause(100);
+    expect(copied()).toBeWithin(8, 13);
+    restart(cluster, [1]);
+    await cluster.ask(
+      cluster.administrator(1),
+      "$JS.API.SERVER.REMOVE",
+      { peer: "one" },
+      succeeded,
+    );
+    await untilHealthy(cluster);
+    await publish(cluster, 1, "S", ["new"]);
+    await untilHealthy(cluster);
+    expect((await untilReplicasAgree(cluster, "S")).at(-1)?.body).toBe("new");
+    await cluster.pause(3000);
+    cluster.losePower(2);
+    cluster.start(2);
+    await untilHealthy(cluster);
+    await lead(cluster, 2, "S");
+    await expectMessages(cluster, 2, "S", ["a", ...large("x"), "new"]);
+  }));

@@ -248,11 +248,12 @@ function startOf(
     return entry?.kind === "configure" ? entry.config : assigned;
   };
   const saved = savedProgress(registry, id);
-  if (stream.isInMemory) {
+  const isDiscarded = (saved?.recency ?? 0) > 0;
+  if (stream.isInMemory || isDiscarded) {
     const definitions = definitionsOf(saved, service().replicator.entriesOf(stream.group));
     const config = configOf(definitions.configuration);
     const isVolatile = isVolatileReplica(config, accountDeps.settings.stream.cachesWrites);
-    if (isVolatile || (saved?.recency ?? 0) > 0) {
+    if (isVolatile || isDiscarded) {
       return { config, saved: null, definitions, isVolatile };
     }
   }
