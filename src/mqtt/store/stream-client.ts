@@ -50,8 +50,8 @@ export interface StreamMessage {
 /** "more" means that the batch was full. */
 export type ReadEnd = "complete" | "more" | "failed";
 
-/** Returns true if more replies follow. Null is a timeout. */
-type OnReply = (reply: PassingMessage | null) => boolean;
+/** Null is a timeout. `finish` ends the request. It is called before the caller's last callback, which may throw. */
+type OnReply = (reply: PassingMessage | null, finish: () => void) => void;
 
 /** Transient JetStream errors: no meta leader, an offline stream, too many requests. */
 const temporaryErrors: readonly number[] = [10008, 10009, 10118, 10167];
@@ -71,7 +71,7 @@ export class StreamClient implements Disposable {
   readonly #replyPrefix: string;
   readonly #subscription: Disposable;
   /** By reply subject. */
-  readonly #requests = new PendingTable<string, OnReply>();
+  readonly #requests = new PendingTable<string, (reply: PassingMessage | null) => void>();
   readonly #timers = new TimerSet();
   #next = 0;
   #isClosed = false;
@@ -119,9 +119,9 @@ export class StreamClient implements Disposable {
     onReply: (reply: Reply) => void,
     timeoutMillis?: number,
   ): void {
-    const receive = (reply: PassingMessage | null): boolean => {
+    const receive: OnReply = (reply, finish) => {
+      finish();
       onReply(replyOf(reply));
-      return false;
     };
     this.#request(subject, body, lines, receive, timeoutMillis);
   }
@@ -142,7 +142,7 @@ export class StreamClient implements Disposable {
       max_bytes: readBatchBytes,
     };
     let previous = 0;
-    const receive = (reply: PassingMessage | null): boolean => {
+    const receive: OnReply = (reply, finish) => {
       const { status, headers } = headOf(reply);
       // Each message names the one before it, which reveals replies that were lost on the way.
       const isInOrder = Number(headers.get("Nats-Last-Sequence") ?? previous) === previous;
@@ -150,8 +150,9 @@ export class StreamClient implements Disposable {
         const message = streamMessageOf(reply, headers);
         previous = message.sequence;
         onMessage(message);
-        return true;
+        return;
       }
+      finish();
       const isComplete =
         status === "404" ||
         (status === "204" && isInOrder && headers.get("Nats-Num-Pending") === "0");
@@ -160,7 +161,6 @@ export class StreamClient implements Disposable {
       } else {
         onEnd(status === "204" ? "more" : "failed");
       }
-      return false;
     };
     this.#request(
       `${this.#deps.apiPrefix}.DIRECT.GET.${stream}`,
@@ -177,14 +177,14 @@ export class StreamClient implements Disposable {
     onResult: (result: StreamMessage | "absent" | "failed") => void,
   ): void {
     const request = JSON.stringify({ last_by_subj: readableText(subject) });
-    this.#request(`${this.#deps.apiPrefix}.DIRECT.GET.${stream}`, request, "", (reply) => {
+    this.#request(`${this.#deps.apiPrefix}.DIRECT.GET.${stream}`, request, "", (reply, finish) => {
+      finish();
       const { status, headers } = headOf(reply);
       if (reply !== null && status === "") {
         onResult(streamMessageOf(reply, headers));
       } else {
         onResult(status === "404" ? "absent" : "failed");
       }
-      return false;
     });
   }
 
@@ -201,7 +201,9 @@ export class StreamClient implements Disposable {
     const { client, timers } = this.#deps;
     this.#next += 1;
     const reply = this.#replyPrefix + this.#next.toString(36);
-    this.#requests.add(reply, onReply, timers, timeoutMillis, () => onReply(null));
+    const receive = (message: PassingMessage | null): void =>
+      onReply(message, () => this.#requests.take(reply));
+    this.#requests.add(reply, receive, timers, timeoutMillis, () => receive(null));
     const headers = byteTextBytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
     if (client.publish(subject, body, { reply, headers }) <= 0) {
       this.#receive(reply, null);
@@ -209,9 +211,7 @@ export class StreamClient implements Disposable {
   }
 
   #receive(subject: string, reply: PassingMessage | null): void {
-    if (this.#requests.get(subject)?.(reply) === false) {
-      this.#requests.take(subject);
-    }
+    this.#requests.get(subject)?.(reply);
   }
 }
 
