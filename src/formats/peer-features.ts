@@ -62,6 +62,7 @@ export const linkFields = {
   replicas: ["midge_replicas", false],
   peer: ["midge_peer", ""],
   group: ["midge_group", ""],
+  refused: ["midge_refused", false],
   holds: ["midge_holds", false],
   responses: ["midge_responses", null],
   mesh: ["midge_mesh", 0],

@@ -54,6 +54,8 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
   readonly peer: string;
   readonly streamGroup: string;
+  /** Midge only: the server has stopped its JetStream, because another server runs with the same peer ID. */
+  readonly isRefusedCopy: boolean;
   /** Midge only: the server holds messages for streams without a leader, and understands the frames of held messages. */
   readonly holdsMessages: boolean;
   /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
@@ -101,7 +103,7 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
 /** The fields of INFO that describe JetStream on the sending server. */
 export type JetStreamInfo = Pick<
   LinkInfo,
-  "jetstream" | "hasReplicas" | "peer" | "streamGroup" | "holdsMessages"
+  "jetstream" | "hasReplicas" | "peer" | "streamGroup" | "isRefusedCopy" | "holdsMessages"
 >;
 
 const table: WireTable<ServerInfo & LinkInfo> = {
@@ -123,6 +125,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   hasReplicas: linkFields.replicas,
   peer: linkFields.peer,
   streamGroup: linkFields.group,
+  isRefusedCopy: linkFields.refused,
   holdsMessages: linkFields.holds,
   ip: ["ip", ""],
   clientId: ["client_id", 0],

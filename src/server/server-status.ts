@@ -364,6 +364,7 @@ export class ServerStatus implements ServerView {
       listener: route.info.ip || `${route.record().address} ${route.info.port}`,
       isSilent: this.#from.broker.silentPeers.has(route.connection),
       peer: route.info.peer,
+      isRefusedCopy: route.info.isRefusedCopy,
       isDialled: mesh.solicitationOf(route.info.serverId) !== null,
       isConfigured: mesh.solicitationOf(route.info.serverId) === "configured",
       import: route.info.import,

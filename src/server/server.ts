@@ -179,6 +179,7 @@ export class Server implements RunningState {
       hasReplicas,
       peer,
       streamGroup: group,
+      isRefusedCopy: engine === null && this.identities.withdrawal !== null,
       holdsMessages: this.accounts.system !== null,
     };
   }

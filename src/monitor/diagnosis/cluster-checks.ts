@@ -8,17 +8,18 @@ import type { RosterEntry } from "./cluster-roster.ts";
 import type { Finding } from "./diagnostic.ts";
 
 export const copiedStoreAdvice =
-  "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise restart the refused server with an empty store_dir and a name of its own";
+  "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise stop the refused server, or restart it with an empty store_dir and a name of its own";
 
-export function serverDown({ name, lastSeenMillis }: RosterEntry): Finding {
+export function serverDown({ name, lastSeenMillis, isMember }: RosterEntry): Finding {
   const seconds = Math.floor(lastSeenMillis / millisPerSecond);
   return {
     check: "server_down",
     severity: "error",
     subject: `server '${name}'`,
     problem: `it is down, last contact at ${goTime(BigInt(seconds * millisPerSecond) * bigNanosPerMilli)}`,
-    advice:
-      "restart it or restore its network; if it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove, which needs a meta leader",
+    advice: isMember
+      ? "restart it or restore its network; if it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove, which needs a meta leader"
+      : "restart it or restore its network; it is not in the meta group, so if it was stopped on purpose, there is nothing to remove, and this finding ends a day after the last contact",
   };
 }
 

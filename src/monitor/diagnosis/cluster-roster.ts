@@ -19,12 +19,17 @@ export interface RosterEntry {
   readonly silentMillis?: number;
   /** Set for a member of the meta group that answers on its routes, but no longer takes part in replication. */
   readonly isJetStreamStopped?: boolean;
+  /** Set for a server that is not up: whether it belongs to the meta group. */
+  readonly isMember?: boolean;
 }
 
 interface RoutedServer {
+  readonly serverId: string;
   readonly listener: string;
   readonly lastSeenMillis: number;
+  /** Whether this run of the server has ever been in the meta group. It may keep running after its removal. */
   readonly wasMember: boolean;
+  readonly isRefusedCopy: boolean;
 }
 
 interface Member {
@@ -86,6 +91,7 @@ export class ClusterRoster {
         state,
         lastSeenMillis: Math.round(lastSeen),
         silentMillis: now - lastSeen,
+        isMember: members.has(name) || routed?.wasMember === true,
       };
     });
   }
@@ -105,21 +111,30 @@ export class ClusterRoster {
     members: ReadonlyMap<string, Member>,
     now: number,
   ): ReadonlySet<string> {
-    const connected = new Map(
-      routes.map(({ connection, listener }) => [connection.name, listener ?? ""]),
-    );
-    const listeners = new Set(connected.values());
-    for (const [name, { listener, lastSeenMillis, wasMember }] of this.#routed) {
+    const connected = new Map(routes.map((route) => [route.connection.name, route]));
+    const listeners = new Set(routes.map(({ listener = "" }) => listener));
+    for (const [name, { listener, lastSeenMillis, wasMember, isRefusedCopy }] of this.#routed) {
       // A server without a configured name has a new name after each restart, but the same listener.
       const isReplaced = listeners.has(listener);
       const isRemoved = wasMember && members.size > 0 && !members.has(name);
-      if (isReplaced || isRemoved || now - lastSeenMillis > maxDownMillis) {
+      const isExpired = now - lastSeenMillis > maxDownMillis;
+      if (!connected.has(name) && (isReplaced || isRemoved || isRefusedCopy || isExpired)) {
         this.#routed.delete(name);
       }
     }
-    for (const [name, listener] of connected) {
-      if (this.#routed.size < maxRememberedServers) {
-        this.#routed.set(name, { listener, lastSeenMillis: now, wasMember: members.has(name) });
+    for (const [name, { serverId, listener = "", peer = "", isRefusedCopy = false }] of connected) {
+      const known = this.#routed.get(name);
+      if (known !== undefined || this.#routed.size < maxRememberedServers) {
+        // A server without a meta group of its own knows the members only by their peer IDs.
+        const isMember = members.size > 0 ? members.has(name) : peer !== "";
+        const wasMember = isMember || (known?.serverId === serverId && known.wasMember);
+        this.#routed.set(name, {
+          serverId,
+          listener,
+          lastSeenMillis: now,
+          wasMember,
+          isRefusedCopy,
+        });
       }
     }
     return new Set(connected.keys());

@@ -68,6 +68,25 @@ test.each([
   },
 );
 
+test.each([
+  ["another name", memberConfig()],
+  ["the same name", memberConfig("server_name: s0")],
+  ["a route only to the original", memberConfig("", [0])],
+  ["a route only to another server", memberConfig("", [1])],
+])("a refused copy with %s is stopped as the doctor advises", async (_, config) => {
+  const world = await copied();
+  world.start(3, config);
+  await world.run(6000);
+  // This server never sees the copy claim the peer ID.
+  world.kill(2);
+  world.start(2);
+  await world.run(4000);
+  expect(await world.adviceFor(1, /^duplicate_peer/)).toContain("stop the refused server");
+  world.kill(3);
+  await world.run(4000);
+  await world.expectHealthy();
+});
+
 test.each([[[0]], [[0, 1, 2]]])(
   "the original wins if servers %p start just after the copy",
   async (restarted) => {
@@ -112,6 +131,9 @@ test("an original that was replaced during a partition stops when it returns", a
   await expectOneStream(world);
   expect(world.at(0).jetStream.engine).toBeNull();
   expect(await world.get(3, "/healthz")).toContain('"ok"');
+  world.kill(0);
+  await world.run(4000);
+  await world.expectHealthy([1, 2, 3]);
 });
 
 test("a server whose store has moved off its full disk does not resume", async () => {
@@ -127,6 +149,9 @@ test("a server whose store has moved off its full disk does not resume", async (
   disk.capacity = capacity;
   await expectOneStream(world);
   expect(await world.get(0, "/healthz")).toContain("uses a copy of the store");
+  world.kill(0);
+  await world.run(4000);
+  await world.expectHealthy([1, 2, 3]);
 });
 
 test("an original that an outdated copy has displaced returns as the doctor advises", async () => {

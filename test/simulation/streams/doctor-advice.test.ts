@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { ip } from "../cluster/configured-servers.ts";
-import { DiagnosedCluster, three } from "./diagnosed-cluster.ts";
+import { DiagnosedCluster, memberConfig, three } from "./diagnosed-cluster.ts";
 
 test("a volume that is almost full, and then full", async () => {
   const world = await DiagnosedCluster.formed();
@@ -11,7 +11,12 @@ test("a volume that is almost full, and then full", async () => {
   const { disk } = world.simulation.machine(ip(0));
   const { free, total } = disk.space();
   disk.space = () => ({ free: total * 0.02, total });
-  await world.adviceFor(1, /^disk_space disk on s0: .* 98% full/);
+  expect(await world.adviceFor(1, /^disk_space disk on s0: .* 98% full/)).toContain(
+    "free some space",
+  );
+  disk.space = () => ({ free, total });
+  await world.run(1000);
+  await world.expectHealthy();
   disk.space = () => ({ free: 0, total });
   disk.fault = (action) => (action === "write" ? "ENOSPC" : null);
   await world.request(1, "ONE");
@@ -31,11 +36,19 @@ test("a volume that is almost full, and then full", async () => {
 });
 
 test.each([
-  ["the leader's disk hangs", [0], 30_000, /^disk_slow disk on s0: the disk hangs/],
+  [
+    "the disk of the stream and meta leader hangs",
+    [0],
+    30_000,
+    /^disk_slow disk on s0: the disk hangs/,
+  ],
   ["the leader's syncs take 400 ms", [0], 400, /^disk_slow disk on s0: .* syncs take [34]\d\d ms/],
   ["all syncs take 2 s", three, 2000, /^disk_slow disk on s0: .* syncs take \d{4} ms/],
 ])("%s", async (_, servers, millis, finding) => {
   const world = await DiagnosedCluster.formed();
+  await world.request(0, "$JS.API.META.LEADER.STEPDOWN", { placement: { preferred: "s0" } }, "s");
+  await world.run(1000);
+  expect(world.at(1).jetStream.engine?.cluster?.meta()).toMatchObject({ leader: "s0" });
   const client = world.client(1, "a");
   const publishFor = async (seconds: number, extraSyncMillis: number): Promise<void> => {
     for (const index of servers) {
@@ -72,6 +85,50 @@ test("names that do not resolve while a server is down", async () => {
   await world.expectHealthy();
 });
 
+test("a hub whose name does not resolve", async () => {
+  const world = await DiagnosedCluster.formed("leafnodes { port: 7422 }");
+  world.start(3, `http: 8222\nleafnodes { remotes: [{ url: "nats://a:a@hub.test:7422" }] }`);
+  await world.run(15_000);
+  expect(await world.adviceFor(3, /^hub_disconnected .*hub\.test/)).toContain(
+    "DNS resolves its name",
+  );
+  world.simulation.network.names.set("hub.test", [ip(0)]);
+  await world.run(3000);
+  await world.expectHealthy([0, 1, 2, 3]);
+});
+
+test.each(["before", "after"])("a server that is removed %s it stops", async (order) => {
+  const world = await DiagnosedCluster.formed();
+  world.start(3, memberConfig());
+  await world.run(5000);
+  if (order === "after") {
+    world.kill(3);
+    await world.run(4000);
+    expect(await world.adviceFor(1, /^server_down server 's3'/)).toContain("peer-remove");
+  }
+  expect(await world.request(0, "$JS.API.SERVER.REMOVE", { peer: "s3" }, "s")).toMatchObject({
+    success: true,
+  });
+  await world.run(4000);
+  world.kill(3);
+  await world.run(4000);
+  await world.expectHealthy();
+});
+
+test("a server without JetStream that is down cannot be removed as a peer", async () => {
+  const world = await DiagnosedCluster.formed();
+  world.start(3, memberConfig().replace("jetstream { store_dir: /data }", ""));
+  await world.run(3000);
+  world.kill(3);
+  await world.run(4000);
+  const advice = await world.adviceFor(1, /^server_down server 's3'/);
+  expect(advice).toStartWith("restart it");
+  expect(advice).not.toContain("peer-remove");
+  world.start(3);
+  await world.run(3000);
+  await world.expectHealthy();
+});
+
 test.each([
   ["are silent", 15_000, /^missing_link .* s0 and s1 are running, but cannot reach each other/],
   ["have closed", 100_000, /^missing_link .* No route to server "s[01]"/],
@@ -96,6 +153,7 @@ test("a server that is cut off for 30 seconds", async () => {
   world.simulation.network.cut(ip(0), ip(2));
   await world.run(30_000);
   expect(await world.adviceFor(1, /^server_down server 's0'/)).toContain("restore its network");
+  expect(await world.checks(1)).not.toContain("stream_no_quorum");
   world.simulation.network.healAll();
   await world.run(3000);
   await world.expectHealthy();
