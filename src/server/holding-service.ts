@@ -1,6 +1,7 @@
 // Connects the holding of messages for streams without a leader (jetstream/holding/) to the server's accounts and links. It also
 // runs on a server without JetStream, whose clients use the streams of the others.
 
+import { importsFrom } from "../broker/imports/return-address.ts";
 import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
@@ -42,6 +43,8 @@ export class HoldingService implements Service {
       budgetBytes: () => deps.broker.memory.share("heldMessages"),
       self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
       clientOf: (account) => this.#clientOf(account),
+      importsFrom: (importer, exporter) =>
+        importsFrom(importer, exporter, (name) => deps.accounts.find(name)),
       recover: (account, work) => {
         const client = this.#clientOf(account);
         const isWanted = (): boolean => !this.#isClosed && this.#clientOf(account) === client;

@@ -17,6 +17,7 @@ import { type LatencyDeps, LatencyReporter } from "./latency-reporter.ts";
 import { PullReplies } from "./pull-replies.ts";
 import type { RedirectGuard } from "./redirect-guard.ts";
 import { type Publisher, RequestInfo } from "./request-info.ts";
+import { encodeReturnAddress } from "./return-address.ts";
 import {
   type Hop,
   type HopStart,
@@ -180,7 +181,8 @@ export class ServiceImports implements SharedServiceState {
   markAsPull(response: PendingResponse): void {
     const opened = this.#opened(response.host);
     opened.pulls ??= new PullReplies(this.fabric, this.#repliesIn(response.host));
-    response.pullPrefix = opened.pulls.acquire(response);
+    const address = this.clusterName === "" ? "" : encodeReturnAddress(response);
+    response.pullPrefix = opened.pulls.acquire(response) + address;
   }
 
   #repliesIn(account: Account): ReplyForwarder {

@@ -7,13 +7,14 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import {
+  endedMessage,
   lastDeliveryMessage,
   type ResumedPull,
   type ResumeMessage,
   resumeMessage,
   resumptionOf,
 } from "../consumer/receive/resumed-pull.ts";
-import { endOfRequest } from "../consumer/receive/status-headers.ts";
+import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { maxNoWaitMillis } from "./refusals.ts";
@@ -167,10 +168,10 @@ export class ForwardedPulls implements Disposable {
     const open = [...this.#inboxes].flatMap(([reply, inbox]) =>
       this.#client.isImportedReply(reply) ? openPullsOf(reply, inbox, now) : [],
     );
-    for (const [, { reply, batch, maxBytes, expiresAt }] of open) {
-      const line = Number.isFinite(expiresAt) ? "408 Request Timeout" : "409 Server Shutdown";
-      this.#client.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
-      this.#forget(reply);
+    for (const [subject, pull] of open) {
+      this.#client.publish(pull.reply, "", { headers: endOfImport(pull) });
+      this.#client.publish(subject, "", endedMessage(pull.reply));
+      this.#forget(pull.reply);
     }
     return open.length > 0;
   }

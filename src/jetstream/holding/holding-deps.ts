@@ -18,6 +18,8 @@ export interface HoldingDeps {
   readonly self: () => Sender;
   /** Returns null for an account that this server does not have. */
   readonly clientOf: (account: string) => InternalClient | null;
+  /** Whether a chain of service imports leads from one account to the other. */
+  readonly importsFrom: (importer: string, exporter: string) => boolean;
   /** Runs the long work that follows a failure. It ends early if the account or the server is closed. */
   readonly recover: (account: string, work: (client: InternalClient) => Gradual<void>) => void;
   /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */

@@ -2,30 +2,38 @@
 // when the leader was cut off or deposed, and when its successor may be of an earlier release.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { isInbox, returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
-import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
-import { endOfRequest } from "../consumer/receive/status-headers.ts";
-import type { OpenPull, PullCluster, StreamStates } from "../stream/receiver-state.ts";
+import { continuedMessage, resumeMessage } from "../consumer/receive/resumed-pull.ts";
+import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
+import {
+  type ContinuedReply,
+  maxOrphanMillis,
+  type OpenPull,
+  type PullCluster,
+  type StreamStates,
+} from "../stream/receiver-state.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
-/** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
-export const maxOrphanMillis = 600_000;
+/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
+const maxContinuedWaitMillis = 1000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
 const stepPulls = 256;
 
-/** The requests of one consumer with one reply subject. */
+/** The requests of one consumer with one reply subject, or its continued reply subjects. */
 interface Orphans {
   readonly stream: StreamName;
   readonly subject: string;
   readonly isLate: boolean;
   readonly pulls: readonly OpenPull[];
+  readonly continued?: readonly ContinuedReply[];
   readonly untilMillis: number;
 }
 
@@ -56,6 +64,23 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return this.#deps.isMeshLink(origin);
   }
 
+  endAtReturnAddress(account: string, pull: OpenPull): boolean {
+    const address = returnAddressOf(pull.reply);
+    if (address === null || !this.#deps.importsFrom(address.account, account)) {
+      return false;
+    }
+    const client = this.#deps.clientOf(address.account);
+    // A subscription with a wider wildcard does not show that the client has reconnected.
+    const own = [address.inbox, `${address.inbox.slice(0, address.inbox.lastIndexOf("."))}.*`];
+    const isListening = client?.fabric
+      .match(client.account, address.inbox)
+      .some(({ subject, queue }) => queue === "" && own.includes(subject) && isInbox(subject));
+    if (isListening) {
+      client?.publish(address.inbox, "", { headers: endOfImport(pull) });
+    }
+    return isListening === true;
+  }
+
   passOn(stream: StreamName, all: readonly OpenPull[], isLate = false): void {
     const latest = this.#deps.clock.monotonicMillis() + maxOrphanMillis;
     for (const pulls of Map.groupBy(
@@ -73,6 +98,19 @@ export class OrphanedPulls implements PullCluster, Disposable {
       });
     }
     if (all.length > 0) {
+      this.#pollAfter(minPollMillis);
+    }
+  }
+
+  passOnContinued(
+    stream: StreamName,
+    consumer: string,
+    continued: readonly ContinuedReply[],
+  ): void {
+    if (continued.length > 0) {
+      const subject = nextSubject(stream.name, consumer);
+      const untilMillis = this.#deps.clock.monotonicMillis() + maxContinuedWaitMillis;
+      this.#orphans.add({ stream, subject, isLate: false, pulls: [], continued, untilMillis });
       this.#pollAfter(minPollMillis);
     }
   }
@@ -115,7 +153,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 /** Returns false if the requests must wait. */
 function trySend(
   client: InternalClient,
-  { subject, pulls, untilMillis, isLate }: Orphans,
+  { subject, pulls, untilMillis, isLate, continued = [] }: Orphans,
   now: number,
 ): boolean {
   if (now >= untilMillis) {
@@ -127,6 +165,9 @@ function trySend(
   }
   if (!client.hasListener(subject)) {
     return false;
+  }
+  for (const one of continued) {
+    client.publish(subject, "", continuedMessage(one, now));
   }
   for (const [at, pull] of pulls.entries()) {
     const { body, ...options } = resumeMessage(

@@ -4,6 +4,9 @@
 import type { PassingMessage } from "../../broker/message.ts";
 import type { StreamName } from "./stream-name.ts";
 
+/** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
+export const maxOrphanMillis = 600_000;
+
 export interface PullPriority {
   readonly group: string;
   readonly minPending: number;
@@ -30,6 +33,12 @@ export interface OpenPull {
   readonly heartbeatAt: number;
   /** Its `id` is the pin that the request carried or was assigned. */
   readonly priority: PullPriority | null;
+}
+
+/** A reply subject whose requests have continued after a leader's failure. That leader may return with outdated copies until `untilMillis`. */
+export interface ContinuedReply {
+  readonly reply: string;
+  readonly untilMillis: number;
 }
 
 export interface PinState {
@@ -104,8 +113,12 @@ export interface PullCluster {
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
+  /** Sends a status to the return address of a request that came through a service import. Returns false if no client listens there. */
+  endAtReturnAddress(account: string, pull: OpenPull): boolean;
   /** Reports requests that the next leader continues. This server may be their entry server from now on. */
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
+  /** Sends these to the leader to which the consumer was handed over. */
+  passOnContinued(stream: StreamName, consumer: string, replies: readonly ContinuedReply[]): void;
   /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
   passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean): void;
 }

@@ -145,7 +145,8 @@ describe.each([
 
   test("gives a no-wait pull all messages, and reads ahead for it", () =>
     play(config, async (stream) => {
-      expect(await stream.consume({}, messages + 1)).toEqual([...range(messages), -404]);
+      const status = "num_replicas" in config ? -408 : -404;
+      expect(await stream.consume({}, messages + 1)).toEqual([...range(messages), status]);
       expect(stream.total("blockingReads")).toBe(0);
       expect(stream.total("loads")).toBeWithin(1, 30);
     }));

@@ -75,7 +75,7 @@ test("deferred deliveries cross routes, gateways, leaf nodes and imports", async
         received.push(isStatus(message) ? message.headers.slice(9, 12) : message.body);
         return isStatus(message);
       });
-      expect(received).toEqual([`{"at":${at}}`, `{"at":${at}}`, "404"]);
+      expect(received).toEqual([`{"at":${at}}`, `{"at":${at}}`, "408"]);
     }
   };
   await servers.finish(story());

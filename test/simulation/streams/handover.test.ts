@@ -206,6 +206,24 @@ test("a former leader that returns after a second change does not double a reque
     expect(textsOf(received)).toEqual([..."abc"]);
   }));
 
+test.each([1, 2])(
+  "a former leader that returns after %d more changes does not revive a finished request",
+  (count) =>
+    play(patient, async (scene) => {
+      const received = pull(scene.client, "in", { batch: 3 });
+      await publish(scene, "a");
+      await change(scene, "a partition");
+      await publish(scene, "b", "c");
+      for (let done = 0; done < count; done++) {
+        await change(scene, "a step-down");
+      }
+      scene.cluster.simulation.network.healAll();
+      await scene.cluster.pause(20_000);
+      await publish(scene, ..."def");
+      expect(textsOf(received)).toEqual([..."abc"]);
+    }),
+);
+
 test.each([20, 60])("a client of a leader that was cut off for %d s is still served", (seconds) =>
   play(patient, async (scene) => {
     const { cluster, leader } = scene;
@@ -311,6 +329,23 @@ test.each(["leader", "follower"])(
     }),
 );
 
+test.each([
+  [{}, "408 Request Timeout\r\nNats-Pending-Messages: 2"],
+  [{ ack_policy: "none" }, "404 No Messages"],
+  [{ num_replicas: 1 }, "404 No Messages"],
+])(
+  "a partly served no_wait request of a consumer with %j ends as in nats-server",
+  (config, status) =>
+    play(config, async (scene) => {
+      for (const expires of [0, 5e9]) {
+        await publish(scene, "a");
+        const received = pull(scene.client, `in${expires}`, { batch: 3, no_wait: true, expires });
+        await scene.cluster.pause(200);
+        expect(textsOf(received)).toEqual(["a", expect.stringContaining(status)]);
+      }
+    }),
+);
+
 test("a no_wait request that has waited long for a leader gets a status and no message", () =>
   play(patient, async (scene) => {
     const { cluster, leader, client } = scene;
@@ -325,9 +360,14 @@ test("a no_wait request that has waited long for a leader gets a status and no m
     expect(textsOf(received)).toEqual([expect.stringContaining("408 Request Timeout")]);
   }));
 
-test.each(["leader", "follower"])(
-  "a request through an imported API gets one status after its client has left a stopping %s",
-  async (role) => {
+test.each([
+  ["stop", "leader"],
+  ["stop", "follower"],
+  ["kill", "leader"],
+  ["kill", "follower"],
+] as const)(
+  "a request through an imported API gets one status after a %s of its entry server, the %s",
+  async (event, role) => {
     const cluster = new StreamCluster(71, []);
     const api = {
       kind: "service",
@@ -362,17 +402,29 @@ test.each(["leader", "follower"])(
       const at = role === "leader" ? leader : (leader + 2) % 3;
       const [client, worker] = [cluster.user((leader + 1) % 3, "A"), cluster.user(at, "B")];
       await cluster.pause(200);
-      Object.assign(worker, { server: client.server, reconnectMillis: 500 });
+      Object.assign(worker, {
+        server: client.server,
+        reconnectMillis: event === "kill" ? 3000 : 500,
+      });
       const received = [
         pull(worker, "_INBOX.done", { batch: 1 }),
         pull(worker, "_INBOX.open", { batch: 3, expires: 60e9 }),
       ];
       await publish({ cluster, leader, client }, "a", "b");
-      await cluster.stop(at);
-      await cluster.pause(2000);
+      received.push(listen(worker, "custom.0123456789abcdefghijkl.*"));
+      worker.publish(api.subject, "4", "custom.0123456789abcdefghijkl.1");
+      if (event === "kill") {
+        // The leader must not take this subscriber for the worker.
+        listen(cluster.user((leader + 1) % 3, "B"), ">");
+      }
+      await cluster.pause(100);
+      await cluster[event](at);
+      await cluster.pause(6000);
+      await publish({ cluster, leader, client }, "c");
       expect(received.map(textsOf)).toEqual([
         ["a"],
         ["b", expect.stringContaining("408 Request Timeout\r\nNats-Pending-Messages: 2")],
+        [expect.stringContaining("409 Server Shutdown\r\nNats-Pending-Messages: 4")],
       ]);
     });
   },

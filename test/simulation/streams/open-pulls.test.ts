@@ -116,7 +116,9 @@ function hasEndedWell({ options, messages, statuses }: Pull): boolean {
   const pending = /Pending-Messages: (\d+)/.exec(text)?.[1];
   const hasCause =
     (text.startsWith("408") && options.expires > 0 && afterMillis >= options.expires / 1e6 - 2) ||
-    (text.startsWith("408") && options.no_wait && afterMillis >= maxNoWaitMillis) ||
+    (text.startsWith("408") &&
+      options.no_wait &&
+      (messages > 0 || afterMillis >= maxNoWaitMillis)) ||
     (/^(404|408 Requests Pending)/.test(text) && options.no_wait) ||
     (/^409 (Message Size|Batch Completed)/.test(text) && options.max_bytes > 0);
   const isCounted = pending === undefined || messages + Number(pending) === options.batch;

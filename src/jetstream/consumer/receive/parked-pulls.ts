@@ -13,6 +13,9 @@ const minPollMillis = 20;
 /** The longest interval at which a consumer looks for the subscribers of its parked pull requests. */
 const maxPollMillis = 320;
 
+/** An "answered" request has got a status at its return address. */
+export type ParkOutcome = "reachable" | "answered" | "abandoned";
+
 interface Parked {
   readonly requests: PullRequest[];
   readonly wakeAt: number;
@@ -21,11 +24,11 @@ interface Parked {
 export class ParkedPulls {
   size = 0;
   readonly #core: ConsumerCore;
-  readonly #onEnded: (request: PullRequest, isReachable: boolean) => void;
+  readonly #onEnded: (request: PullRequest, outcome: ParkOutcome) => void;
   readonly #timer: OneShotTimer;
   readonly #byReply: Map<string, Parked> = new Map();
 
-  constructor(core: ConsumerCore, onEnded: (request: PullRequest, isReachable: boolean) => void) {
+  constructor(core: ConsumerCore, onEnded: (request: PullRequest, outcome: ParkOutcome) => void) {
     this.#core = core;
     this.#onEnded = onEnded;
     this.#timer = new OneShotTimer(core.deps);
@@ -58,13 +61,11 @@ export class ParkedPulls {
   }
 
   #poll(attempt: number): void {
-    const { accountClient, now } = this.#core;
-    for (const [reply, { wakeAt }] of this.#byReply) {
-      const isReachable =
-        now >= wakeAt && accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply);
-      if (isReachable || now >= wakeAt + maxReconnectMillis) {
+    for (const [reply, parked] of this.#byReply) {
+      const outcome = this.#settle(reply, parked);
+      if (outcome !== null) {
         for (const request of this.take(reply)) {
-          this.#onEnded(request, isReachable);
+          this.#onEnded(request, outcome);
         }
       }
     }
@@ -73,6 +74,22 @@ export class ParkedPulls {
       const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
       this.#timer.after(waitMillis, () => this.#poll(attempt + 1));
     }
+  }
+
+  /** Returns null if the requests stay parked. */
+  #settle(reply: string, { wakeAt, requests: [first] }: Parked): ParkOutcome | null {
+    const { accountClient, now, deps } = this.#core;
+    const { account, pullCluster } = deps.stream;
+    if (now < wakeAt) {
+      return null;
+    }
+    if (accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply)) {
+      return "reachable";
+    }
+    if (first && pullCluster?.endAtReturnAddress(account, first.state)) {
+      return "answered";
+    }
+    return now >= wakeAt + maxReconnectMillis ? "abandoned" : null;
   }
 
   stop(): void {

@@ -10,6 +10,7 @@ import {
   maxBatchTargets,
 } from "../../../base/delivery-batch.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
+import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { standbySubject } from "../../../subjects/reserved.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
@@ -40,6 +41,8 @@ const rescanMillis = 1000;
 const retryMillis = 50;
 /** A busy consumer checks this often whether a server is disconnecting its clients. */
 const standbyCheckMillis = 1;
+/** A consumer checks this often whether a request that came through a service import has lost its entry server. */
+const importCheckMillis = 1000;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
@@ -121,7 +124,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
   take(request: PullRequest, wanted: PullSpec, resumption: Resumption | null): boolean {
     const { to } = request;
-    if (resumption !== null && !this.#ensureTakeover().prepare(request, resumption)) {
+    if (resumption !== null && !this.takeover.prepare(request, resumption)) {
       return false;
     }
     const exceeded = this.#exceededLimitOf(wanted);
@@ -161,7 +164,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   enqueue(request: PullRequest, now: number = this.#core.now): void {
     this.#queue.add(request);
     this.lastUsed = now;
-    this.#arm(request.due);
+    this.#arm(nextCheckOf(request, now));
   }
 
   close(request: PullRequest): void {
@@ -302,11 +305,19 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     }
   }
 
+  /** nats-server ends a partly served request with 408 instead of 404 if it replicates the consumer's deliveries. */
   #endNoWaits(now: number): void {
+    const { deps, config, sender } = this.#core;
+    const isReplicated =
+      deps.reporter !== undefined && config.ackPolicy !== "none" && config.replicas !== 1;
     this.#each((request) => {
       const hasExpiry = request.expiresAt !== Number.POSITIVE_INFINITY;
       if (request.noWait && now < request.expiresAt && (!hasExpiry || request.delivered > 0)) {
-        this.#core.sender.sendStatus(request.to, status.noMessages);
+        const header =
+          isReplicated && request.delivered > 0
+            ? endOfRequest("408 Request Timeout", request.left, request.bytesLeft)
+            : status.noMessages;
+        sender.sendStatus(request.to, header);
         this.close(request);
       }
     });
@@ -334,15 +345,28 @@ export class PullReceiver implements Receiver, TakeoverTarget {
 
   /** The request's reply subject has no subscriber. Its client may be reconnecting if a server was just lost, or the former leader is stopping. */
   #unreachable(request: PullRequest): void {
-    const { deps, now } = this.#core;
-    const lostAt = deps.stream.pullCluster?.serverLostAt ?? Number.NEGATIVE_INFINITY;
-    const mayReturn = request.isInherited || now - lostAt < maxReconnectMillis;
+    const mayReturn = request.isInherited || this.#wasServerLost;
     request.isInherited = false;
     if (mayReturn && request.isQueued && this.#mayPark) {
       this.#park(request);
     } else {
       this.close(request);
     }
+  }
+
+  get #wasServerLost(): boolean {
+    const { deps, now } = this.#core;
+    const lostAt = deps.stream.pullCluster?.serverLostAt ?? Number.NEGATIVE_INFINITY;
+    return now - lostAt < maxReconnectMillis;
+  }
+
+  #hasLostImport({ reply }: PullRequest): boolean {
+    return (
+      hasReturnAddress(reply) &&
+      this.#wasServerLost &&
+      this.#mayPark &&
+      !this.#core.accountClient.hasInterest(reply)
+    );
   }
 
   /** A stopping server would keep the deliveries, but drops them if the client is late, and newer ones can overtake them. */
@@ -375,12 +399,15 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   }
 
   get parked(): ParkedPulls {
-    this.#parked ??= new ParkedPulls(this.#core, (request, isReachable) => {
-      if (isReachable) {
+    this.#parked ??= new ParkedPulls(this.#core, (request, outcome) => {
+      if (outcome === "reachable") {
         request.isForwarded = false;
         this.#takeover?.onContinued(request);
         this.enqueue(request);
         this.#core.owner.wantPump();
+      } else if (outcome === "answered") {
+        this.#takeover?.onContinued(request);
+        this.close(request);
       } else {
         this.#takeover?.onAbandoned(request);
         this.close(request);
@@ -429,7 +456,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     return states;
   }
 
-  #ensureTakeover(): PullTakeover {
+  get takeover(): PullTakeover {
     this.#takeover ??= new PullTakeover(this.#core, this, 0);
     return this.#takeover;
   }
@@ -471,6 +498,9 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const stream = { domain: deps.settings.domain, account, name };
     pullCluster?.passOn(stream, passed, isLate);
     pullCluster?.onHandedOver(stream, handedOver);
+    if (isLate && reason === "leadership") {
+      pullCluster?.passOnContinued(stream, deps.name, this.#takeover?.continued ?? []);
+    }
   }
 
   stop(): void {
@@ -576,7 +606,10 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const { now, sender } = this.#core;
     let due = Number.POSITIVE_INFINITY;
     this.#each((request) => {
-      if (now >= request.due && this.#isReconnecting(request, now)) {
+      if (
+        this.#hasLostImport(request) ||
+        (now >= request.due && this.#isReconnecting(request, now))
+      ) {
         this.#park(request);
         return;
       }
@@ -597,10 +630,14 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         }
         request.postponeHeartbeat(now);
       }
-      due = Math.min(due, request.due);
+      due = Math.min(due, nextCheckOf(request, now));
     });
     this.#arm(due);
   }
+}
+
+function nextCheckOf({ reply, due }: PullRequest, now: number): number {
+  return hasReturnAddress(reply) ? Math.min(due, now + importCheckMillis) : due;
 }
 
 /** Returns the status with which to reject the request, or "" if it is valid. */

@@ -2,7 +2,12 @@
 // other servers resume, so that each is served once.
 
 import { byteTextBytes } from "../../../base/byte-text.ts";
-import type { OpenPull } from "../../stream/receiver-state.ts";
+import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
+import {
+  type ContinuedReply,
+  maxOrphanMillis,
+  type OpenPull,
+} from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import type { ParkedPulls } from "./parked-pulls.ts";
@@ -26,8 +31,8 @@ export class PullTakeover {
   readonly #core: ConsumerCore;
   readonly #target: TakeoverTarget;
   readonly #settleMillis: number;
-  /** The reply subjects whose requests have continued on this leader. A former leader's knowledge of them is outdated. */
-  readonly #continued: Set<string> = new Set();
+  /** The reply subjects whose requests have continued on this leader, or on one that handed over to it. A former leader's knowledge of them is outdated. */
+  readonly #continued: Map<string, ContinuedReply> = new Map();
   /** The queue by reply subject, for one burst of resumed requests. */
   #index: Map<string, PullRequest[]> | null = null;
 
@@ -83,8 +88,30 @@ export class PullTakeover {
   }
 
   onContinued({ reply }: PullRequest): void {
-    if (this.#continued.size < this.#core.config.maxWaiting) {
-      this.#continued.add(reply);
+    const leftMillis = this.#settleMillis > 0 ? maxOrphanMillis : 0;
+    if (!this.#continued.has(reply)) {
+      this.noteContinued({ reply, untilMillis: this.#core.now + leftMillis });
+    }
+  }
+
+  noteContinued(one: ContinuedReply): void {
+    if (this.#continued.size < this.#core.config.maxWaiting || this.#continued.has(one.reply)) {
+      this.#continued.set(one.reply, one);
+    }
+  }
+
+  /** The reply subjects that the next leader must also know. */
+  get continued(): readonly ContinuedReply[] {
+    const { now } = this.#core;
+    return [...this.#continued.values()].filter(({ untilMillis }) => now < untilMillis);
+  }
+
+  onEndedByEntry(reply: string): void {
+    // Such a subject belongs to one request, which must not get a second status.
+    if (hasReturnAddress(reply)) {
+      for (const request of [...this.#target.parked.take(reply), ...this.#queuedFor(reply)]) {
+        this.#target.close(request);
+      }
     }
   }
 

@@ -1,13 +1,16 @@
 // Encodes the messages with which another server resumes an open pull request at a new leader, and reports the last delivery that it has
-// passed on. A leader of an earlier release takes the first for an ordinary request, and ignores the second.
+// passed on, or what has become of a request. A leader of an earlier release takes the first for an ordinary request, and ignores the others.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import type { LastDelivery, OpenPull } from "../../stream/receiver-state.ts";
+import type { ContinuedReply, LastDelivery, OpenPull } from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
 const deliveryHeader = "Midge-Last-Delivery";
+const endedHeader = "Midge-Ended-Pull";
+const continuedHeader = "Midge-Continued-Pull";
+const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
@@ -88,6 +91,28 @@ export function lastDeliveryOf(
       deliveredAt: now - ageMillis,
     }
   );
+}
+
+/** An entry server reports that it has sent the final status of an imported request. */
+export function endedMessage(reply: string): ResumeMessage {
+  return { reply: "", headers: headerOf(endedHeader, reply), body: new Uint8Array(0) };
+}
+
+export function endedReplyOf(headers: Uint8Array): string | null {
+  return headerValue(headers, endedHeader);
+}
+
+export function continuedMessage(
+  { reply, untilMillis }: ContinuedReply,
+  now: number,
+): ResumeMessage {
+  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
+  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
+}
+
+export function continuedReplyOf(headers: Uint8Array, now: number): ContinuedReply | null {
+  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
+  return reply === undefined ? null : { reply, untilMillis: now + Number(left) };
 }
 
 /** A larger number may be rounded to more than 64 bits, which makes the request invalid. */

@@ -2,6 +2,7 @@
 // status texts exactly.
 
 import { copyLinesBut } from "../../stream/header-lines.ts";
+import type { OpenPull } from "../../stream/receiver-state.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 
@@ -35,6 +36,16 @@ export function endOfRequest(statusLine: string, messages: number, bytes: number
   return encoder.encode(
     `NATS/1.0 ${statusLine}\r\nNats-Pending-Messages: ${messages}\r\nNats-Pending-Bytes: ${bytes}\r\n\r\n`,
   );
+}
+
+/** Builds the status of a request that came through a service import of a server that stops or has failed. */
+export function endOfImport({
+  batch,
+  maxBytes,
+  expiresAt,
+}: Pick<OpenPull, "batch" | "maxBytes" | "expiresAt">): Uint8Array {
+  const line = Number.isFinite(expiresAt) ? "408 Request Timeout" : "409 Server Shutdown";
+  return endOfRequest(line, batch, maxBytes);
 }
 
 /** `stalled` is the subject of an unanswered flow control request, or "" if there is none. Only paced consumers report `pending`. */

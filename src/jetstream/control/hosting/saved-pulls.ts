@@ -4,8 +4,8 @@
 import { ServerError } from "../../../base/server-error.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import { maxOrphanMillis } from "../../holding/orphaned-pulls.ts";
 import { decodeSavedStates, encodeSavedStates } from "../../replica/receiver-report.ts";
+import { maxOrphanMillis } from "../../stream/receiver-state.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusteredEngineDeps } from "../cluster-deps.ts";
 
