@@ -37,6 +37,8 @@ const recoveredShare = 0.9;
 const reserveShare = 1 / 2;
 const maxReserveShare = 1 / 8;
 const maxReserveBytes: number = 256 * 1024 * 1024;
+/** Many memory streams may grow at once, so each leaves this multiple of its messages free, up to half of the largest reserve. */
+const reservePerMessageByte = 4;
 /** However large the other streams' backlogs are, a stream's publishers are not held below this backlog. */
 const minHeldBacklogBytes: number = 64 * 1024;
 /** The same for rejections. It leaves space for the input that is still processed after a publisher was told to wait. */
@@ -87,8 +89,12 @@ export class MemoryBudget {
   }
 
   /** The free memory below which a stream of this size must not grow. The largest streams are thus stopped first. */
-  reserveBeside(streamBytes: number): number {
-    return Math.min(streamBytes * reserveShare, this.limitBytes * maxReserveShare, maxReserveBytes);
+  reserveBeside(streamBytes: number, messageBytes: number): number {
+    const maxBytes = Math.min(this.limitBytes * maxReserveShare, maxReserveBytes);
+    return Math.max(
+      Math.min(streamBytes * reserveShare, maxBytes),
+      Math.min(messageBytes * reservePerMessageByte, maxBytes / 2),
+    );
   }
 
   /** Records the memory that the process now uses. */
@@ -134,6 +140,15 @@ export class MemoryBudget {
     const gauge = { use, read };
     this.#gauges.add(gauge);
     return { [Symbol.dispose]: () => void this.#gauges.delete(gauge) };
+  }
+
+  /** The size of the messages of all memory streams. */
+  get streamBytes(): number {
+    let bytes = 0;
+    for (const { use, read } of this.#gauges) {
+      bytes += use === "memory_streams" ? read() : 0;
+    }
+    return bytes;
   }
 
   status(): MemoryStatus {

@@ -11,7 +11,7 @@ const minIntervalMillis = 10;
 const maxIntervalMillis = 5000;
 /** While memory is tight, idle buffers are released at this interval. */
 const releaseMillis = 100;
-/** While memory is tight, garbage is collected after the use has grown by this fraction of the limit. */
+/** While memory is tight, garbage is collected after the use has grown, or memory streams have shrunk, by this fraction of the limit. */
 const growthShare = 1 / 32;
 /** The shortest time between two collections that stop the event loop. */
 const blockingCollectionMillis = 5000;
@@ -25,8 +25,9 @@ export class MemoryWatch implements Disposable {
   readonly #reported: Disposable;
   readonly #timer = new Timer();
   #socketBytes = 0;
-  /** The lowest use since the last collection. */
+  /** The lowest use since the last collection, less what memory streams have removed. */
   #lowBytes = 0;
+  #streamBytes = 0;
   #releasedMillis = Number.NEGATIVE_INFINITY;
   #blockedMillis = Number.NEGATIVE_INFINITY;
   #loggedMillis = Number.NEGATIVE_INFINITY;
@@ -60,7 +61,10 @@ export class MemoryWatch implements Disposable {
       this.#host.memory.collect();
       usedBytes = this.#measure();
     }
-    this.#lowBytes = Math.min(this.#lowBytes, usedBytes);
+    const { streamBytes } = budget;
+    const removedBytes = Math.max(0, this.#streamBytes - streamBytes);
+    this.#streamBytes = streamBytes;
+    this.#lowBytes = Math.min(this.#lowBytes - removedBytes, usedBytes);
     if (budget.isTight) {
       this.#relieve(usedBytes, now);
     }

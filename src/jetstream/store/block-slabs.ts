@@ -10,6 +10,8 @@ export const fullBlockBytes: number = 512 * 1024;
 const slabBytes = 16 * 1024 * 1024;
 /** A store of up to 4 MiB needs no slab. */
 const maxBlocksWithoutSlab = 8;
+/** Huge pages make a store grow by 2 MiB at a time, with which many stores below 32 MiB would overshoot the memory budget. */
+const maxBlocksWithoutHugePages = 64;
 
 export class BlockSlabs {
   readonly #pages: Pages | null;
@@ -33,7 +35,9 @@ export class BlockSlabs {
     if (this.#used === this.#slab.byteLength) {
       this.#slab = new ArrayBuffer(slabBytes);
       this.#used = 0;
-      this.#pages.preferLargePages(new Uint8Array(this.#slab));
+      if (this.#taken > maxBlocksWithoutHugePages) {
+        this.#pages.preferLargePages(new Uint8Array(this.#slab));
+      }
     }
     const words = new Uint32Array(this.#slab, this.#used, fullBlockBytes / 4);
     this.#used += fullBlockBytes;

@@ -151,7 +151,7 @@ test("a growing memory stream is stopped before it exhausts the memory of other 
     const server = cluster.server(0);
     assert(server !== null, "the server is running");
     const { process } = server.host;
-    const baseBytes = process.memoryBytes * 0.92 - 4 * mebibyte;
+    const baseBytes = process.memoryBytes * 0.92 - 14 * mebibyte;
     using _resident = spyOn(process, "residentBytes").mockImplementation(
       () => baseBytes + (server.jetStream.engine?.resources.used.memory ?? 0),
     );
@@ -166,6 +166,32 @@ test("a growing memory stream is stopped before it exhausts the memory of other 
     expect([await rollUp("larger"), await rollUp("new"), await rollUp("")]).toEqual([10028, 0, 0]);
     await cluster.ask(0, "$JS.API.STREAM.PURGE.LARGE", { keep: 20 }, succeeded);
     expect(await publish("large")).toBe(0);
+  });
+});
+
+test("many memory streams that grow together leave memory for a file stream", async () => {
+  const cluster = StreamCluster.standalone(1);
+  const names = Array.from({ length: 8 }, (_, at) => `m${at}`);
+  const publish = async (stream: string): Promise<number> =>
+    JSON.parse((await cluster.client(0).request(stream, body))?.body ?? "").error?.err_code ?? 0;
+  await cluster.play(async () => {
+    for (const name of names) {
+      await createStream(cluster, name, { storage: "memory" });
+    }
+    await createStream(cluster, "FILE", {});
+    const server = cluster.server(0);
+    assert(server !== null, "the server is running");
+    const { process } = server.host;
+    const baseBytes = process.memoryBytes * 0.92 - 36 * mebibyte;
+    using _resident = spyOn(process, "residentBytes").mockImplementation(
+      () => baseBytes + (server.jetStream.engine?.resources.used.memory ?? 0),
+    );
+    await cluster.pause(6000);
+    for (let round = 0; round < 40; round++) {
+      await Promise.all([...names, ...names, ...names, ...names].map(publish));
+      await cluster.pause(500);
+    }
+    expect(await Promise.all(["m0", "file"].map(publish))).toEqual([10028, 0]);
   });
 });
 

@@ -16,7 +16,9 @@ function openScene() {
       state.garbage = 0;
       state.blockingCollections++;
     },
-    collectInBackground: () => undefined,
+    collectInBackground: () => {
+      state.garbage = 0;
+    },
   };
   const memoryUse = () => ({
     privateBytes: (state.live + state.garbage) * mebibyte,
@@ -44,6 +46,17 @@ test("lasting exhaustion is logged once with its causes, and blocks the event lo
   ]);
   state.sockets = 0;
   time.advance(20);
+  expect(budget.isExhausted).toBe(false);
+});
+
+test("a purge of memory streams ends the exhaustion, although nothing is allocated", () => {
+  const { time, budget, state } = openScene();
+  using _gauge = budget.report("memory_streams", () => (state.live - 100) * mebibyte);
+  state.live = 470;
+  time.advance(1000);
+  expect(budget.isExhausted).toBe(true);
+  Object.assign(state, { live: 270, garbage: 200 });
+  time.advance(100);
   expect(budget.isExhausted).toBe(false);
 });
 

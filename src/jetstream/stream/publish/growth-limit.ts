@@ -8,8 +8,8 @@ import type { DuplicateWindow } from "./duplicate-window.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader } from "./nats-headers.ts";
 
-/** A stream whose messages replace older ones varies in size. Up to this fraction of its reserve does not count as growth. */
-const toleratedShare = 1 / 8;
+/** A stream whose messages replace older ones varies in size. The smaller of these fractions does not count as growth. */
+const toleratedShare = { ofReserve: 1 / 8, ofSize: 1 / 64 } as const;
 
 export interface GrowingStream {
   readonly config: Pick<StreamConfig, "maxMessagesPerSubject" | "subjectTransform">;
@@ -47,11 +47,12 @@ export class GrowthLimit {
       this.#measurement = memory.measurements;
       this.#indexBytes = store.memoryBytes + ids.duplicates.memoryBytes;
       const bytes = this.#indexBytes + messageBytes;
-      const reserve = memory.reserveBeside(bytes);
+      const reserve = memory.reserveBeside(bytes, messageBytes);
+      const tolerated = Math.min(reserve * toleratedShare.ofReserve, bytes * toleratedShare.ofSize);
       this.#maxBytes =
         memory.freeBytes >= reserve
           ? Number.POSITIVE_INFINITY
-          : Math.min(this.#maxBytes, bytes + reserve * toleratedShare);
+          : Math.min(this.#maxBytes, bytes + tolerated);
     }
     return this.#indexBytes + messageBytes > this.#maxBytes;
   }

@@ -24,7 +24,7 @@ test("a small store allocates blocks individually, and a large one from slabs", 
   const given = Array.from({ length: 80 }, () => slabs.take());
   expect(given.every(({ byteLength }) => byteLength === fullBlockBytes)).toBe(true);
   expect(given.filter(isOfSlab).length).toBe(72);
-  expect(pages.preferred).toEqual([16, 16, 16].map((megabytes) => megabytes * 1024 * 1024));
+  expect(pages.preferred).toEqual([16 * 1024 * 1024]);
   const places = new Set(given.map(({ buffer, byteOffset }) => [buffer, byteOffset]));
   expect(places.size).toBe(80);
   for (const [at, words] of given.entries()) {
