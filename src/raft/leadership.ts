@@ -259,10 +259,22 @@ export class Leadership {
     const transferee = this.transfereeOf(to);
     if (transferee !== noMember) {
       this.#transferee = transferee;
-      this.#transferTicks = maxTransferTicks + Math.floor(3 * this.#paths.delayTicks(transferee));
+      const delayTicks = Math.max(this.#paths.delayTicks(transferee), this.#commitDelayTicks);
+      this.#transferTicks = maxTransferTicks + Math.floor(3 * delayTicks);
       this.#hasAskedTransferee = false;
     }
     return transferee !== noMember;
+  }
+
+  /** The round trip to the nearest quorum, which a transfer also waits for. An unfit leader may not count towards that quorum. */
+  get #commitDelayTicks(): number {
+    const { voters } = this.#store.log.members;
+    const needed = (voters.length >> 1) + (this.#paths.handicapOf(this.#self) > 0 ? 1 : 0);
+    const delays = voters
+      .filter((id) => id !== this.#self && !this.#silent.has(id))
+      .map((id) => this.#paths.delayTicks(id))
+      .sort((one, other) => one - other);
+    return delays.slice(0, needed).at(-1) ?? 0;
   }
 
   read(): number | null {
