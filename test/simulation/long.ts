@@ -6,7 +6,10 @@
 // exit code is 1.
 
 import { runCluster } from "./cluster/cluster-run.ts";
+import { ClusterWorld, type World } from "./cluster/cluster-world.ts";
 import { DrainRun } from "./cluster/drain-run.ts";
+import { SuperclusterWorld } from "./cluster/supercluster-world.ts";
+import { LeafnodeWorld } from "./leafnodes/leafnode-world.ts";
 import { MetaRun } from "./meta/meta-run.ts";
 import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
@@ -41,8 +44,14 @@ const kinds: readonly Kind[] = [
   { name: "mqtt", share: 3, make: (seed) => new MqttRun(seed) },
   { name: "topology", share: 3, make: (seed) => new TopologyRun(seed) },
   { name: "drain", share: 2, make: (seed) => playable(new DrainRun(seed)) },
-  { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
+  { name: "cluster", share: 1, make: (seed) => coreRun(seed, new ClusterWorld(seed)) },
+  { name: "supercluster", share: 1, make: (seed) => coreRun(seed, new SuperclusterWorld(seed)) },
+  { name: "leafnodes", share: 1, make: (seed) => coreRun(seed, new LeafnodeWorld(seed)) },
 ];
+
+function coreRun(seed: number, world: World): Run {
+  return { history: [], play: () => runCluster(seed, world) };
+}
 
 function playable(run: SeededRun): Run {
   return {

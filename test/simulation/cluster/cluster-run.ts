@@ -3,7 +3,9 @@
 // During failures messages may be lost but never duplicated, and the cluster must recover within a bounded time.
 
 import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
+import { hasLastingFailure } from "../host/partial-failure.ts";
 import { addressOf, ClusterWorld, type World } from "./cluster-world.ts";
+import { partitionLastingly, probeSubject } from "./lasting-partition.ts";
 
 const rounds = 8;
 const subjects = ["a", "b", "b.c", "a.c.d"];
@@ -32,24 +34,44 @@ class ClusterRun {
   readonly #world: World;
   readonly #wishes: Set<Wish> = new Set();
   readonly #line: DrawnLine | null;
+  readonly #hasLastingFailure: boolean;
   #count = 0;
 
   constructor(world: World, seed: number) {
     this.#line = lineOfSeed(seed, world.size);
+    this.#hasLastingFailure = hasLastingFailure(seed);
     this.#world = world;
   }
 
   async run(): Promise<void> {
     await this.#heal();
     for (let round = 0; round < rounds; round++) {
-      this.#wish();
-      await this.#pass(settleMillis);
-      const sent = this.#publish();
-      await this.#pass(settleMillis);
-      this.#checkAll(sent);
+      await this.#exchange();
       await this.#fail();
       await this.#heal();
     }
+    if (this.#hasLastingFailure) {
+      await this.#failLastingly();
+    }
+  }
+
+  async #failLastingly(): Promise<void> {
+    const world = this.#world;
+    await partitionLastingly(
+      world.simulation,
+      new Map(world.clients.entries()),
+      (from, to) => world.relays?.(from, to) ?? [],
+    );
+    await this.#heal();
+    await this.#exchange();
+  }
+
+  async #exchange(): Promise<void> {
+    this.#wish();
+    await this.#pass(settleMillis);
+    const sent = this.#publish();
+    await this.#pass(settleMillis);
+    this.#checkAll(sent);
   }
 
   #pass(millis: number): Promise<void> {
@@ -75,7 +97,7 @@ class ClusterRun {
       const heard: string[] = [];
       const subscription = this.#world.clients[client]?.subscribe(
         `${pattern} ${queue}`.trim(),
-        ({ body }) => heard.push(body),
+        ({ subject, body }) => subject !== probeSubject && heard.push(body),
       );
       if (subscription !== undefined) {
         this.#wishes.add({ client, pattern, queue, heard, subscription });

@@ -24,6 +24,8 @@ export interface World {
   clusterOf?(index: number): number;
   /** The messages that reached each cluster over a gateway since the last call. */
   crossings?(): readonly { readonly cluster: number; readonly body: string }[];
+  /** The servers that a message may pass through. If this is omitted, all servers have routes to each other. */
+  relays?(from: number, to: number): readonly number[];
   start(index: number): void;
   kill(index: number): void;
 }

@@ -62,6 +62,13 @@ export class SuperclusterWorld implements World {
     return this.#regions[index] ?? 0;
   }
 
+  relays(from: number, to: number): readonly number[] {
+    const there = [...this.#regions.keys()].filter(
+      (at) => this.clusterOf(at) === this.clusterOf(to),
+    );
+    return there.includes(from) ? [] : there;
+  }
+
   crossings(): readonly { readonly cluster: number; readonly body: string }[] {
     const clusters = new Map(
       this.#regions.map((region, index) => [addressOf(index), region] as const),

@@ -11,6 +11,9 @@ const checkedProbes = 4;
 const fastWriteMillis = 150;
 const writeRoundTrips = 3;
 
+export const partialFailureKinds = ["slow disk", "hung disk", "partition"] as const;
+export const slowSyncMillis: readonly number[] = [200, 400, 900, 2000];
+
 export interface PartialFailure {
   readonly description: string;
   readonly isPartition: boolean;
@@ -24,7 +27,7 @@ export function drawPartialFailure(
 ): PartialFailure {
   const { random, network } = simulation;
   const { disk } = simulation.machine(address);
-  const kind = random.pick(["slow disk", "hung disk", "partition"] as const);
+  const kind = random.pick(partialFailureKinds);
   if (kind === "partition") {
     network.cut(address, otherAddress);
     const repair = (): void => network.heal(address, otherAddress);
@@ -33,7 +36,7 @@ export function drawPartialFailure(
   if (kind === "hung disk") {
     disk.hang();
   } else {
-    disk.extraSyncMillis = random.pick([200, 400, 900, 2000]);
+    disk.extraSyncMillis = random.pick(slowSyncMillis);
   }
   const description = `${kind} at ${address}, +${disk.extraSyncMillis} ms`;
   return { description, isPartition: false, repair: () => disk.resume() };
@@ -48,8 +51,8 @@ export function hasLastingFailure(seed: number): boolean {
 export interface ProbedCluster {
   /** Starts writes. The result lists those that have not succeeded yet. */
   readonly write: () => () => readonly string[];
-  /** Changes with every election. */
-  readonly terms: () => string;
+  /** Changes with every election. Servers without leaders omit it. */
+  readonly terms?: () => string;
   /** Between the most distant servers. */
   readonly roundTripMillis: number;
 }
@@ -60,7 +63,7 @@ export interface ProbedCluster {
  */
 export function* checkMajority({
   write,
-  terms,
+  terms = (): string => "",
   roundTripMillis,
 }: ProbedCluster): Generator<number> {
   for (let waited = 0; waited < rerouteMillis; waited += probeMillis) {

@@ -41,6 +41,14 @@ export class LeafnodeWorld implements World {
     this.clients = indexes.map((index) => this.#client(index));
   }
 
+  /** A leaf node may be connected to either hub. */
+  relays(from: number, to: number): readonly number[] {
+    const hubs = Array.from({ length: this.#hubs }, (_, index) => index);
+    const lineage = (at: number): readonly number[] =>
+      at < this.#hubs ? hubs : [at, ...lineage(this.#above[at] ?? 0)];
+    return [from, to].filter((at) => at >= this.#hubs).flatMap(lineage);
+  }
+
   start(index: number): void {
     if (this.#servers[index] === null) {
       const host = this.simulation.machine(addressOf(index)).begin();

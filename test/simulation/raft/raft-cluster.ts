@@ -24,6 +24,7 @@ export class RaftCluster {
   letters: Letter[] = [];
   /** Set this before the group is bootstrapped. */
   line: RaftLine | null = null;
+  handicapOf: (id: MemberId) => number = () => 0;
   onAction: OnAction = () => undefined;
   readonly #draw: (id: MemberId) => IntegerSource;
   readonly #writer: VarintWriter = new VarintWriter();
@@ -126,7 +127,8 @@ export class RaftCluster {
 
   #place(station: RaftStation): RaftStation {
     this.stations.set(station.id, station);
-    station.paths = this.line?.pathsOf(station.id) ?? station.paths;
+    const paths = this.line?.pathsOf(station.id) ?? station.paths;
+    station.paths = { ...paths, handicapOf: (id) => this.handicapOf(id) };
     station.start();
     return station;
   }

@@ -7,7 +7,7 @@ import type { DrawnLine } from "../host/drawn-line.ts";
 import { SimulatedLine } from "../host/simulated-line.ts";
 
 /** Ticks are shorter than a server's, so that a round trip can outlast the timeouts of a local network. */
-const tickMillis = 25;
+export const tickMillis = 25;
 /** The entries of these runs are tiny, so each byte counts as this many. */
 const byteWeight = 50;
 

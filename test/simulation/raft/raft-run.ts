@@ -1,18 +1,22 @@
-// Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress.
+// Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress. It
+// must then serve during a partial failure, and stay safe when random faults are added to that.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { lineOfSeed } from "../host/drawn-line.ts";
+import { checkMajority } from "../host/partial-failure.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { RaftCluster } from "./raft-cluster.ts";
-import { RaftLine } from "./raft-line.ts";
+import { RaftLine, tickMillis } from "./raft-line.ts";
+import { RaftPartialFailure } from "./raft-partial-failure.ts";
 import type { RaftStation } from "./raft-station.ts";
 
 const maxVoters = 7;
 const maxHistory = 600;
 const maxSteps = 2000;
+const stepsDuringPartialFailure = 400;
 /** The number of ticks within which a healed group must make progress. */
 const minElectionTicks = 300;
 const maxLetters = 400;
@@ -33,7 +37,9 @@ export class RaftRun {
   #snapshots: WantedSnapshot[] = [];
   #lastId = 0;
   #proposals = 0;
+  #partial: RaftPartialFailure | null = null;
   readonly #lossy: number;
+  readonly #roundTripMillis: number;
 
   constructor(seed: number) {
     this.#random = new SimulatedRandom(seed);
@@ -42,6 +48,9 @@ export class RaftRun {
     const count = 3 + this.#random.below(maxVoters - 2);
     const line = lineOfSeed(seed, count);
     this.#cluster.line = line && new RaftLine(line);
+    // Each direction of the line is rounded up to whole ticks.
+    this.#roundTripMillis = line === null ? 0 : line.roundTripMillis + 2 * tickMillis;
+    this.#cluster.handicapOf = (id) => this.#partial?.handicapOf(id) ?? 0;
     this.#note(`line: ${JSON.stringify(line)}`);
     this.#cluster.found(Array.from({ length: count }, () => this.#newId()));
     this.#lossy = this.#random.pick([0, 5, 30]);
@@ -52,11 +61,42 @@ export class RaftRun {
   }
 
   play(): void {
-    for (let left = 200 + this.#random.below(maxSteps); left > 0; left--) {
+    const leader = this.#failAndRecover(200 + this.#random.below(maxSteps));
+    this.#failLastingly(leader);
+    this.#failAndRecover(stepsDuringPartialFailure);
+  }
+
+  /** Returns the leader after the recovery. */
+  #failAndRecover(steps: number): RaftNode {
+    for (let left = steps; left > 0; left--) {
       this.#fail();
     }
     this.#heal();
-    this.#converge();
+    return this.#converge();
+  }
+
+  /** Every voter with a good disk must apply new entries promptly, including both ends of a partition. */
+  #failLastingly(leader: RaftNode): void {
+    const partial = new RaftPartialFailure(this.#random, leader);
+    this.#partial = partial;
+    this.#note(`lasting: ${partial.description}`);
+    const { voters } = leader.log.members;
+    const nodes = voters.flatMap((id) => this.#cluster.stations.get(id)?.node ?? []);
+    const healthy = nodes.filter(({ id }) => !partial.hasBadDisk(id));
+    const write = (): (() => readonly string[]) => {
+      const index = nodes.find(({ isLeading }) => isLeading)?.propose(utf8Bytes("probe"));
+      return () =>
+        healthy
+          .filter(({ applied }) => typeof index !== "number" || applied < index)
+          .map(({ id }) => `member ${id}`);
+    };
+    const terms = (): string => `${nodes.map(({ term }) => term)}`;
+    for (const millis of checkMajority({ write, terms, roundTripMillis: this.#roundTripMillis })) {
+      for (let passed = 0; passed < millis; passed += tickMillis) {
+        this.#tickAll();
+      }
+      this.#hearAll();
+    }
   }
 
   // --- failure phase
@@ -71,11 +111,12 @@ export class RaftRun {
         this.#deliverOne();
       }
     } else if (kind < 650) {
-      this.#cluster.sync(station);
+      this.#sync(station);
     } else if (kind < 850) {
-      this.#cluster.advance(1 / this.#cluster.stations.size);
+      this.#advance(1 / this.#cluster.stations.size);
       this.#cluster.step(station, (node) => {
         node.electorate = [...this.#cluster.stations.keys()];
+        this.#partial?.review(node);
         node.tick();
       });
     } else if (kind < 890) {
@@ -111,7 +152,7 @@ export class RaftRun {
       letters.splice(at, 1);
     }
     const isLost = this.#random.below(100) < this.#lossy;
-    if (!isLost && !this.#cut.has(`${letter.from}>${letter.to}`)) {
+    if (!isLost && !this.#isCut(letter.from, letter.to)) {
       this.#cluster.deliver(letter);
     }
   }
@@ -137,7 +178,7 @@ export class RaftRun {
   /** Gives a member a reachability hint, which may be late or wrong. */
   #hint(station: RaftStation): void {
     const other = this.#random.pick([...this.#cluster.stations.values()]);
-    const isThere = other.node !== null && !this.#cut.has(`${other.id}>${station.id}`);
+    const isThere = other.node !== null && !this.#isCut(other.id, station.id);
     this.#cluster.step(station, (node) => {
       if (this.#random.isOne(10) ? isThere : !isThere) {
         node.silent(other.id);
@@ -270,6 +311,7 @@ export class RaftRun {
 
   #heal(): void {
     this.#note("all is well again");
+    this.#partial = null;
     this.#cut.clear();
     for (const station of this.#cluster.stations.values()) {
       if (station.node === null) {
@@ -283,32 +325,39 @@ export class RaftRun {
     for (const station of this.#cluster.stations.values()) {
       this.#cluster.step(station, (node) => {
         for (const other of this.#cluster.stations.values()) {
-          node.onPeerActive(other.id);
-          this.#tellLeaderless(node.id, other);
+          if (!this.#isCut(other.id, node.id)) {
+            node.onPeerActive(other.id);
+            this.#tellLeaderless(node.id, other);
+          }
         }
       });
     }
   }
 
-  #converge(): void {
+  #tickAll(): void {
+    this.#advance(1);
+    this.#settle();
+    for (const station of this.#cluster.stations.values()) {
+      this.#cluster.step(station, (node) => {
+        this.#partial?.review(node);
+        if (node.wantsTicks) {
+          node.tick();
+        }
+      });
+    }
+  }
+
+  #converge(): RaftNode {
     let wanted = 0;
     for (let tick = 0; tick < minElectionTicks; tick++) {
-      this.#cluster.advance(1);
-      this.#settle();
-      for (const station of this.#cluster.stations.values()) {
-        this.#cluster.step(station, (one) => {
-          if (one.wantsTicks) {
-            one.tick();
-          }
-        });
-      }
+      this.#tickAll();
       this.#hearAll();
       const node = this.#leading();
       if (wanted === 0 && node !== undefined) {
         const index = node.propose(utf8Bytes("the last one"));
         wanted = typeof index === "number" ? index : 0;
       } else if (wanted > 0 && node !== undefined && this.#isEverybodyAt(node.log.members)) {
-        return;
+        return node;
       }
     }
     const states = [...this.#cluster.stations.values()].map(({ id, node }) =>
@@ -330,12 +379,12 @@ export class RaftRun {
     for (let round = 0; round < 50; round++) {
       const { letters } = this.#cluster;
       this.#cluster.letters = [];
-      for (const letter of letters) {
+      for (const letter of letters.filter(({ from, to }) => !this.#isCut(from, to))) {
         this.#cluster.deliver(letter);
       }
       this.#installSnapshot();
       for (const station of this.#cluster.stations.values()) {
-        this.#cluster.sync(station);
+        this.#sync(station);
       }
       if (this.#cluster.letters.length === 0) {
         return;
@@ -344,6 +393,21 @@ export class RaftRun {
   }
 
   // --- internals
+
+  #advance(ticks: number): void {
+    this.#cluster.advance(ticks);
+    this.#partial?.advance(ticks);
+  }
+
+  #sync(station: RaftStation): void {
+    if (this.#partial?.completesSync(station) !== false) {
+      this.#cluster.sync(station);
+    }
+  }
+
+  #isCut(from: MemberId, to: MemberId): boolean {
+    return this.#cut.has(`${from}>${to}`) || this.#partial?.cuts(from, to) === true;
+  }
 
   #newId(): MemberId {
     this.#lastId++;

@@ -21,6 +21,8 @@ test.each([
   ["a leader installs a snapshot that it asked for before its election", 5_029_281],
   ["only a learner has the entry of a leader that lost it, and a voter needs its vote", 5_037_612],
   ["the same happens after further elections", 5_144_419],
+  ["a leader with a slow disk has a near transferee and a distant quorum", 1270],
+  ["a partitioned leader has a near transferee and a distant quorum", 1291],
 ])("a Raft group makes progress when %s", (_what, seed) => {
   new RaftRun(seed).play();
 });

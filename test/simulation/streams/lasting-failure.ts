@@ -25,6 +25,8 @@ export interface LastingFailure {
   /** The servers whose clients must be served. The first is in a cluster of at least three. */
   readonly servers: readonly number[];
   readonly victim: number;
+  /** The servers that a partition may cut the victim from, if not all of them have another path. */
+  readonly cuttable?: readonly number[];
   /** The clients' account, if it is not the global one. */
   readonly account?: string;
   readonly onFailure: (failure: PartialFailure) => void;
@@ -33,7 +35,7 @@ export interface LastingFailure {
 /** The victim first leads a new stream, if it has a replica. Returns the failure, which the caller must repair. */
 export async function failLastingly(
   cluster: WitnessedCluster,
-  { servers, victim, account = "$G", onFailure }: LastingFailure,
+  { servers, victim, cuttable = servers, account = "$G", onFailure }: LastingFailure,
 ): Promise<PartialFailure> {
   const { simulation } = cluster;
   const pause = (millis: number): Promise<void> =>
@@ -63,7 +65,7 @@ export async function failLastingly(
   await api(first, "LEADER.STEPDOWN", { placement: { preferred: cluster.server(victim)?.name } });
   await pause(2 * retryMillis);
 
-  const other = simulation.random.pick(servers.filter((at) => at !== victim));
+  const other = simulation.random.pick(cuttable.filter((at) => at !== victim));
   const failure = drawPartialFailure(simulation, ip(victim), ip(other));
   onFailure(failure);
   const write = (): (() => readonly string[]) => {

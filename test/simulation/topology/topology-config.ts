@@ -25,7 +25,7 @@ export function oracleConfig(plan: Plan): string {
 }
 
 export function serverConfig(plan: Plan, site: Site, index: number): string {
-  const hasJetStream = plan.puller !== null && site.parent === null;
+  const hasJetStream = plan.hasJetStream && site.parent === null;
   return [
     accountsBlock(plan, site),
     hasJetStream ? 'jetstream { store_dir: "/data" }' : "",
@@ -118,7 +118,7 @@ function accountBody(plan: Plan, site: Site | null, name: string): string {
       addTopic(parts, topic, name);
     }
   }
-  const hasJetStream = plan.puller !== null && site?.parent === null;
+  const hasJetStream = plan.hasJetStream && site?.parent === null;
   const next = '"$JS.API.CONSUMER.MSG.NEXT.S.w"';
   if (hasJetStream && name === "A") {
     parts.exports.push(`{ service: ${next}, response_type: stream }`);

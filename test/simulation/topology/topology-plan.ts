@@ -44,7 +44,9 @@ export interface Plan {
   readonly failsOver: boolean;
   /** The route settings of every cluster. */
   readonly routeOptions: string;
-  /** The account that pulls from a JetStream consumer of account A through an import, or null for no JetStream. */
+  /** Whether the servers of the root run JetStream for account A. */
+  readonly hasJetStream: boolean;
+  /** The account that pulls from a JetStream consumer of account A through an import, or null. */
   readonly puller: string | null;
 }
 
@@ -81,7 +83,7 @@ export function makePlan(random: SimulatedRandom): Plan {
   const sites = makeSites(random);
   const serverCount = sites.flatMap(serversOf).length;
   const hasSingleRoot = sites.slice(0, 1).flatMap(serversOf).length === 1;
-  return {
+  const drawn = {
     sites,
     topics: Array.from({ length: 3 + random.below(4) }, (_, number) =>
       makeTopic(random, sites, number),
@@ -91,6 +93,7 @@ export function makePlan(random: SimulatedRandom): Plan {
     routeOptions: random.pick(["pool_size: 1", "pool_size: -1", "pool_size: 2, accounts: [B]"]),
     puller: hasSingleRoot && random.isOne(3) ? "B" : null,
   };
+  return { ...drawn, hasJetStream: drawn.puller !== null };
 }
 
 function makeSites(random: SimulatedRandom): readonly Site[] {

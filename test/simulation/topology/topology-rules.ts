@@ -2,7 +2,7 @@
 // in docs/leaf-nodes.md; everywhere else the oracle decides.
 
 import { secretKey } from "./topology-config.ts";
-import type { Site, Topic } from "./topology-plan.ts";
+import { type Site, serversOf, type Topic } from "./topology-plan.ts";
 
 export interface Endpoint {
   readonly site: Site;
@@ -34,6 +34,19 @@ export function reachOf(topic: Topic, key: string, from: Endpoint, to: Endpoint)
   return isMapping && !topic.sites.some((site) => visited.includes(site))
     ? "unmapped"
     : "as-oracle";
+}
+
+/** The servers that a message between two servers may pass through: none within a cluster, and otherwise any of the sites on its way. */
+export function relaysBetween(sites: readonly Site[], from: number, to: number): readonly number[] {
+  const ends = sites.filter((site) => serversOf(site).some((at) => at === from || at === to));
+  const [one, other] = ends;
+  if (one === undefined || other === undefined) {
+    const there = one?.clusters.find((servers) => servers.includes(to)) ?? [];
+    return there.includes(from) ? [] : there;
+  }
+  return linksBetween(one, other)
+    .flatMap((site) => [site, site.parent ?? site])
+    .flatMap(serversOf);
 }
 
 /** The site and its ancestors. */

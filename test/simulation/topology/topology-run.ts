@@ -1,10 +1,13 @@
 // Runs one random topology beside a single server with the same accounts. Every client has a twin on that server, which
-// shows what the client should receive. Rounds of traffic alternate with reloads, restarts and partitions.
+// shows what the client should receive. Rounds of traffic alternate with reloads, restarts and partitions. The run
+// ends with a lasting partial failure.
 
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+import { partitionLastingly } from "../cluster/lasting-partition.ts";
 import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
+import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
 import {
   checkDeliveries,
   checkNoDuplicates,
@@ -35,6 +38,7 @@ import {
   serversOf,
   type Topic,
 } from "./topology-plan.ts";
+import { relaysBetween } from "./topology-rules.ts";
 
 const rounds = 3;
 /** After a start, a restart or a healed partition, every link and all interest must be in place within this time. */
@@ -102,6 +106,9 @@ export class TopologyRun {
       await (this.#random.isOne(2) ? this.#reload() : this.#fail());
       await this.#exchange();
     }
+    await this.#failLastingly();
+    await this.#awaitMesh();
+    await this.#exchange();
   }
 
   get #oracle(): number {
@@ -324,6 +331,35 @@ export class TopologyRun {
     }
     await this.#awaitMesh();
     this.#check(checkNoDuplicates);
+  }
+
+  /** A root cluster of three restarts with JetStream, and must serve the clients of all sites. Other topologies have no majority. */
+  async #failLastingly(): Promise<void> {
+    const [servers, { sites }] = [this.#servers, this.#plan];
+    const served = sites.filter(({ accounts }) => accounts.includes("A")).flatMap(serversOf);
+    const [root] = sites;
+    if (root?.clusters[0]?.length === 3) {
+      const hub = serversOf(root);
+      for (const index of hub) {
+        servers.kill(index);
+        servers.start(index, serverConfig({ ...this.#plan, hasJetStream: true }, root, index));
+      }
+      await this.#awaitMesh();
+      const failing = failLastingly(witnessed(servers, "A"), {
+        servers: served,
+        victim: this.#random.pick(hub),
+        cuttable: hub,
+        account: "A",
+        onFailure: ({ description }) => this.history.push(`lasting: ${description}`),
+      });
+      (await servers.finish(failing)).repair();
+    } else if (served.length > 1) {
+      this.history.push("lasting partition");
+      const clients = new Map(served.map((at) => [at, servers.client(at, "A")]));
+      await partitionLastingly(servers.simulation, clients, (from, to) =>
+        relaysBetween(sites, from, to),
+      );
+    }
   }
 
   /** Returns the function that ends the failure. */
