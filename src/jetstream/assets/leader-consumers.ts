@@ -50,7 +50,7 @@ interface Leadership {
 }
 
 export class LeaderConsumers implements ConsumerHost {
-  readonly #receivers: ReceiverCopy = new ReceiverCopy();
+  readonly receivers: ReceiverCopy = new ReceiverCopy();
   readonly #announced: AnnouncedConsumers;
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
@@ -123,7 +123,7 @@ export class LeaderConsumers implements ConsumerHost {
       group,
       clock: this.#deps.clock,
       timers: replica.stream.timers,
-      ownCopy: this.#receivers,
+      ownCopy: this.receivers,
       all: () => consumers.reportables(),
     });
     const log = new LeadershipLog(
@@ -136,7 +136,7 @@ export class LeaderConsumers implements ConsumerHost {
     this.#leadership = {
       log,
       consumers,
-      inheritanceOf: this.#receivers.take(group),
+      inheritanceOf: this.receivers.take(group),
       onHandedOver: null,
     };
     const jobs = replica.stream.timers.scheduler.recovery;
@@ -188,7 +188,7 @@ export class LeaderConsumers implements ConsumerHost {
     if (this.#leadership?.log.reporter.isStarting === false) {
       return statesOf([...this.#leadership.consumers.reportables()]);
     }
-    return group?.peers.includes(group.leader) ? [] : this.#receivers.handedOver;
+    return group?.peers.includes(group.leader) ? [] : this.receivers.handedOver;
   }
 
   resume(): void {
@@ -205,14 +205,14 @@ export class LeaderConsumers implements ConsumerHost {
     if (this.#leadership !== null) {
       this.#leadership.log.reporter.maintain();
     } else if (group !== null) {
-      this.#receivers.maintain(group);
+      this.receivers.maintain(group);
     }
   }
 
   receive(received: ReplicaMessage): boolean {
     const message = decodeReport(received.bytes, this.#deps.clock.monotonicMillis());
     if (message?.kind === "report") {
-      this.#receivers.apply(message);
+      this.receivers.apply(message);
     } else if (message !== null) {
       this.#leadership?.log.reporter.onIncomplete();
     }

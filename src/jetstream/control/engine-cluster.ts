@@ -370,7 +370,7 @@ export class EngineCluster {
     this.#deps.frames[Symbol.dispose]();
     this.#deps.messages[Symbol.dispose]();
     this.dispatch[Symbol.dispose]();
-    await Promise.all([this.#service.stop(), saving]);
+    await Promise.all([this.#service.stop(), saving, this.#replicas.closePullCheckpoint()]);
     this.#replicas.stopped();
   }
 

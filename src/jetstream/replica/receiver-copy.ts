@@ -1,13 +1,15 @@
-// Keeps a replica's copy of the receiver state that the stream's leader reports. It is in memory only, and the replica continues from
+// Keeps a replica's copy of the receiver state that the stream's leader reports. The replica continues from
 // it if it becomes the leader.
 
 import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import type { Inheritance, ReceiverState } from "../stream/receiver-state.ts";
+import type { Inheritance, OpenPull, ReceiverState } from "../stream/receiver-state.ts";
 import { encodeReport, type Report } from "./receiver-report.ts";
 
 /** After a failure, entry servers get this long and two round trips to repeat acknowledgements and to resume their pull requests. */
 const minSettleMillis = 400;
+/** A request with less time left expires before a crashed cluster is back. */
+const minLongMillis = 5000;
 
 export class ReceiverCopy {
   /** By report id, in the order of the leader's queues. */
@@ -15,6 +17,10 @@ export class ReceiverCopy {
   #term = 0;
   #serial = 0;
   #quality: "incomplete" | "complete" | "final" = "incomplete";
+  /** The result of `longPulls`, and the highest report id that it has seen. Ids grow within a term. */
+  #longPulls: readonly OpenPull[] = [];
+  #seenId = 0;
+  #isReviewDue = false;
 
   apply({ term, serial, isFirst, isFinal, changes }: Report): void {
     if (term < this.#term || (term === this.#term && serial <= this.#serial)) {
@@ -27,11 +33,44 @@ export class ReceiverCopy {
     }
     const isComplete = isFirst || (isNext && this.#quality !== "incomplete");
     this.#quality = isComplete ? (isFinal ? "final" : "complete") : "incomplete";
+    this.#isReviewDue = true;
     this.#term = term;
     this.#serial = serial;
     for (const { id, state } of changes) {
       state === null ? this.#states.delete(id) : this.#states.set(id, state);
     }
+  }
+
+  /** Adds states from before a crash. The first report replaces them. */
+  restore(states: readonly ReceiverState[]): void {
+    for (const state of states) {
+      this.#states.set(-this.#states.size, state);
+    }
+    this.#isReviewDue = true;
+  }
+
+  /**
+   * The requests that have no expiry, or that were open at the last call and do not expire soon. A busy consumer's other requests would
+   * have ended before they were written. Returns the same array while they are unchanged.
+   */
+  longPulls(nowMillis: number): readonly OpenPull[] {
+    if (!this.#isReviewDue) {
+      return this.#longPulls;
+    }
+    const [before, seenId] = [this.#longPulls, this.#seenId];
+    const pulls: OpenPull[] = [];
+    this.#seenId = 0;
+    for (const [id, state] of this.#states) {
+      const minExpiry = id <= seenId ? nowMillis + minLongMillis : Number.POSITIVE_INFINITY;
+      if (state.kind === "pull" && state.expiresAt >= minExpiry) {
+        pulls.push(state);
+      }
+      this.#seenId = Math.max(this.#seenId, id);
+    }
+    this.#isReviewDue = this.#seenId > seenId;
+    const isSame = pulls.length === before.length && pulls.every((pull, at) => pull === before[at]);
+    this.#longPulls = isSame ? before : pulls;
+    return this.#longPulls;
   }
 
   /** The states of a handover after which no leader has reported. */
@@ -49,6 +88,7 @@ export class ReceiverCopy {
       group.sendToReplica("response", leader, encodeReport({ kind: "incomplete" }, 0));
     } else {
       this.#states.clear();
+      this.#isReviewDue = true;
     }
   }
 

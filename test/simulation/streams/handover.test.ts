@@ -429,3 +429,31 @@ test.each([
     });
   },
 );
+
+test.each([
+  ["the leader", 0, {}],
+  ["a follower", 1, { expires: 120e9, idle_heartbeat: 5e9 }],
+])("a request of a client of %s continues after all servers lose power", (_of, offset, options) =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const client = cluster.client((leader + offset) % 3);
+    const finished = pull(client, "finished", { batch: 1, ...options });
+    const open = pull(client, "open", { batch: 3, ...options });
+    await cluster.pause(3500);
+    await publish(scene, "a", "b");
+    for (let crashes = 0; crashes < 2; crashes++) {
+      await cluster.pause(3500);
+      for (const at of [0, 1, 2]) {
+        cluster.losePower(at);
+      }
+      for (const at of [0, 1, 2]) {
+        cluster.start(at);
+      }
+      await cluster.pause(5000);
+    }
+    await publish({ ...scene, client }, ..."cdef");
+    await cluster.pause(1000);
+    expect(textsOf(finished)).toEqual(["a"]);
+    expect(textsOf(open.filter((one) => !isStatus(one)))).toEqual([..."bcd"]);
+  }),
+);

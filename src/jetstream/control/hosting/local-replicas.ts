@@ -368,6 +368,7 @@ export class LocalReplicas implements ReplicaHost {
       }
       yield;
     }
+    yield* this.#registry.pulls.endRound();
     this.#isMaintaining = false;
   }
 
@@ -381,6 +382,7 @@ export class LocalReplicas implements ReplicaHost {
       );
     } else {
       state.replicated.maintain();
+      this.#registry.pulls.note(replica.id, state);
     }
   }
 
@@ -392,6 +394,10 @@ export class LocalReplicas implements ReplicaHost {
         this.#halt(replica, replica.state);
       }
     }
+  }
+
+  closePullCheckpoint(): Promise<void> {
+    return this.#registry.pulls.close();
   }
 
   /** JetStream has stopped, so no stream that was being reopened will take its messages. */

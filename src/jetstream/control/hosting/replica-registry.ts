@@ -25,6 +25,7 @@ import { nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 import type { CarriedBatches } from "./carried-batches.ts";
+import { PullCheckpoint } from "./pull-checkpoint.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps
@@ -86,6 +87,7 @@ interface Reopening {
 
 export class ReplicaRegistry {
   readonly deps: LocalReplicasDeps;
+  readonly pulls: PullCheckpoint;
   /** Replicas that have just become leader, or whose assignment changed. */
   readonly changed: Set<ReplicaId> = new Set();
   /** Replicas whose consumers did something in this turn, once for each consumer. */
@@ -101,6 +103,7 @@ export class ReplicaRegistry {
 
   constructor(deps: LocalReplicasDeps) {
     this.deps = deps;
+    this.pulls = new PullCheckpoint(deps);
   }
 
   /** Unlike `get`, this includes replicas whose account has closed their stream. */
