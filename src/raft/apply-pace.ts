@@ -3,6 +3,7 @@
 
 import type { TimeSlice } from "../base/scheduler.ts";
 import { type EntryCosts, endOfSlice } from "./apply-slices.ts";
+import { entryKind } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
 
 /** A step ends with the entry that reaches either limit. */
@@ -21,6 +22,10 @@ export class ApplyPace {
   #isPaused = false;
   /** Set by a step that has left entries, until `continues` is called. */
   #isUnfinished = false;
+  /** The end of the last step that needed loads. A step waits only once, so applying always advances. */
+  #loadedIndex = 0;
+  /** The number of entries whose loads are running. */
+  #loading = 0;
 
   /** `onPaused` must call `resume` in a later turn, and then take the member's actions. */
   constructor(
@@ -35,9 +40,16 @@ export class ApplyPace {
 
   /** Returns the index up to which to apply now, between `applied` and `end`. */
   take(log: RaftLog, applied: number, end: number): number {
+    // A step that has waited for its loads does not grow by the entries that were committed meanwhile.
+    const last = this.#loadedIndex > applied ? Math.min(this.#loadedIndex, end) : end;
     const index = this.#isPaused
       ? applied
-      : endOfSlice(log, applied, end, maxStepEntries, maxStepBytes, this.#costs);
+      : endOfSlice(log, applied, last, maxStepEntries, maxStepBytes, this.#costs);
+    if (this.#awaitsDisk(log, applied, index, end)) {
+      this.postponed = end - applied;
+      this.#isUnfinished = false;
+      return applied;
+    }
     this.postponed = end - index;
     this.#isUnfinished = index < end && !this.#isPaused;
     if (this.#isUnfinished) {
@@ -58,11 +70,34 @@ export class ApplyPace {
         return true;
       }
       this.#pause();
-    } else if (!this.#isPaused) {
+    } else if (!this.#isPaused && this.#loading === 0) {
       this.postponed = 0;
     }
     return false;
   }
+
+  /** Begins the loads for the step up to `index`. With too large a backlog, the step proceeds with blocking reads. */
+  #awaitsDisk(log: RaftLog, applied: number, index: number, end: number): boolean {
+    if (this.#loading === 0 && this.#loadedIndex <= applied) {
+      for (let at = applied + 1; at <= index; at++) {
+        const entry = log.at(at);
+        if (entry?.kind === entryKind.data && this.#costs?.load?.(entry.bytes, this.#onLoaded)) {
+          this.#loading++;
+        }
+      }
+      this.#loadedIndex = this.#loading > 0 ? index : 0;
+    }
+    return (
+      this.#loading > 0 &&
+      endOfSlice(log, applied, end, maxPostponedEntries, maxPostponedBytes) >= end
+    );
+  }
+
+  readonly #onLoaded = (): void => {
+    if (--this.#loading === 0) {
+      this.#pause();
+    }
+  };
 
   #pause(): void {
     this.#isPaused = true;

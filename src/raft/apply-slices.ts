@@ -9,6 +9,8 @@ export const maxSliceBytes: number = 256 * 1024;
 
 export interface EntryCosts {
   isCostly?(entry: Uint8Array): boolean;
+  /** Returns true if applying the entry now would wait for the disk. `onLoaded` is then called once, in a later turn. */
+  load?(entry: Uint8Array, onLoaded: () => void): boolean;
 }
 
 /** The index of the first entry after `start` that is costly or reaches either limit, or `end` if that comes first. */

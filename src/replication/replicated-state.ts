@@ -89,6 +89,8 @@ export interface ReplicatedState {
   readonly needsCommitAtOnce?: boolean;
   /** True for a small entry that takes long to apply. */
   isCostly?(entry: Uint8Array): boolean;
+  /** See `EntryCosts.load`. The entry may be applied before the load has ended. */
+  load?(entry: Uint8Array, onLoaded: () => void): boolean;
   /** The protocol level that a server needs to apply this entry. */
   levelOf?(entry: Uint8Array): number;
   /** Why the state can apply no more entries, if the cause is not a malformed entry. The replica halts when this is set. */

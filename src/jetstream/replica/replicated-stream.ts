@@ -29,6 +29,7 @@ import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
 import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
+import { loadForEntry } from "./entry-loads.ts";
 import { readEntry } from "./entry-reader.ts";
 import { originEntries } from "./entry-writer.ts";
 import {
@@ -265,6 +266,15 @@ export class ReplicatedStream implements ReplicatedState {
 
   isCostly(entry: Uint8Array): boolean {
     return isPurgeStep(entry);
+  }
+
+  load(entry: Uint8Array, onLoaded: () => void): boolean {
+    try {
+      return loadForEntry(this.stream, entry, onLoaded);
+    } catch (error) {
+      this.contain(error);
+      return false;
+    }
   }
 
   levelOf(entry: Uint8Array): number {

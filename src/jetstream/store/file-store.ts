@@ -15,6 +15,7 @@ import { ReadAhead } from "../../storage/segment/read-ahead.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
+import { FileRemovalLoads } from "./file-removal-loads.ts";
 import type {
   FileStoreContext,
   RecoveredFileStore,
@@ -78,6 +79,7 @@ export class FileStore implements MessageStore {
   /** The load that the latest failed read has to wait for. */
   #awaited: Load | null = null;
   #pins: PinnedMessages | null = null;
+  #removalLoads: FileRemovalLoads | null = null;
   #isClosed = false;
 
   /** A failed recovery leaves the store in the failed state. */
@@ -218,6 +220,11 @@ export class FileStore implements MessageStore {
         this.isPresent(sequence) && this.#tierOf(sequence) === null && this.#fill(sequence, into),
     );
     return this.#pins;
+  }
+
+  get removalLoads(): FileRemovalLoads {
+    this.#removalLoads ??= new FileRemovalLoads(this.#deps, this.#log, this.index);
+    return this.#removalLoads;
   }
 
   get written(): number {
@@ -499,6 +506,7 @@ export class FileStore implements MessageStore {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.removalLoads.close();
     if (this.#log.isHeld) {
       // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");

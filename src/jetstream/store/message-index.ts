@@ -352,6 +352,15 @@ export class MessageIndex implements StoreIndex {
     return { messages, first: subjects.first(entry), last: subjects.last(entry) };
   }
 
+  /** Like `totals`, but reads no message, so `first` and `last` are only bounds. */
+  boundsOf(subject: TextBytes): SubjectTotals | null {
+    const tree = this.#subjects;
+    const entry = tree.findBytes(subject);
+    return entry === 0
+      ? null
+      : { messages: tree.messages(entry), first: tree.first(entry), last: tree.last(entry) };
+  }
+
   /** Like `totals(...).last` without allocating; 0 if no message has the subject. */
   lastOf(subject: string): number {
     const key = this.#key.set(subject);

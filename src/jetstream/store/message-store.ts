@@ -12,6 +12,7 @@ import type { ClockShifts } from "./clock-shifts.ts";
 import type { OnChanged } from "./kept-counts.ts";
 import type { MessageView } from "./message-view.ts";
 import type { PinnedMessages } from "./pinned-messages.ts";
+import type { RemovalLoads } from "./removal-loads.ts";
 import type { StoreCheckpoints } from "./store-checkpoints.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -200,6 +201,8 @@ export interface MessageStore {
   readonly checkpoints?: StoreCheckpoints;
   /** Absent for a store in memory, whose readers never wait. */
   readonly pins?: PinnedMessages;
+  /** Absent for a store in memory. */
+  readonly removalLoads?: RemovalLoads;
 
   // --- writing. Every change gets a ticket, and `written` is the latest one.
   /** The whole run gets one ticket. */

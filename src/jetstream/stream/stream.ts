@@ -341,6 +341,9 @@ export class Stream implements StreamCore {
 
   /** Stops accepting messages and keeps the stored data. The stream can be started again. */
   stop(): void {
+    if (!this.isReplicated) {
+      this.guarded(() => this.publishing.waiting.finishLoads())();
+    }
     this.#retention.cancelRemovals();
     if (!this.#isRunning) {
       return;
@@ -462,7 +465,11 @@ export class Stream implements StreamCore {
   }
 
   purge(request: PurgeRequest, onDone: OnPurged): void {
-    purgeRequested(this, this.#changes, request, onDone);
+    this.publishing.waiting.afterLoads(request.filter.length, (isRunning) =>
+      isRunning
+        ? purgeRequested(this, this.#changes, request, onDone)
+        : onDone(apiErrors.streamPurgeFailed("stream closed"), 0),
+    );
   }
 
   // --- operations for features

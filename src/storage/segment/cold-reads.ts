@@ -27,6 +27,11 @@ const sharedAheadBytes = 4 * maxAheadBytes;
 const aheadStepBytes = 128 * 1024;
 /** The number of sequential readers that are recognized at once. */
 const maxSequentialRuns = 64;
+/** The rate at which a server probes removals while none is cold. A probe takes a few microseconds. */
+const probesPerMilli = 0.25;
+/** The probes that an idle server saves up, and the most that a store takes at once. */
+const maxSavedProbes = 512;
+const probeBatchSize = 8;
 
 /** Thrown by a cold read. It is created once, because a stack trace costs more than the read. */
 export const coldRead: Error = new Error("the data is being read from disk");
@@ -64,6 +69,8 @@ export class ColdReads {
   readonly #runs: Ring<SequentialRun> = new Ring(maxSequentialRuns);
   #running = 0;
   #runningBytes = 0;
+  /** The time up to which the probes have been used. */
+  #probedMillis: number = Number.NEGATIVE_INFINITY;
 
   constructor(files: OpenFiles, timers: Timers) {
     this.#files = files;
@@ -112,6 +119,17 @@ export class ColdReads {
       this.#files.close(path);
       return this.#files.file(path).read(into, start, length, position);
     }
+  }
+
+  /** Returns the number of removals that the caller may probe. A read that has blocked lets time pass, and so leads to probes. */
+  takeProbes(nowMillis: number): number {
+    const from = Math.max(this.#probedMillis, nowMillis - maxSavedProbes / probesPerMilli);
+    const until = from + probeBatchSize / probesPerMilli;
+    if (until > nowMillis) {
+      return 0;
+    }
+    this.#probedMillis = until;
+    return probeBatchSize;
   }
 
   #add(segment: LoadedSegment, position: number, length: number, mode: ColdMode): Load {

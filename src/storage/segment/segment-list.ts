@@ -87,6 +87,14 @@ export class SegmentList {
     return (segment && this.reader.singleRecord(segment, sequence)) ?? this.blockOf(sequence);
   }
 
+  /** Throws `coldRead` if removing the message would wait for the disk. Also throws DiskError. */
+  probe(sequence: number): void {
+    const segment = this.reader.heads.find(sequence) === null ? this.segmentOf(sequence) : null;
+    if (segment !== null && !this.reader.probeSingle(segment, sequence)) {
+      this.blockOf(sequence, "background");
+    }
+  }
+
   /** Tries to have the messages from the log's first one up to `last` in memory, at least their heads. Never throws. */
   prepareHeads(first: number, last: number): void {
     const { heads, salt } = this.reader;

@@ -34,6 +34,9 @@ const footerGuess = 16 * 1024;
 /** A scan reads this many bytes per step. */
 const scanStepBytes = 128 * 1024;
 
+/** Probes read into this buffer, whose contents are never used. */
+const discarded: Uint8Array = new Uint8Array(maxSingleReadBytes);
+
 export interface ScanEnd {
   /** The file offset from which only zeros follow. */
   readonly end: number;
@@ -92,6 +95,22 @@ export class SegmentReader {
     const { cache, files, checksum } = this.#deps;
     cache.single.read(files, segment.path, start, length);
     return cache.single.select(sequence, checksum, this.salt) ? cache.single : null;
+  }
+
+  /** Throws `coldRead` if `singleRecord` would wait for the disk. Returns false if it would leave the message to its block. */
+  probeSingle(segment: Segment, sequence: number): boolean {
+    const table = this.table(segment, "background");
+    const entry = table.find(sequence);
+    if (segment.isSealed || segment.restored !== null || entry < 0 || segment.blocks.has(entry)) {
+      return false;
+    }
+    const start = table.offsetOf(entry);
+    const length = table.endOf(entry) - start;
+    const isSingle = length > 0 && length <= maxSingleReadBytes;
+    if (isSingle) {
+      this.#deps.coldReads.read(segment, discarded, length, start, "background");
+    }
+    return isSingle;
   }
 
   /** Like `block`, but does not add the block to the cache. */

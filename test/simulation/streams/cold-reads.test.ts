@@ -21,8 +21,11 @@ const bySequence = (seq: number): Request => [direct, { seq }];
 const subjectOf = (sequence: number): string =>
   sequence % 100 === 0 ? "s.rare.x" : `s.${sequence}`;
 
-/** The number that a message's body begins with, or the negated status. */
+/** The number that a message's body begins with, the sequence of an acknowledgement, or the negated status. */
 function summaryOf({ headers, body }: Received): number {
+  if (body.startsWith('{"stream"')) {
+    return JSON.parse(body).seq;
+  }
   const text = body.startsWith("{") ? atob(JSON.parse(body).message.data) : body;
   return text === "" ? -Number(headers.slice(9, 12)) : Number.parseInt(text, 10);
 }
@@ -281,6 +284,97 @@ test("a get that follows a write sees it, although earlier gets still wait", () 
     const after = stream.send([[`${direct}.s.77`]]);
     expect([await before, await after]).toEqual([[333, 77], [7777]]);
   }));
+
+describe("replacing cold messages", () => {
+  // Removing the first message reads the following ones.
+  const keys = scattered.slice(1).filter((key) => key % 100 !== 0);
+  const puts = keys.map((key): Request => [`s.${key}`, `${1000 + key}`]);
+  const gets = keys.map((key): Request => [`${direct}.s.${key}`]);
+  const values = keys.map((key) => 1000 + key);
+  const stateOf = async ({ cluster }: ColdStream): Promise<object> =>
+    JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded)).state;
+
+  test.each([{}, { compression: "s2" }, { num_replicas: 3 }])(
+    "blocks no server and keeps the order, with %j",
+    (config) =>
+      play({ ...config, max_msgs_per_subject: 1 }, async (stream) => {
+        const all = puts.flatMap((put): Request[] => [put, ["s.warm", "1"]]);
+        expect(await stream.send(all)).toEqual(range(all.length, messages + 1));
+        await stream.cluster.pause(1000);
+        expect(stream.total("blockingReads")).toBe(0);
+        for (const cache of stream.caches) {
+          expect(cache.maxConcurrentLoads).toBeGreaterThan(1);
+        }
+        expect(new Set(await stream.send(gets))).toEqual(new Set(values));
+        expect(await stateOf(stream)).toMatchObject({ messages: 596 });
+      }),
+  );
+
+  test("loads the history of a subject", () =>
+    play({ max_msgs_per_subject: 6 }, async (stream) => {
+      expect(await stream.send([["s.rare.x", "1"]])).toEqual([601]);
+      expect(stream.total("blockingReads")).toBe(0);
+      expect(await stream.send([100, 200].map(bySequence))).toEqual([-404, 200]);
+    }));
+
+  test("is not overtaken by gets or a purge", () =>
+    play({ max_msgs_per_subject: 1 }, async (stream) => {
+      void stream.send(puts);
+      const read = stream.send(gets, gets.length, [["$JS.API.STREAM.PURGE.S"], ["s.77", "1"]]);
+      expect(await read).toEqual(values);
+      await stream.cluster.pause(1000);
+      expect(await stateOf(stream)).toMatchObject({ messages: 1, last_seq: 601 + keys.length });
+    }));
+
+  test("holds a publisher that floods the stream, and rejects nothing", () =>
+    play({ max_msgs_per_subject: 1 }, async (stream) => {
+      const all = range(100).flatMap(() => puts);
+      expect(await stream.send(all)).toEqual(range(all.length, messages + 1));
+    }));
+
+  test("is completed by a shutdown", () =>
+    play({ max_msgs_per_subject: 1 }, async (stream) => {
+      const { cluster } = stream;
+      stream.change({ loadMillis: 2000 });
+      void stream.send(puts);
+      await cluster.pause(100);
+      expect(await stateOf(stream)).toMatchObject({ last_seq: messages });
+      await cluster.stop(0);
+      cluster.start(0);
+      await untilHealthy(cluster);
+      expect(await stream.send(gets)).toEqual(values);
+    }));
+
+  test.each([{}, { num_replicas: 3 }])("advances if loaded pages are dropped, with %j", (config) =>
+    play({ ...config, max_msgs_per_subject: 1 }, async (stream) => {
+      stream.change({ keepsPages: false });
+      expect(await stream.send(puts)).toEqual(range(puts.length, messages + 1));
+    }),
+  );
+
+  test("continues after a read error", () =>
+    play({ max_msgs_per_subject: 1 }, async (stream) => {
+      const { disk } = stream.cluster.machine(0);
+      disk.fault = (action) => (action === "read" ? "EIO" : null);
+      expect(await stream.send(puts)).toEqual(range(puts.length, messages + 1));
+      disk.fault = () => null;
+      await stream.cluster.pause(10_000);
+      expect(await stateOf(stream)).toMatchObject({ messages: 595 });
+    }));
+
+  test("loses nothing if the leader is lost while its followers are loading", () =>
+    play({ max_msgs_per_subject: 1, num_replicas: 3 }, async (stream) => {
+      const { cluster } = stream;
+      await lead(cluster, 2, "S");
+      cluster.machine(0).disk.dropPageCache(1500);
+      cluster.machine(1).disk.dropPageCache(1500);
+      await stream.send(puts);
+      cluster.wipe(2);
+      await cluster.pause(15_000);
+      expect(await stateOf(stream)).toMatchObject({ messages: 595, last_seq: 600 + keys.length });
+      expect(new Set(await stream.send(gets))).toEqual(new Set(values));
+    }));
+});
 
 test("a connection does not wait for the gets of another, even of one that had its slot", () =>
   play({}, async (stream) => {

@@ -34,3 +34,22 @@ test("the postponed entries are limited in number and size", () => {
   expect(postponedOf(2 * maxPostponedEntries, 1, maxApplyMillis)).toBe(maxPostponedEntries);
   expect(postponedOf(10, 1 << 20, maxApplyMillis)).toBe(4);
 });
+
+test("a step waits once for its loads, unless too many entries are postponed", () => {
+  const log = new RaftLog({ index: 0, term: 0, members: noMembers });
+  const count = 2 * maxPostponedEntries;
+  for (let index = 1; index <= count; index++) {
+    log.append({ index, term: 1, kind: entryKind.data, bytes: new Uint8Array(1) });
+  }
+  const loads: (() => void)[] = [];
+  const pace = new ApplyPace({ isSpent: false, open: () => 0 }, (resume) => resume(), {
+    load: (_entry, onLoaded) => loads.push(onLoaded) > 0,
+  });
+  expect([pace.take(log, 0, 2), pace.continues(log, 0), pace.postponed]).toEqual([0, false, 2]);
+  loads[0]?.();
+  expect(pace.take(log, 0, 3)).toBe(0);
+  loads[1]?.();
+  expect([pace.take(log, 0, 3), pace.continues(log, 2), loads.length]).toEqual([2, true, 2]);
+  expect(pace.take(log, 2, 3)).toBe(2);
+  expect(pace.take(log, 2, count)).toBe(3);
+});

@@ -56,7 +56,7 @@ export interface PublishingDeps {
 /** Publishers are held above this many uncommitted bytes, which is half of what a Raft leader accepts. */
 const maxUnheldBytes = 32 * 1024 * 1024;
 
-/** Publishers are also held while this many bytes wait for a search. */
+/** Publishers are also held while this many bytes wait for a search or a load. */
 const maxUnheldSearchBytes = 4 * 1024 * 1024;
 
 export class Publishing implements Backlog {
@@ -95,6 +95,7 @@ export class Publishing implements Backlog {
     const { failure, settings, committer } = this.#stream;
     const isHigh =
       committer.waitingBytes > maxUnheldBytes ||
+      this.waiting.isHigh ||
       this.waiting.bytes > maxUnheldSearchBytes ||
       this.#visibility.waitingBytes > settings.maxBufferedBytes / 2 ||
       this.#backlogBytes > settings.memory.maxUnheldBacklogBytes;
@@ -115,7 +116,9 @@ export class Publishing implements Backlog {
   }
 
   /** Sets up the subject transform and republishing from the configuration. */
-  configure({ subjectTransform, republish }: StreamConfig, random: RandomNumbers): void {
+  configure(config: StreamConfig, random: RandomNumbers): void {
+    const { subjectTransform, republish } = config;
+    this.waiting.maxPerSubject = config.maxMessagesPerSubject;
     const parsed =
       subjectTransform === null
         ? null

@@ -1,10 +1,12 @@
-// Delays a publish whose expected sequence refers to a wildcard, while the last match is searched in steps. Later publishes wait
-// too, which keeps their order. The store remembers the result, so the admission rule then finds it at once.
+// Delays a publish whose expected sequence refers to a wildcard, while the last match is searched in steps, and a publish that
+// replaces cold messages, while they are loaded. Later publishes wait too, which keeps their order. The store remembers what it has
+// found or loaded, so the publish then proceeds at once.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import type { PendingLoads } from "../../store/removal-loads.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import type { Scans } from "../scans.ts";
@@ -15,6 +17,10 @@ import { natsHeader } from "./nats-headers.ts";
 const immediateSteps = 3;
 /** The estimated memory of a waiting publish besides its bytes. */
 const overheadBytes = 256;
+/** From this many waiting publishes and requests on, publishers are held until none waits. */
+const maxUnheldWaiting = 2048;
+/** While this many bytes wait, further requests overtake the publishes. */
+const maxBytesBeforeRequest = 32 * 1024 * 1024;
 
 export interface WaitingPublishesDeps {
   readonly store: MessageStore;
@@ -24,18 +30,32 @@ export interface WaitingPublishesDeps {
   readonly reject: (draft: MessageDraft) => void;
 }
 
-interface Waiting {
+interface WaitingPublish {
   readonly subject: string;
   readonly publisherReply: string;
   /** The reply subject, the headers and the body. */
   readonly bytes: Uint8Array;
   readonly replyLength: number;
   readonly headerLength: number;
+  readonly loads: PendingLoads | null;
 }
+
+interface WaitingRequest {
+  readonly byteLength: number;
+  readonly proceed: (isRunning: boolean) => void;
+}
+
+type Waiting = WaitingPublish | WaitingRequest;
 
 /** The caller counts `size` and `bytes` towards the stream's buffering limits. */
 export class WaitingPublishes {
   bytes = 0;
+  /** The stream's `max_msgs_per_subject`. */
+  maxPerSubject = 0;
+  /** True from a cold record until no publish waits. */
+  isLoading = false;
+  /** Whether publishers should be held. Otherwise a fast one could keep the queue from ever emptying. */
+  isHigh = false;
   readonly #deps: WaitingPublishesDeps;
   #queue: Waiting[] = [];
   /** The publishes before those of `#queue`, in reverse order. */
@@ -53,18 +73,32 @@ export class WaitingPublishes {
 
   /** Returns true if the draft's first message has to wait. It is then copied, and the draft is shortened to it. */
   take(draft: MessageDraft): boolean {
-    if (this.bytes === 0 && this.#isQuick(draft)) {
+    if (this.bytes === 0 && this.#isQuick(draft) && !this.#replacesCold(draft)) {
       return false;
     }
     draft.shorten(1);
     const { subject, publisherReply, replyStart, replyLength, headerLength } = draft;
     const reply = draft.replyBytes.subarray(replyStart, replyStart + replyLength);
     const bytes = concatBytes([reply, draft.headerBlock, draft.body]);
-    const waiting = { subject, publisherReply, bytes, replyLength, headerLength };
-    this.#queue.push(waiting);
-    this.bytes += sizeOf(waiting);
-    this.#schedule();
+    const loads = this.#load(draft);
+    this.#add({ subject, publisherReply, bytes, replyLength, headerLength, loads });
     return true;
+  }
+
+  /** Keeps a request from overtaking the publishes that wait for the disk. `proceed` receives false if the stream stops first. */
+  afterLoads(byteLength: number, proceed: (isRunning: boolean) => void): void {
+    if (this.isLoading && this.bytes < maxBytesBeforeRequest) {
+      this.#add({ byteLength, proceed });
+    } else {
+      proceed(true);
+    }
+  }
+
+  /** Stores the publishes that wait for the disk, with blocking reads. */
+  finishLoads(): void {
+    while (this.isLoading && this.#first !== undefined) {
+      this.#proceed(this.#first, new MessageDraft());
+    }
   }
 
   /** Calls back when no publish is waiting, which may be at once. */
@@ -79,21 +113,64 @@ export class WaitingPublishes {
   rejectAll(): void {
     const left = this.#front.reverse().concat(this.#queue);
     [this.#front, this.#queue, this.bytes] = [[], [], 0];
+    [this.isLoading, this.isHigh] = [false, false];
     const draft = new MessageDraft();
     for (const waiting of left) {
-      this.#deps.reject(fill(draft, waiting));
+      "proceed" in waiting ? waiting.proceed(false) : this.#deps.reject(fill(draft, waiting));
     }
     for (const onEmpty of this.#awaitingEmpty.splice(0)) {
       onEmpty();
     }
   }
 
+  #add(waiting: Waiting): void {
+    this.#queue.push(waiting);
+    this.bytes += sizeOf(waiting);
+    this.isHigh ||= this.isLoading && this.size >= maxUnheldWaiting;
+    this.#schedule();
+  }
+
+  #replacesCold(draft: MessageDraft): boolean {
+    const min = this.#minReplaced(draft);
+    const loads = min > 0 ? this.#deps.store.removalLoads : undefined;
+    if (loads === undefined || !loads.takeProbe()) {
+      return false;
+    }
+    for (const group = draft.groups(); group.next() && (group.first === 0 || loads.takeProbe()); ) {
+      loads.probeSubject(group.subject, min);
+      if (loads.takePending() !== null) {
+        this.isLoading = true;
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** The number of messages on the subject from which a publish removes some. It is not positive if the publish never does. */
+  #minReplaced({ headers }: MessageDraft): number {
+    return headers.has(natsHeader.rollup) ? 1 : this.maxPerSubject;
+  }
+
+  #load(draft: MessageDraft): PendingLoads | null {
+    const min = this.#minReplaced(draft);
+    const loads = min > 0 ? this.#deps.store.removalLoads : undefined;
+    loads?.probeSubject(draft.subjectBytes, min);
+    const pending = loads?.takePending() ?? null;
+    if (pending !== null) {
+      this.isLoading = true;
+      pending.onLoaded = (): void => this.#schedule();
+    }
+    return pending;
+  }
+
   #schedule(): void {
-    if (!this.#isScheduled) {
+    if (!this.#isScheduled && isReady(this.#first)) {
       this.#isScheduled = true;
-      this.#deps.scans.run(this.#publishAll(), () => {
+      this.#deps.scans.run(this.#publishAll(), (result) => {
         this.#isScheduled = false;
-        this.rejectAll();
+        if (result === "unavailable" || this.size === 0) {
+          this.rejectAll();
+        }
       });
     }
   }
@@ -127,19 +204,27 @@ export class WaitingPublishes {
     const draft = new MessageDraft();
     // The first step runs during the delivery of the first publish.
     yield;
-    for (let waiting = this.#first; waiting !== undefined; waiting = this.#first) {
-      const search = this.#searchFor(fill(draft, waiting));
+    for (let waiting = this.#first; waiting && isReady(waiting); waiting = this.#first) {
+      const search = "proceed" in waiting ? null : this.#searchFor(fill(draft, waiting));
       while (search !== null && waiting === this.#first && advance(search)) {
         yield;
       }
       if (waiting === this.#first) {
-        this.#front.pop();
-        this.bytes -= sizeOf(waiting);
-        this.#deps.publish(draft);
+        this.#proceed(waiting, draft);
         yield;
       }
     }
   }
+
+  #proceed(first: Waiting, draft: MessageDraft): void {
+    this.#front.pop();
+    this.bytes -= sizeOf(first);
+    "proceed" in first ? first.proceed(true) : this.#deps.publish(fill(draft, first));
+  }
+}
+
+function isReady(waiting: Waiting | undefined): boolean {
+  return waiting !== undefined && ("proceed" in waiting || (waiting.loads?.count ?? 0) === 0);
 }
 
 /** Returns false if the search has ended. After a read error, the admission rule meets the same error and reports it. */
@@ -148,11 +233,13 @@ function advance(search: Gradual<number>): boolean {
   return step !== "unavailable" && step.done !== true;
 }
 
-function sizeOf({ subject, bytes }: Waiting): number {
-  return subject.length + bytes.length + overheadBytes;
+function sizeOf(waiting: Waiting): number {
+  const bytes =
+    "proceed" in waiting ? waiting.byteLength : waiting.subject.length + waiting.bytes.length;
+  return bytes + overheadBytes;
 }
 
-function fill(draft: MessageDraft, waiting: Waiting): MessageDraft {
+function fill(draft: MessageDraft, waiting: WaitingPublish): MessageDraft {
   const { bytes, replyLength, headerLength } = waiting;
   const bodyStart = replyLength + headerLength;
   draft.clear();

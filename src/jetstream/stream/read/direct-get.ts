@@ -173,8 +173,9 @@ export class DirectGet {
    * subject, or 0 if the request is entirely in the body.
    */
   #take(passing: PassingMessage, lastOfStart: number): void {
-    const { readGate, store, waitingGets } = this.#stream;
-    const isHeld = this.#held !== null || readGate.mustWait();
+    const { readGate, store, waitingGets, publishing, isReplicated } = this.#stream;
+    const followsWrites = publishing.waiting.isLoading && !isReplicated;
+    const isHeld = followsWrites || this.#held !== null || readGate.mustWait();
     if (waitingGets.has(passing.origin)) {
       waitingGets.applyBackPressure(passing.origin);
     } else if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
@@ -191,6 +192,8 @@ export class DirectGet {
     const lastOf = lastOfStart === 0 ? null : passing.subject.slice(lastOfStart);
     if (lastOf === "") {
       this.#refuse(passing, badRequest);
+    } else if (followsWrites) {
+      this.#holdAfterWrites(passing, lastOf);
     } else if (isHeld) {
       this.#held ??= this.#beginHolding(readGate);
       this.#held.add(passing, lastOf);
@@ -202,6 +205,25 @@ export class DirectGet {
     }
   }
 
+  /** On an unreplicated stream, a get sees all earlier publishes, including those that wait for the disk. */
+  #holdAfterWrites(passing: DirectRequest, lastOf: string | null): void {
+    const { readGate, publishing } = this.#stream;
+    const held = new HeldRequests();
+    held.add(passing, lastOf);
+    this.#passToGate(readGate);
+    publishing.waiting.afterLoads(initialBytes + held.byteLength, (isRunning) =>
+      isRunning && readGate.mustWait()
+        ? readGate.wait(held, (mayServe) => this.#release(held, mayServe))
+        : this.#release(held, isRunning),
+    );
+  }
+
+  #release(held: HeldRequests, mayServe: boolean): void {
+    held.each((request, lastOf) =>
+      mayServe ? this.#respond(request, lastOf) : this.#passOn(request, lastOf),
+    );
+  }
+
   #beginHolding(gate: ReadGate): HeldRequests {
     this.#stream.timers.endOfTurn(() => this.#passToGate(gate));
     return new HeldRequests();
@@ -211,11 +233,7 @@ export class DirectGet {
     const held = this.#held;
     this.#held = null;
     if (held !== null) {
-      gate.wait(held, (mayServe) =>
-        held.each((request, lastOf) =>
-          mayServe ? this.#respond(request, lastOf) : this.#passOn(request, lastOf),
-        ),
-      );
+      gate.wait(held, (mayServe) => this.#release(held, mayServe));
     }
   }
 
