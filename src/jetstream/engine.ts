@@ -18,6 +18,7 @@ import { AccountAssets } from "./assets/account-assets.ts";
 import type { AccountDeps, AssetFailure, Tenant } from "./assets/account-deps.ts";
 import { recoverStream } from "./assets/account-recovery.ts";
 import type { AccountStream } from "./assets/account-stream.ts";
+import { type KeptStream, keepMemoryStreams, reopenKeptStream } from "./assets/kept-streams.ts";
 import type { NatsHashOf } from "./backup/message-block.ts";
 import { Advisories } from "./client/advisories.ts";
 import { delayedWrites } from "./consumer/delayed-writes.ts";
@@ -67,12 +68,12 @@ interface EngineDeps
    */
   readonly fetchAccount?: ApiContext["fetchAccount"];
   readonly flushLinksTo?: ApiContext["flushLinksTo"];
-  /** Called when JetStream has disabled itself because the disk is full. */
+  /** The memory streams of the previous engine. Recovery takes them out of the set. */
+  readonly keptStreams?: Set<KeptStream>;
+  /** Called when a write has failed for lack of space. The engine keeps running, but only a restart ends the failure. */
   readonly onOutOfStorage: () => void;
   /** Whether the store's volume is out of space for all streams. */
   readonly isStorageFull: () => boolean;
-  /** Called when a write has failed for lack of space, and the other streams keep running. */
-  readonly onOutOfQuota?: () => void;
   readonly diskSpace?: DiskSpace;
   /** If omitted, entries are not recorded. */
   readonly recorderOf?: RecorderOf;
@@ -109,6 +110,8 @@ export class Engine {
   #recovery: Gradual<void> | null = null;
   #isRecovered = false;
   #isStopped = false;
+  /** The first failure that a full disk caused. */
+  #fullReason: string | null = null;
   readonly #newId = (): string => newNuid(this.#deps.random);
 
   /** Throws when the stores cannot be opened. */
@@ -245,7 +248,7 @@ export class Engine {
       this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
     }
     this.#reportUnknown(found);
-    this.#recovery = this.#recoverAll(found, []);
+    this.#recovery = this.#recoverAtStart(found);
     this.#recover(onReady);
   }
 
@@ -270,8 +273,8 @@ export class Engine {
     return this.#cluster?.handOver() ?? null;
   }
 
-  /** Stops the consumers, makes all writes durable and closes the files. */
-  async stop(): Promise<void> {
+  /** Stops the consumers, makes all writes durable and closes the files. Unreplicated memory streams are added to `kept`. */
+  async stop(kept?: Set<KeptStream>): Promise<void> {
     if (this.#isStopped) {
       return;
     }
@@ -287,7 +290,12 @@ export class Engine {
     if (this.#cluster !== null) {
       await this.#cluster.stop();
     }
-    const closing = [...this.#accounts.values()].map((account) => account.close());
+    const closing = [...this.#accounts.values()].map((account) => {
+      for (const stream of kept ? keepMemoryStreams(account) : []) {
+        kept?.add(stream);
+      }
+      return account.close();
+    });
     this.#turns.runTurn(true);
     this.#deps.timers.scheduler.detach(this.#turns);
     this.stores.commitTurn();
@@ -429,6 +437,22 @@ export class Engine {
       const what = `${count} streams of account ${JSON.stringify(account)} remain on disk`;
       this.#deps.log.warn(`  ${what}: JetStream is not enabled for the account`);
     }
+  }
+
+  *#recoverAtStart(found: readonly FoundStream[]): Gradual<void> {
+    const { keptStreams } = this.#deps;
+    for (const kept of keptStreams ?? []) {
+      const account = this.account(kept.stream.account);
+      if (account?.isEnabled) {
+        yield* reopenKeptStream(account, kept);
+      }
+      keptStreams?.delete(kept);
+      yield;
+    }
+    // A memory stream may have taken the name of a deleted stream whose files could not be removed.
+    const isFree = ({ location }: FoundStream): boolean =>
+      !this.account(location.account)?.stream(location.stream);
+    yield* this.#recoverAll(found.filter(isFree), []);
   }
 
   *#recoverAll(found: readonly FoundStream[], opened: AccountStream[]): Gradual<void> {
@@ -594,11 +618,9 @@ export class Engine {
       // The stream has logged the exception.
       return;
     }
-    const remedy =
-      lacksSpace(reason) && !this.hasUnsavedStreams
-        ? ": JetStream restarts when there is space again"
-        : ": fix the disk, then restart the server to accept messages again";
-    const advice = this.#isFullAfter(reason) && !this.#hasOnlyCopyInMemory ? "" : remedy;
+    const advice = lacksSpace(reason)
+      ? ": JetStream restarts when there is space again"
+      : ": fix the disk, then restart the server to accept messages again";
     this.#deps.log.error(
       consumer === ""
         ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}${advice}`
@@ -607,45 +629,41 @@ export class Engine {
     this.checkSpace(reason, stream);
   }
 
-  /** A quota or a separate volume may be full for some streams only, which does not disable JetStream. */
-  #isFullAfter(reason: string): boolean {
-    return isOutOfSpace(reason) && this.#deps.isStorageFull();
-  }
-
-  /** Disables JetStream if this storage failure was caused by a full disk, unless that would destroy a memory stream. */
+  /** Requests a restart if more space would cure this storage failure. */
   checkSpace(reason: string, stream = ""): void {
-    const { log, serverName, serverId } = this.#deps;
+    const { log, serverName, serverId, isStorageFull, onOutOfStorage } = this.#deps;
     if (this.#isStopped || !lacksSpace(reason)) {
       return;
     }
-    const isFull = this.#isFullAfter(reason);
-    if (isFull) {
+    // A quota or a separate volume may be full for some streams only.
+    if (this.#fullReason === null && isOutOfSpace(reason) && isStorageFull()) {
+      this.#fullReason = reason;
+      this.#cluster?.noteFullDisk();
       this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
+      log.error("JetStream out of File resources: writes fail until the disk has space again");
     }
-    if (isFull && !this.#hasOnlyCopyInMemory) {
-      log.error(
-        "JetStream out of File resources, will be DISABLED: it restarts when the disk has space again",
-      );
-      this.#deps.onOutOfStorage();
-    } else {
-      this.#deps.onOutOfQuota?.();
-    }
+    onOutOfStorage();
   }
 
-  /** The reason of a current failure that more space would cure, or null. */
+  /** The reason of a failure that more space would cure, or null. A full disk outlasts its stream, because shared files fail too. */
   get spaceFailure(): string | null {
-    return this.failures.find(({ reason }) => lacksSpace(reason))?.reason ?? null;
+    return (
+      this.#fullReason ?? this.failures.find(({ reason }) => lacksSpace(reason))?.reason ?? null
+    );
   }
 
-  /** Whether some stream is only in memory on this server. */
-  get hasUnsavedStreams(): boolean {
-    return this.resources.residentBytes > 0 || this.#hasOnlyCopyInMemory;
+  get isDiskFull(): boolean {
+    return this.#fullReason !== null;
   }
 
-  get #hasOnlyCopyInMemory(): boolean {
-    const isOnlyCopy = ({ stream }: AccountStream): boolean =>
-      stream?.config.storage === "memory" && !stream.isReplicated;
-    return this.#accounts.values().some((account) => [...account.streams()].some(isOnlyCopy));
+  /** Whether a restart would empty a volatile replica, although only a quota is exhausted. */
+  get postponesRestart(): boolean {
+    const isVolatile = (local: AccountStream): boolean =>
+      local.isReplicated && local.budget.isResident;
+    return (
+      this.#fullReason === null &&
+      this.#accounts.values().some((account) => [...account.streams()].some(isVolatile))
+    );
   }
 }
 

@@ -90,6 +90,8 @@ export class ServerFitness {
   /** Called when this server's handicap has changed. */
   onChanged: () => void = () => undefined;
   isMetaLeader: () => boolean = () => false;
+  /** Set when the streams have no space left. The journal may still work, because it overwrites its own files. */
+  isDiskFull = false;
   readonly #deps: FitnessDeps;
   readonly #reports: Map<PeerId, Report> = new Map();
   #disk: DiskState = "ok";
@@ -179,7 +181,8 @@ export class ServerFitness {
     // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for its meta leader.
     const isRatedByAll = neighbours.length < minBetterServers && this.isMetaLeader();
     const compared = isRatedByAll ? [...this.#reports.values()] : reports;
-    const disk = this.#deps.journal().failure === null ? this.#reviewDisk(compared, now) : "failed";
+    const hasFailed = this.isDiskFull || this.#deps.journal().failure !== null;
+    const disk = hasFailed ? "failed" : this.#reviewDisk(compared, now);
     const missing = reports.reduce((max, { reached }) => Math.max(max, reached - this.#reached), 0);
     this.#unreachedSince = since(missing > 0, this.#unreachedSince, now);
     const unreached = now - this.#unreachedSince >= confirmMillis ? missing : 0;

@@ -12,14 +12,14 @@ import { nameHash } from "../config/account-hashes.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { bucketUrlOf } from "../config/options/tiered-storage-options.ts";
-import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
 import { goDuration } from "../formats/go-time.ts";
 import type { Tenant } from "../jetstream/assets/account-deps.ts";
+import type { KeptStream } from "../jetstream/assets/kept-streams.ts";
 import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import { Engine } from "../jetstream/engine.ts";
-import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
+import type { EngineSettings } from "../jetstream/engine-settings.ts";
 import type { Holding } from "../jetstream/holding/holding.ts";
 import {
   framesPrefix,
@@ -42,6 +42,7 @@ import { RecordChecksum } from "../storage/log/record-checksum.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { abandonClusterImport, clusterImportFiles, serverNameHints } from "./import-directory.ts";
+import { logSettings } from "./jetstream-banner.ts";
 import {
   accountLimitsOf,
   engineSettingsOf,
@@ -54,6 +55,7 @@ import {
   clusterSealer,
   natsHashes,
   openClusterStorage,
+  openMemoryStores,
   openStores,
   sealingOf,
 } from "./jetstream-stores.ts";
@@ -145,7 +147,11 @@ export class JetStreamService implements Service {
   #formerMaxStore = 0;
   #pausedPeer: string | null = null;
   /** Set once the running engine has had a failure for lack of space. */
-  #awaitsQuota = false;
+  #awaitsSpace = false;
+  /** Holds the memory streams during a restart after a full disk, until recovery is complete. */
+  #kept: Set<KeptStream> | undefined;
+  #memoryStores: Stores | null = null;
+  readonly #wake = (): void => this.#deps.broker.flushList.want();
   /** Releases what the last start has opened, if that start fails. */
   #undoStart: (() => Promise<void>) | null = null;
 
@@ -175,6 +181,14 @@ export class JetStreamService implements Service {
     return this.#engine === null && !this.#isLeaving ? this.#pausedPeer : null;
   }
 
+  /** Whether JetStream is waiting for space on a full disk, or restarting because there is space again. */
+  get spaceOutage(): "full" | "resuming" | null {
+    if (this.#kept !== undefined && !this.#isLeaving) {
+      return "resuming";
+    }
+    return this.#engine?.isDiskFull ? "full" : null;
+  }
+
   /** Whether JetStream is clustered. */
   get hasReplicas(): boolean {
     return this.#deps.hasReplicas();
@@ -195,7 +209,7 @@ export class JetStreamService implements Service {
     }
     const { clock, log, disk } = this.#deps.host;
     this.#spaceWatch.cancel();
-    this.#awaitsQuota = false;
+    this.#awaitsSpace = false;
     this.#undoStart = null;
     this.#disk = disk.withQueue?.() ?? disk;
     const began = clock.monotonicMillis();
@@ -205,9 +219,10 @@ export class JetStreamService implements Service {
     this.#endStart = resolve;
     let isReady = false;
     const engine = this.#makeEngine();
-    this.#undoStart = (): Promise<void> => engine.stop();
+    this.#undoStart = (): Promise<void> => engine.stop(this.#kept);
     const onReady = (): void => {
       isReady = true;
+      this.#kept = this.#stopping === null ? undefined : this.#kept;
       this.#disk.queue?.start(({ message }) => engine.checkSpace(message));
       const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
       log.notice(`Took ${took} to start JetStream`);
@@ -308,7 +323,7 @@ export class JetStreamService implements Service {
       if (uploading !== null) {
         await uploading;
       }
-      await engine.stop();
+      await engine.stop(this.#kept);
     } catch (failure) {
       log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);
     }
@@ -318,6 +333,7 @@ export class JetStreamService implements Service {
     this.#undoStart = null;
     this.#engine = null;
     this.#stopping = null;
+    this.#memoryStores = this.#kept ? this.#memoryStores : null;
     this.#removeOwnDirectory();
     log.notice("JetStream Shutdown");
     this.#endStart();
@@ -335,45 +351,36 @@ export class JetStreamService implements Service {
 
   // --- a full disk
 
-  /** No failed write or sync is retried. The restart recovers the files as after a crash, and rewrites what may be unsynced. */
-  #stopUntilSpace(): void {
-    // A private directory is deleted when JetStream stops.
-    if (this.#stopping === null && this.#ownDirectory === null) {
-      this.#rememberEngine();
-      this.#awaitSpace();
-    }
-    void this.#follow(this.#stop());
-  }
-
-  /** The streams that have not failed keep running until there is space. A restart would empty memory streams, so they prevent it. */
+  /**
+   * JetStream serves what it can until there is space. No failed write or sync is retried: the restart recovers the files as after a
+   * crash, and rewrites what may be unsynced. A private directory prevents the restart, which would delete it.
+   */
   #restartWhenSpace(): void {
     const engine = this.#engine;
     const isRunning = (): boolean =>
       this.#engine === engine && this.#stopping === null && !this.#isLeaving;
-    if (engine === null || this.#awaitsQuota || this.#ownDirectory !== null || !isRunning()) {
+    if (engine === null || this.#awaitsSpace || this.#ownDirectory !== null || !isRunning()) {
       return;
     }
-    this.#awaitsQuota = true;
+    this.#awaitsSpace = true;
     const isDue = (): boolean => {
       const reason = this.#disk.queue?.failure?.message ?? engine.spaceFailure;
       return (
         reason !== null &&
         isRunning() &&
-        !engine.hasUnsavedStreams &&
+        !engine.postponesRestart &&
         // The probe would block on a disk that has stalled.
         this.#progress.waitMillis < maxProbeWaitMillis &&
+        this.#spaceWatch.hasSpace() &&
         hasSpaceAfter(this.#deps.host.disk, this.#storeDirectory, reason)
       );
     };
     this.#spaceWatch.wait(isDue, () => {
-      this.#rememberEngine();
+      this.#formerMaxStore = engine.settings.maxStore;
+      this.#pausedPeer = engine.cluster?.identity.peer ?? null;
+      this.#kept ??= new Set();
       void this.#follow(this.#stop().then(() => this.#resume()));
     });
-  }
-
-  #rememberEngine(): void {
-    this.#formerMaxStore = this.#engine?.settings.maxStore ?? 0;
-    this.#pausedPeer = this.#engine?.cluster?.identity.peer ?? null;
   }
 
   #awaitSpace(): void {
@@ -418,6 +425,7 @@ export class JetStreamService implements Service {
   #switchByReload(): void {
     const { log } = this.#deps.host;
     const isWanted = this.#deps.options().jetStream.isEnabled;
+    this.#kept = isWanted ? this.#kept : undefined;
     if (this.#stopping !== null) {
       void this.#follow(this.#stopping.then(() => this.#switchByReload()));
     } else if (isWanted && this.#engine === null) {
@@ -506,8 +514,8 @@ export class JetStreamService implements Service {
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),
         fetchAccount: this.#deps.fetchAccount,
-        onOutOfStorage: () => this.#stopUntilSpace(),
-        onOutOfQuota: () => this.#restartWhenSpace(),
+        keptStreams: this.#kept ?? new Set(),
+        onOutOfStorage: () => this.#restartWhenSpace(),
         isStorageFull: () => this.#isStorageFull(),
         diskSpace: () => this.#diskSpace(),
       });
@@ -611,50 +619,16 @@ export class JetStreamService implements Service {
         Math.max(this.#formerMaxStore, maxStoreOf(all.jetStream, directory.path, host)),
       this.#deps.broker.memory,
     );
-    this.#announce(settings, all);
+    logSettings(log, settings, all, this.#storeDirectory);
     return settings;
-  }
-
-  #announce(settings: EngineSettings, { jetStream }: Options): void {
-    const { log } = this.#deps.host;
-    const sync =
-      jetStream.syncIntervalMillis === 0
-        ? "always (acknowledged means synced)"
-        : `every ${formatDuration(jetStream.syncIntervalMillis)}, after the acknowledgement`;
-    log.notice("---------------- JETSTREAM ----------------");
-    if (settings.isStrict) {
-      log.notice("  Strict:          true");
-    }
-    if (jetStream.cachesWrites) {
-      log.notice("  Write Caching:   replicated streams acknowledge before they sync, by default");
-    }
-    log.notice(`  Max Memory:      ${friendlyBytes(settings.maxMemory)}`);
-    log.notice(`  Max Storage:     ${friendlyBytes(settings.maxStore)}`);
-    if (jetStream.isInMemory) {
-      log.notice("  Store Directory: none, everything is in memory");
-    } else {
-      log.notice(`  Store Directory: "${this.#storeDirectory}"`);
-      log.notice(`  Sync:            ${sync}`);
-    }
-    if (settings.domain !== "") {
-      log.notice(`  Domain:          ${settings.domain}`);
-    }
-    if (jetStream.key !== null) {
-      log.notice(
-        `  Encryption:      ${jetStream.cipher === "aes" ? "AES-GCM" : "ChaCha20-Poly1305"}`,
-      );
-    }
-    if (jetStream.tieredStorage !== null) {
-      log.notice(`  Tiered Storage:  ${bucketUrlOf(jetStream.tieredStorage)}`);
-    }
-    log.notice(`  API Level:       ${apiLevel}`);
-    log.notice("-------------------------------------------");
   }
 
   #openStores(wake: () => void, tieredStorage: TieredStorage | null): Stores {
     const { host, options, serverId } = this.#deps;
     const { jetStream } = options();
+    this.#memoryStores ??= openMemoryStores(host, this.#wake);
     const deps = {
+      memory: this.#memoryStores,
       host,
       disk: this.#disk,
       options: jetStream,

@@ -41,6 +41,8 @@ export interface StoresDeps {
   readonly options: JetStreamOptions;
   readonly directory: string;
   readonly wake: () => void;
+  /** The stores of memory streams, if they outlive the file stores. */
+  readonly memory?: Stores;
   /** If omitted, memory is unlimited. */
   readonly budget?: MemoryBudget;
   readonly progress?: DiskProgress | undefined;
@@ -122,6 +124,10 @@ function slabPages({ memory, timers }: StoresDeps["host"]): Pages {
   };
 }
 
+export function openMemoryStores(host: StorageHost, wake: () => void): Stores {
+  return new MemoryStores({ wake, copyBytes: host.memory.copy, pages: slabPages(host) });
+}
+
 /** Throws DiskError if the directory cannot be opened. */
 export function openStores(deps: StoresDeps): Stores {
   const {
@@ -132,7 +138,7 @@ export function openStores(deps: StoresDeps): Stores {
     tieredStorage = null,
     budget = new MemoryBudget(),
   } = deps;
-  const memory = new MemoryStores({ wake, copyBytes: host.memory.copy, pages: slabPages(host) });
+  const memory = deps.memory ?? openMemoryStores(host, wake);
   if (options.isInMemory) {
     return memory;
   }

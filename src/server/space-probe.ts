@@ -6,25 +6,28 @@ import type { Disk } from "../ports/disk.ts";
 
 /** A restart creates several files. */
 const probeFiles = 16;
-const probeFileBytes = 256 * 1024;
+const maxProbeBytes = 4 * 1024 * 1024;
+const maxVolumeShare = 1 / 20;
 
 /** `reason` is the text of the failure, which names its file. */
 export function hasSpaceAfter(disk: Disk, storeDirectory: string, reason: string): boolean {
   const at = reason.indexOf(`${storeDirectory}/`);
   const failed = at < 0 ? storeDirectory : reason.slice(at, reason.lastIndexOf("/"));
   let isFull = false;
+  let bytes = maxProbeBytes;
   failureOf(() => {
-    isFull = disk.space(failed).free < probeFiles * probeFileBytes;
+    bytes = Math.min(bytes, disk.space(storeDirectory).total * maxVolumeShare);
+    isFull = disk.space(failed).free < bytes;
   });
-  return !isFull && canWrite(disk, `${storeDirectory}/space-probe`);
+  return !isFull && canWrite(disk, `${storeDirectory}/space-probe`, bytes);
 }
 
-function canWrite(disk: Disk, directory: string): boolean {
+function canWrite(disk: Disk, directory: string, bytes: number): boolean {
   const failure = failureOf(() => {
     disk.makeDirectory(directory);
     for (let count = 0; count < probeFiles; count++) {
       // This also reports an error of `close`, which is where NFS notices a quota.
-      disk.writeText(`${directory}/${count}`, "x".repeat(probeFileBytes));
+      disk.writeText(`${directory}/${count}`, "x".repeat(bytes / probeFiles));
     }
   });
   failureOf(() => disk.removeDirectory(directory));

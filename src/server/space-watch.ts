@@ -29,7 +29,7 @@ export class SpaceWatch {
   wait(isReady: () => boolean, resume: () => void): void {
     const { clock, timers } = this.#host;
     const check = (): void => {
-      if (isReady() && this.#hasSpace()) {
+      if (isReady() && this.hasSpace()) {
         this.#resumedMillis = clock.monotonicMillis();
         resume();
       } else {
@@ -46,7 +46,7 @@ export class SpaceWatch {
     this.#timer.stop();
   }
 
-  #hasSpace(): boolean {
+  hasSpace(): boolean {
     const space = this.#space();
     return space !== null && space.free >= Math.min(minResumeBytes, space.total * minFreeShare);
   }

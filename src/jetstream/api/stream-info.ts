@@ -100,15 +100,15 @@ export function identityOf({ context }: ApiCall, stream: ApiStream): string {
 }
 
 /** As in nats-server, it is 0 until the first message, purge or restore, unless the configuration sets it. */
-export function firstSequenceOf({ store, config }: ApiStream["access"]): number {
-  const { firstSequence, lastSequence } = store.state;
+export function firstSequenceOf({ store, config, reportedState }: ApiStream["access"]): number {
+  const { firstSequence, lastSequence } = reportedState ?? store.state;
   return lastSequence > 0 || config.firstSequence === 1 || store.wasPurged ? firstSequence : 0;
 }
 
 /** The `state` block of a stream's info. Backups contain it too. */
 export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "form"> = {}): object {
-  const { store } = stream.access;
-  const { state, lost } = store;
+  const { store, reportedState: state = store.state } = stream.access;
+  const { lost } = store;
   return {
     messages: state.messages,
     bytes: state.bytes,

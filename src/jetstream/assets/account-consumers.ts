@@ -84,7 +84,7 @@ export class AccountConsumers implements ConsumerChanges {
   /** The error for all further create requests, once the stream is deleted, stopped or offline. */
   closedError: ApiError | null = null;
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
-  #memoryStreamFiles: StreamLocation | null = null;
+  memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
   readonly #fence = { isClosed: false, isSuspended: false };
   #settings: ConsumerSettings | null = null;
@@ -240,7 +240,7 @@ export class AccountConsumers implements ConsumerChanges {
    */
   keepConfigurationsIn(files: StreamLocation): void {
     const { accountDeps, location } = this.#deps;
-    this.#memoryStreamFiles = files;
+    this.memoryStreamFiles = files;
     for (const { name, description } of accountDeps.stores.findConsumers?.(files) ?? []) {
       const found = description && decodeConsumerDescription(description);
       if (found?.ok) {
@@ -664,7 +664,7 @@ export class AccountConsumers implements ConsumerChanges {
       } else if (config.direct) {
         onDone(null);
       } else {
-        const files = this.#memoryStreamFiles;
+        const files = this.memoryStreamFiles;
         const onRemoved = (failure: string | null): void =>
           onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure));
         accountDeps.stores.removeConsumer(location, name, (failure) =>
@@ -699,7 +699,7 @@ export class AccountConsumers implements ConsumerChanges {
     if (isWatch || accountDeps.assignments() === null) {
       return null;
     }
-    return stream.config.storage === "file" ? location : this.#memoryStreamFiles;
+    return stream.config.storage === "file" ? location : this.memoryStreamFiles;
   }
 
   #isOnDisk(config: ConsumerConfig): boolean {

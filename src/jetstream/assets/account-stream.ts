@@ -1,6 +1,7 @@
 // Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
 import { headerBlock } from "../../protocol/headers.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { ApiConsumer, ApiStream, OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
@@ -21,6 +22,8 @@ export class AccountStream implements ApiStream {
   /** Null if the stream could not be opened and is offline. */
   readonly stream: Stream | null;
   readonly budget: StreamBudget;
+  /** The replica ID that a memory stream, which has no marker file, keeps while JetStream restarts. */
+  keptReplica: ReplicaId | undefined;
   #offlineReason = "";
   /** The update in progress, and the callbacks that wait for it. */
   #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;

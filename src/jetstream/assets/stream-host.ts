@@ -115,6 +115,17 @@ export class StreamHost {
     return yield* this.#recover(config, store, replica?.files ?? null, options.storage);
   }
 
+  /** Opens a closed memory stream again, over the same store. Its duplicate window also has the IDs of removed messages. */
+  *reopen(former: Stream): Gradual<AccountStream> {
+    const prepared = yield* this.#recover(former.config, former.store, null);
+    const ids = {
+      duplicates: former.ids.duplicates,
+      gone: null,
+      lastId: former.view.lastMessageId,
+    };
+    return this.openPrepared(former, { ...prepared, recovered: { ...prepared.recovered, ...ids } });
+  }
+
   *#recover(
     config: StreamConfig,
     store: MessageStore,

@@ -247,6 +247,11 @@ export class EngineCluster {
     return this.#streams.ofAccount(this.#service.meta.state, account);
   }
 
+  /** Makes other servers preferable as leaders and for new streams, until JetStream restarts. */
+  noteFullDisk(): void {
+    this.#service.replicator.fitness.isDiskFull = true;
+  }
+
   leave(account: AccountAssets): void {
     this.#replicas.haltAll(account);
   }

@@ -3,7 +3,7 @@
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import type { MessageStore, StoreState } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
@@ -31,6 +31,8 @@ export interface StreamAccess {
   readonly createdNanos: bigint;
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
+  /** The store's state without the publishes that a storage failure has rejected. Absent if the stream is offline. */
+  readonly reportedState?: StoreState;
   /** Runs the searches and counts of `store.search`. */
   readonly scans: Scans;
   /** Absent if the stream is offline. */

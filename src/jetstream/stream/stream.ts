@@ -13,7 +13,7 @@ import type { Timers } from "../../ports/timers.ts";
 import { collectsSchedules } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import type { MessageStore, StoreState } from "../store/message-store.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { Apply } from "./apply.ts";
 import { Batches } from "./batch/batch.ts";
@@ -25,6 +25,7 @@ import {
 } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { ignoredTierReason, tierConfigOf } from "./config/tier-config.ts";
+import { stateUpTo } from "./durable-state.ts";
 import { Expiry } from "./expiry.ts";
 import { FilterGroups } from "./filter-groups.ts";
 import { GradualChanges } from "./gradual-changes.ts";
@@ -113,6 +114,7 @@ export class Stream implements StreamCore {
   #followed: StreamConfig;
   #isRunning = false;
   #isClosed = false;
+  #failedState: StoreState | null = null;
   /** True while the gradual changes of a lost leadership are being cancelled. */
   #isAbandoning = false;
   #unfinishedRollups: RecoveredStream["unfinishedRollups"] = [];
@@ -293,6 +295,13 @@ export class Stream implements StreamCore {
 
   get failure(): string | null {
     return this.store.failure;
+  }
+
+  get reportedState(): StoreState {
+    if (this.failure !== null && this.failure !== haltReason && !this.isReplicated) {
+      this.#failedState ??= stateUpTo(this.store, this.config.storage, this.visibleSequence);
+    }
+    return this.#failedState ?? this.store.state;
   }
 
   get listenerCount(): number {

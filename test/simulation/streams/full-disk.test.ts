@@ -1,5 +1,6 @@
 // A disk fills up and later gets space again. JetStream must resume without a restart, and keep every acknowledged message.
 
+import type { Received } from "../host/simulated-client.ts";
 import { expect, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
 import { seeds } from "../../support/seeds.ts";
@@ -62,8 +63,8 @@ function free(cluster: StreamCluster, at: number): void {
   Object.assign(cluster.machine(at).disk, { capacity: roomyBytes, fault: () => null });
 }
 
-const stopsOf = (cluster: StreamCluster, at: number): number =>
-  cluster.complaintsOf(at).filter((line) => line.includes("will be DISABLED")).length;
+const outagesOf = (cluster: StreamCluster, at: number): number =>
+  cluster.complaintsOf(at).filter((line) => line.includes("out of File resources")).length;
 
 async function standalone(
   seed: number,
@@ -80,12 +81,12 @@ async function standalone(
 
 test("a standalone server resumes each time that its disk has space again", () =>
   standalone(1, async (cluster, ledger) => {
-    for (const stops of [1, 2]) {
+    for (const outages of [1, 2]) {
       fill(cluster, 0, 4000);
       expect(await ledger.publish(3)).toBe(false);
       fill(cluster, 0, 0);
       await cluster.pause(20_000);
-      expect(stopsOf(cluster, 0)).toBe(stops);
+      expect(outagesOf(cluster, 0)).toBe(outages);
       free(cluster, 0);
       await cluster.pause(1500);
       expect(await ledger.publish(1)).toBe(true);
@@ -155,23 +156,147 @@ test("JetStream restarts after a queued change has failed for lack of space", ()
     await ledger.verify();
   }));
 
-test.each(["quota", "disk"])(
-  "a memory stream outlasts a full %s, and postpones the restart",
-  (kind) =>
-    standalone(1, async (cluster, ledger) => {
-      await createStream(cluster, "M", { storage: "memory" });
-      await cluster.ask(0, "m", "kept", succeeded);
-      kind === "disk" ? fill(cluster, 0, 0) : exhaust(cluster, "EDQUOT");
-      expect(await ledger.publish(1)).toBe(false);
-      free(cluster, 0);
-      await cluster.pause(5000);
-      expect(await cluster.ask(0, "$JS.API.STREAM.MSG.GET.M", { seq: 1 }, succeeded)).toContain(
-        btoa("kept"),
+async function api(cluster: StreamCluster, subject: string, request: object | string = "") {
+  return JSON.parse(await cluster.ask(0, `$JS.API.${subject}`, request, succeeded));
+}
+
+async function pullOne(cluster: StreamCluster): Promise<Received | undefined> {
+  const received: Received[] = [];
+  await cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", (one) => received.push(one) > 0);
+  return received[0];
+}
+
+/** Creates an unreplicated stream on the first server. */
+async function createLocal(cluster: StreamCluster, name: string, config: object): Promise<void> {
+  const placement = cluster.alive.length > 1 ? { tags: ["first"] } : undefined;
+  await createStream(cluster, name, { ...config, placement });
+}
+
+function onServers(count: number, story: (cluster: StreamCluster) => Promise<void>): Promise<void> {
+  const cluster = count === 1 ? StreamCluster.standalone(1) : new StreamCluster(1);
+  return cluster.play(async () => {
+    cluster.reload(0, { serverTags: ["first"] });
+    await untilHealthy(cluster);
+    await story(cluster);
+  });
+}
+
+test.each([
+  [1, "quota"],
+  [1, "disk"],
+  [1, "disk and failed restarts"],
+  [3, "disk"],
+  [3, "disk and failed restarts"],
+])("memory streams and their consumers on %d servers outlast a full %s", (count, kind) =>
+  onServers(count, async (cluster) => {
+    const client = cluster.client(0);
+    const ledger = new Ledger(cluster, ["S"]);
+    const put = (id: string) => client.request("m", id, `Nats-Msg-Id: ${id}\r\n`);
+    const next = () => pullOne(cluster);
+    const states = async (): Promise<unknown> => {
+      const { created, state } = await api(cluster, "STREAM.INFO.M");
+      const { delivered, ack_floor, num_ack_pending, num_pending } = await api(
+        cluster,
+        "CONSUMER.INFO.M.C",
       );
-      await cluster.ask(0, "$JS.API.STREAM.DELETE.M", "", succeeded);
-      await cluster.pause(1500);
-      await ledger.verify();
-    }),
+      return [
+        created,
+        state,
+        delivered.consumer_seq,
+        ack_floor.stream_seq,
+        num_ack_pending,
+        num_pending,
+      ];
+    };
+    await createLocal(cluster, "S", {});
+    await createLocal(cluster, "M", { storage: "memory", retention: "interest" });
+    await createLocal(cluster, "O", { storage: "memory" });
+    await createLocal(cluster, "COPY", { storage: "memory", sources: [{ name: "O" }] });
+    const config = { durable_name: "C", ack_policy: "explicit", ack_wait: 1e12 };
+    await api(cluster, "CONSUMER.CREATE.M.C", { stream_name: "M", config });
+    for (const round of [1, 2]) {
+      await cluster.ask(0, "o", "sourced once", succeeded);
+      for (const id of "abc") {
+        await put(id + round);
+      }
+      await client.request((await next())?.reply ?? "", "+ACK");
+      await next();
+      await cluster.pause(2000);
+      await api(cluster, "STREAM.PURGE.COPY");
+      const before = await states();
+      kind === "quota" ? exhaust(cluster, "EDQUOT") : fill(cluster, 0, 0);
+      expect(await ledger.publish(1)).toBe(false);
+      await cluster.pause(3000);
+      expect(await states()).toEqual(before);
+      free(cluster, 0);
+      if (kind.includes("restarts")) {
+        cluster.machine(0).disk.fault = (action, path) =>
+          action === "sync" && (count === 1 || path.includes("-cluster")) ? "ENOSPC" : null;
+        await cluster.pause(round === 1 ? 5000 : 20_000);
+        expect(cluster.complaintsOf(0).join()).toContain("Can't start JetStream");
+        expect(await healthOf(cluster, 0, { "js-enabled-only": true })).toBe("ok");
+        free(cluster, 0);
+      }
+      await untilHealthy(cluster);
+      expect(await ledger.publish(1)).toBe(true);
+      expect(await states()).toEqual(before);
+      expect((await put(`a${round}`))?.body).toContain("duplicate");
+      expect((await next())?.body).toBe(`c${round}`);
+      await cluster.pause(5000);
+      expect((await api(cluster, "STREAM.INFO.COPY")).state.last_seq).toBe(round);
+    }
+    await ledger.verify();
+  }),
+);
+
+test("a pull request on a memory stream stays open while JetStream restarts", () =>
+  standalone(1, async (cluster, ledger) => {
+    const bodies: string[] = [];
+    await createStream(cluster, "M", { storage: "memory" });
+    await api(cluster, "CONSUMER.CREATE.M.C", { stream_name: "M", config: { durable_name: "C" } });
+    cluster.client(0).subscribe("inbox", ({ body }) => bodies.push(body));
+    cluster.client(0).publish("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", "inbox");
+    fill(cluster, 0, 0);
+    expect(await ledger.publish(1)).toBe(false);
+    await api(cluster, "STREAM.DELETE.S");
+    free(cluster, 0);
+    await cluster.pause(3000);
+    await cluster.ask(0, "m", "later", succeeded);
+    await cluster.pause(100);
+    expect(bodies).toEqual(["later"]);
+  }));
+
+test.each([1, 3])("with a full disk, the first of %d servers is live and serves reads", (count) =>
+  onServers(count, async (cluster) => {
+    const get = (suffix: string, body = "") =>
+      cluster.client(0).request(`$JS.API.DIRECT.GET.${suffix}`, body);
+    await createLocal(cluster, "S", { allow_direct: true });
+    await createLocal(cluster, "K", { allow_direct: true, max_msgs_per_subject: 1 });
+    await cluster.ask(0, "s", "stored", succeeded);
+    await cluster.ask(0, "k", "displaced", succeeded);
+    const { state } = await api(cluster, "STREAM.INFO.S");
+    fill(cluster, 0, 0);
+    for (const subject of "sk") {
+      expect((await cluster.client(0).request(subject, "x".repeat(500_000)))?.body).toContain(
+        "10077",
+      );
+    }
+    await cluster.pause(10_000);
+    expect(await healthOf(cluster, 0, { "js-enabled-only": true })).toBe("ok");
+    expect(await healthOf(cluster, 0)).toMatch(/ENOSPC|no space/);
+    expect((await api(cluster, "STREAM.INFO.S")).state).toEqual(state);
+    expect((await api(cluster, "STREAM.MSG.GET.S", { last_by_subj: "s" })).message.seq).toBe(1);
+    expect((await get("S.s"))?.body).toBe("stored");
+    expect((await get("S", '{"seq":2}'))?.headers).toContain("404");
+    expect((await get("K.k"))?.headers).toContain("500");
+    for (const name of count === 1 ? "" : "ABCDEFG") {
+      const created = await api(cluster, `STREAM.CREATE.${name}`, { name });
+      expect(created.cluster.leader).not.toBe(cluster.options(0).serverName);
+    }
+    free(cluster, 0);
+    await untilHealthy(cluster);
+    expect((await get("K.k"))?.body).toBe("displaced");
+  }),
 );
 
 test.each(["/", "/messages/"])(
@@ -224,7 +349,7 @@ test.each([
     expect(await ledger.publish(3)).toBe(false);
     await cluster.pause(10_000);
     for (const at of full) {
-      expect(stopsOf(cluster, at)).toBeGreaterThan(0);
+      expect(outagesOf(cluster, at)).toBeGreaterThan(0);
       free(cluster, at);
     }
     if (failsOnce) {

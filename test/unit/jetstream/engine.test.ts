@@ -415,7 +415,8 @@ describe("a storage failure", () => {
     rig.isStorageFull = false;
     rig.stream("S").access.store.onFailed("EDQUOT: disk quota exceeded");
     expect(rig.engine.failures).toHaveLength(1);
-    expect(rig.outOfStorage).toBe(0);
+    expect(rig.outOfStorage).toBe(1);
+    expect(rig.log.lines.join()).not.toContain("out of File resources");
   });
 
   test("a consumer journal failure is reported as a consumer failure, and the stream keeps working", () => {
@@ -437,7 +438,7 @@ describe("a storage failure", () => {
     expect(rig.stream("S").failure).toBeNull();
   });
 
-  test("a full disk disables JetStream and notifies the system account", () => {
+  test("a full disk requests a restart and notifies the system account", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const heard = rig.heard("$JS.EVENT.ADVISORY.SERVER.OUT_OF_STORAGE", "$SYS");

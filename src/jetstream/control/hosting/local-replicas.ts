@@ -403,6 +403,11 @@ export class LocalReplicas implements ReplicaHost {
   /** JetStream has stopped, so no stream that was being reopened will take its messages. */
   stopped(): void {
     this.#registry.stop();
+    for (const { id, state } of this.#registry.all.values()) {
+      if ("local" in state) {
+        state.local.keptReplica = id;
+      }
+    }
   }
 
   #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {

@@ -52,9 +52,8 @@ export class UnassignedStreams {
   /** Takes over a stream that is open. One that the cluster has never known starts at once. */
   adopt(account: AccountAssets, local: AccountStream): void {
     const { replicator } = this.#deps.service();
-    const id = this.#deps.markers.at({ account: account.name, stream: local.name })?.id as
-      | ReplicaId
-      | undefined;
+    const marker = this.#deps.markers.at({ account: account.name, stream: local.name });
+    const id = local.keptReplica ?? (marker?.id as ReplicaId | undefined);
     this.#hasUnassigned = true;
     if (id !== undefined && peerOf(id) === replicator.peer) {
       this.#registry.add(id, account, local.name, { kind: "recovered", local, description: null });

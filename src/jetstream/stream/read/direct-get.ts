@@ -184,6 +184,8 @@ export class DirectGet {
       const result = readLastAt(store, passing.bytes, start, length, this.#message);
       if (result === "unavailable") {
         this.#serveInOrder(passing, passing.origin, passing.subject.slice(lastOfStart));
+      } else if (this.#isRejected(result, this.#message)) {
+        this.#serveLocated(passing, passing.origin, passing.subject.slice(lastOfStart));
       } else {
         this.#sendResult(passing, result, this.#message, true);
       }
@@ -363,7 +365,27 @@ export class DirectGet {
     return needsLaterApi(this.#headers);
   }
 
+  /** Whether the message that was just read will never be durable, because the store has failed. */
+  #isRejected(result: ReadResult, { sequence }: MessageView): boolean {
+    return result === "found" && this.#responder.isHeld(sequence) && this.#stream.failure !== null;
+  }
+
   #read(request: DirectGetRequest | string, message: MessageView): ReadResult {
+    const result = this.#readStored(request, message);
+    if (!this.#isRejected(result, message)) {
+      return result;
+    }
+    const { store, visibleSequence } = this.#stream;
+    const lastOf = typeof request === "string" ? request : request.last_by_subj;
+    if (lastOf === "") {
+      return "absent";
+    }
+    // The rejected message may have displaced an earlier one, which is still on disk.
+    const earlier = readLast(store, new SubjectFilter([lastOf]), visibleSequence, message);
+    return earlier === "found" ? earlier : "unavailable";
+  }
+
+  #readStored(request: DirectGetRequest | string, message: MessageView): ReadResult {
     if (typeof request === "string") {
       return this.#readLast(request, message);
     }

@@ -89,6 +89,10 @@ export class DirectResponder {
     const { accountClient, store } = this.stream;
     const { bytes, bodyStart, bodyLength } = body;
     if (isHeld && store.durable < store.written) {
+      if (store.failure !== null) {
+        this.sendStatus(to, missingStatus.unavailable);
+        return;
+      }
       const payload = bytes.subarray(bodyStart, bodyStart + bodyLength);
       this.#queue.send(store.written, replyOf(to), headers, payload);
       return;
