@@ -178,6 +178,8 @@ export interface ServerView extends SystemView {
   peerIdentities(): Pick<PeerIdentities, "duplicates" | "withdrawal">;
   /** The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot be measured. */
   storeSpace(): DiskSpace | null;
+  /** Whether JetStream is waiting for space on a full disk, or restarting because there is space again. */
+  spaceOutage(): "full" | "resuming" | null;
   /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */

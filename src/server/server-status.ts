@@ -399,6 +399,10 @@ export class ServerStatus implements ServerView {
     return this.#from.identities;
   }
 
+  spaceOutage(): "full" | "resuming" | null {
+    return this.#from.jetStream.spaceOutage;
+  }
+
   storeSpace(): DiskSpace | null {
     const { host, options, jetStream } = this.#from;
     let space: DiskSpace | null = null;

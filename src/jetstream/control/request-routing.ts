@@ -57,10 +57,11 @@ export class RequestRouting {
       return isClosed ? { kind: isLate ? "unavailable" : "wait" } : found;
     }
     const destination = this.#leaderOf(meta.group, isLate);
-    if (destination.kind !== "wait" || meta.isCurrent) {
+    if (destination.kind !== "wait" || this.#followsMeta) {
       return destination;
     }
-    // This server is still joining. Others may know the leader, or have the stream from before the cluster was formed.
+    // This server is still joining, or its journal has failed. Others may know the leader, or have the stream from
+    // before the cluster was formed.
     return {
       kind: "peers",
       peers: linked().filter((peer) => this.isReachable(peer)),
@@ -96,6 +97,11 @@ export class RequestRouting {
   /** Whether every server with a replica of the stream is down. */
   isOffline({ replicas, leaving }: PlacedStream): boolean {
     return ![...replicas, ...leaving].some((id) => this.#isAlive(id));
+  }
+
+  get #followsMeta(): boolean {
+    const { meta } = this.#deps;
+    return meta.isCurrent && !meta.group?.error;
   }
 
   #forStream(placed: PlacedStream, isStreamInfo: boolean, isLate: boolean): Destination {

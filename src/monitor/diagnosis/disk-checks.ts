@@ -7,7 +7,7 @@ import type { Finding } from "./diagnostic.ts";
 
 const almostFullPercent = 95;
 const fullBytes = 1024 * 1024;
-/** With less free space than this, the volume is taken to be the reason why JetStream has stopped. */
+/** With less free space than this, the volume is taken to be the reason why JetStream has stopped writing. */
 const stoppingBytes = 64 * 1024 * 1024;
 
 /** These apply even if no other server has a better disk. */
@@ -53,8 +53,8 @@ export function* checkDiskSpace({ free, total }: DiskSpace, isStopped: boolean):
   const isFull = free < (isStopped ? stoppingBytes : fullBytes);
   if (total > 0 && (isFull || percent >= almostFullPercent)) {
     const effect = isStopped
-      ? "JetStream has stopped"
-      : "JetStream stops when it has no space left";
+      ? "JetStream has stopped writing"
+      : "JetStream stops writing when it has no space left";
     yield {
       check: "disk_space",
       severity: isFull ? "error" : "warning",

@@ -142,7 +142,8 @@ export class LocalDiagnosis {
     ];
     // Measuring a volume that hangs could block the event loop.
     const space = speed[0]?.severity === "error" ? null : this.#view.storeSpace();
-    return space === null ? speed : [...speed, ...checkDiskSpace(space, jetStream === null)];
+    const isStopped = jetStream === null || this.#view.spaceOutage() !== null;
+    return space === null ? speed : [...speed, ...checkDiskSpace(space, isStopped)];
   }
 
   get #fitness(): Fitness | null {

@@ -119,6 +119,11 @@ function issuersWithoutKeys(view: ServerView, options: HealthzOptions): Problem[
     }));
 }
 
+/** No clients are served until the first recovery is complete. */
+function isStarting(view: ServerView): boolean {
+  return view.jetStream()?.isRecovered === false && view.spaceOutage() !== "resuming";
+}
+
 function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
@@ -131,8 +136,7 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
   if (stream === "" && consumer !== "") {
     return misuse("stream", "consumer");
   }
-  // No clients are served until JetStream recovery is complete.
-  if (!options.isServerOnly && view.jetStream()?.isRecovered === false) {
+  if (!options.isServerOnly && isStarting(view)) {
     return jetStreamProblem(options, "JetStream is still recovering streams");
   }
   const notReady = view.notReady();
@@ -171,6 +175,22 @@ function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<He
   if (!view.options().jetStream.isEnabled) {
     return well;
   }
+  const outage = view.spaceOutage();
+  if (outage === "resuming") {
+    // A failed liveness probe would end the process, and with it the memory streams.
+    return options.isEnabledOnly
+      ? well
+      : jetStreamProblem(options, "JetStream is still recovering streams after a full disk");
+  }
+  const health = yield* engineHealth(view, options);
+  const isComplete = !(options.isEnabledOnly || options.isMetaOnly) && options.account === "";
+  // The streams that failed may have been deleted since.
+  return outage === "full" && isComplete && health.code === ok
+    ? jetStreamProblem(options, "JetStream write error: no space left on device")
+    : health;
+}
+
+function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const jetStream = view.jetStream();
   if (jetStream === null) {
     const { withdrawal } = view.peerIdentities();

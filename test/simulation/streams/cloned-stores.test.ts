@@ -142,11 +142,14 @@ test("a server whose store has moved off its full disk does not resume", async (
   const { capacity } = disk;
   disk.capacity -= disk.space().free;
   await world.request(1, "JOBS", { text: "x".repeat(500_000) });
-  await world.run(2000);
+  // JetStream is down only while its restart fails.
+  disk.capacity = capacity;
+  disk.fault = (action) => (action === "sync" ? "ENOSPC" : null);
+  await world.run(8000);
   expect(world.at(0).jetStream.engine).toBeNull();
   world.start(3, memberConfig());
   await world.run(5000);
-  disk.capacity = capacity;
+  disk.fault = () => null;
   await expectOneStream(world);
   expect(await world.get(0, "/healthz")).toContain("uses a copy of the store");
   world.kill(0);

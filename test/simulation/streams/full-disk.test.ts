@@ -1,9 +1,9 @@
 // A disk fills up and later gets space again. JetStream must resume without a restart, and keep every acknowledged message.
 
-import type { Received } from "../host/simulated-client.ts";
 import { expect, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
 import { seeds } from "../../support/seeds.ts";
+import type { Received } from "../host/simulated-client.ts";
 import { healthOf, untilHealthy } from "./server-health.ts";
 import { createStream, lead, succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -162,7 +162,9 @@ async function api(cluster: StreamCluster, subject: string, request: object | st
 
 async function pullOne(cluster: StreamCluster): Promise<Received | undefined> {
   const received: Received[] = [];
-  await cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", (one) => received.push(one) > 0);
+  await cluster
+    .client(0)
+    .pull("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", (one) => received.push(one) > 0);
   return received[0];
 }
 
@@ -258,9 +260,9 @@ test("a pull request on a memory stream stays open while JetStream restarts", ()
     cluster.client(0).publish("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", "inbox");
     fill(cluster, 0, 0);
     expect(await ledger.publish(1)).toBe(false);
-    await api(cluster, "STREAM.DELETE.S");
     free(cluster, 0);
     await cluster.pause(3000);
+    expect(await ledger.publish(1)).toBe(true);
     await cluster.ask(0, "m", "later", succeeded);
     await cluster.pause(100);
     expect(bodies).toEqual(["later"]);
@@ -290,8 +292,14 @@ test.each([1, 3])("with a full disk, the first of %d servers is live and serves 
     expect((await get("S", '{"seq":2}'))?.headers).toContain("404");
     expect((await get("K.k"))?.headers).toContain("500");
     for (const name of count === 1 ? "" : "ABCDEFG") {
-      const created = await api(cluster, `STREAM.CREATE.${name}`, { name });
-      expect(created.cluster.leader).not.toBe(cluster.options(0).serverName);
+      if (name === "E") {
+        // The journal fails too, so this server no longer learns who the meta leader is.
+        exhaust(cluster, "ENOSPC");
+      }
+      const reply = await cluster
+        .client(0)
+        .request(`$JS.API.STREAM.CREATE.${name}`, JSON.stringify({ name }));
+      expect(JSON.parse(reply?.body ?? "").cluster.leader).not.toBe(cluster.options(0).serverName);
     }
     free(cluster, 0);
     await untilHealthy(cluster);

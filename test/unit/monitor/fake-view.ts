@@ -146,6 +146,10 @@ export class FakeView implements ServerView {
     return { duplicates: [], withdrawal: null };
   }
 
+  spaceOutage(): null {
+    return null;
+  }
+
   storeSpace(): null {
     return null;
   }
