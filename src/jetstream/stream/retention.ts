@@ -10,6 +10,7 @@ import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
+import { WaitingRemovals } from "./waiting-removals.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
@@ -36,9 +37,11 @@ export interface RetentionDeps {
   readonly isAlive: () => boolean;
   /** A read failed, so unneeded messages from this sequence on may remain. */
   readonly onUnreadable: (from: number) => void;
+  readonly guarded: (work: (sequence: number) => void) => (sequence: number) => unknown;
 }
 
 export class Retention {
+  readonly loading: WaitingRemovals;
   readonly #deps: RetentionDeps;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
@@ -60,6 +63,10 @@ export class Retention {
     this.#deps = deps;
     this.#store = deps.store;
     this.#groups = deps.groups;
+    this.loading = new WaitingRemovals(
+      deps.store,
+      deps.guarded((sequence) => this.#removeLoaded(sequence)),
+    );
   }
 
   get #config(): StreamConfig {
@@ -80,6 +87,18 @@ export class Retention {
         );
       default:
         return unreachable(this.#config.retention);
+    }
+  }
+
+  /** No consumer needed the message when it was acknowledged, but a newer one may. */
+  #removeLoaded(sequence: number): void {
+    const { retention } = this.#config;
+    if (!this.#deps.isAlive() || this.#store.nextPresent(sequence) !== sequence) {
+      return;
+    }
+    const mayCheck = retention === "interest" && !this.#isSuspended;
+    if (retention === "workqueue" || (mayCheck && !this.#isNeeded(sequence, null))) {
+      this.#deps.propose({ ...this.#removed, sequence });
     }
   }
 

@@ -66,6 +66,8 @@ export interface StreamAccess {
   setAwake(listener: StreamListener, isAwake: boolean): void;
   /** Reports that a consumer has finished with a message, so interest or work-queue retention may remove it. */
   acknowledged(listener: StreamListener, sequence: number): void;
+  /** Calls back when the acknowledged messages no longer wait for the disk before their removal, which may be at once. */
+  whenRemoved?(onRemoved: () => void): void;
   /**
    * Called when a consumer is deleted (not merely stopped), while it is still registered. An interest stream removes the messages
    * at or after `from` that no other consumer needs.

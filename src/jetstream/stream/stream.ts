@@ -124,7 +124,7 @@ export class Stream implements StreamCore {
     deps: StreamDeps,
     recovered: RecoveredStream = atOnce(recoverStreamState(deps, deps.makeCommitter !== undefined)),
   ) {
-    const { config, store, tieredStorage: storage = null, tierObstacle: obstacle } = deps;
+    const { config, store, entries = null, tieredStorage: storage = null } = deps;
     const longWork = this.#guardedWork(deps.longWork);
     this.scans = new Scans(longWork, store);
     this.account = deps.location.account;
@@ -143,7 +143,7 @@ export class Stream implements StreamCore {
     this.assignments = deps.assignments ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
-    this.#tierDeps = { storage, obstacle, longWork: deps.longWork };
+    this.#tierDeps = { storage, obstacle: deps.tierObstacle, longWork: deps.longWork };
     this.ages = this.#makeAges();
     const view = new StoredView(deps, this.ages, recovered);
     const visibility = new Visibility(store.state.lastSequence);
@@ -155,8 +155,7 @@ export class Stream implements StreamCore {
     this.#apply = this.#makeApply();
     this.#later = this.#makeLaterRemovals();
     const target = this.#commitTarget();
-    const committer =
-      deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
+    const committer = deps.makeCommitter?.(target) ?? new LocalCommitter(target, entries);
     this.committer = committer;
     this.#changes = new GradualChanges(longWork, committer, store.search);
     const commit = this.propose.bind(this);
@@ -167,6 +166,7 @@ export class Stream implements StreamCore {
       propose: commit,
       lastSequence: () => this.view.lastSequence,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
+      guarded: (work) => this.guarded(work),
     });
     this.#limits = new LimitPlanner({
       ...removing,
@@ -352,6 +352,7 @@ export class Stream implements StreamCore {
   stop(): void {
     if (!this.isReplicated) {
       this.guarded(() => this.publishing.waiting.finishLoads())();
+      this.#retention.loading.finish();
     }
     this.#retention.cancelRemovals();
     if (!this.#isRunning) {
@@ -455,13 +456,22 @@ export class Stream implements StreamCore {
   }
 
   acknowledged(listener: StreamListener, sequence: number): void {
-    if (this.config.retention !== "limits" && this.#retention.isDone(sequence, listener)) {
+    if (
+      this.config.retention !== "limits" &&
+      this.#retention.isDone(sequence, listener) &&
+      (this.isReplicated || !this.#retention.loading.take(sequence))
+    ) {
       this.#acknowledged.sequence = sequence;
       this.propose(this.#acknowledged);
     }
   }
 
+  whenRemoved(onRemoved: () => void): void {
+    this.#retention.loading.whenRemoved(onRemoved);
+  }
+
   retire(listener: StreamListener, from: number): void {
+    this.#retention.loading.finish();
     if (this.config.retention === "interest") {
       this.#retention.removeUnneeded(from, listener);
     }

@@ -414,3 +414,45 @@ test("a read error after a load fails that get, and later gets succeed", () =>
     disk.fault = () => null;
     expect(await stream.send([bySequence(50)])).toEqual([50]);
   }));
+
+describe("acknowledging cold messages of an unreplicated work queue", () => {
+  const jobs = scattered.filter((job) => job > 20 && job % 100 !== 0);
+  const acks = jobs.map((job): Request => [`$JS.ACK.S.C.1.${job}.${job}.1.0`]);
+  const playDelivered = (story: (stream: ColdStream) => Promise<void>): Promise<void> =>
+    play({ retention: "workqueue" }, async (delivered) => {
+      const { cluster } = delivered;
+      await delivered.consume({ durable_name: "C", ack_wait: 600e9 }, messages);
+      await cluster.stop(0);
+      cluster.start(0);
+      await untilHealthy(cluster);
+      await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+      await cluster.pause(1000);
+      await story(new ColdStream(cluster));
+      const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
+      expect(JSON.parse(info).state.messages).toBe(messages - jobs.length);
+    });
+
+  test("blocks nothing, and is confirmed after their removal", () =>
+    playDelivered(async (stream) => {
+      stream.change({ loadMillis: 500 });
+      await stream.send(acks);
+      expect(stream.total("blockingReads")).toBe(0);
+      expect(stream.total("maxConcurrentLoads")).toBeGreaterThan(1);
+    }));
+
+  test.each(["a crash", "the consumer's deletion"])("removes them despite %s", (event) =>
+    playDelivered(async (stream) => {
+      const { cluster } = stream;
+      stream.change({ loadMillis: 5000 });
+      void stream.send(acks);
+      await cluster.pause(2000);
+      if (event === "a crash") {
+        cluster.losePower(0);
+        cluster.start(0);
+        await untilHealthy(cluster);
+      } else {
+        await cluster.ask(0, "$JS.API.CONSUMER.DELETE.S.C", "", succeeded);
+      }
+    }),
+  );
+});

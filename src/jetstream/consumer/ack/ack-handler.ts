@@ -254,11 +254,15 @@ export class AckHandler {
   #confirmWhenDurable(): void {
     const replies = this.#replies;
     this.#replies = [];
-    this.#core.whenDurable(() => {
+    const { sender, deps } = this.#core;
+    const confirm = (): void => {
       for (const reply of replies) {
-        this.#core.sender.sendStatus(reply, noBytes);
+        sender.sendStatus(reply, noBytes);
       }
-    });
+    };
+    this.#core.whenDurable(() =>
+      deps.stream.whenRemoved ? deps.stream.whenRemoved(confirm) : confirm(),
+    );
   }
 
   #isUnknown(sequence: number): false {
