@@ -20,6 +20,8 @@ const gone = 0xffff_ffff;
 const stepEntries = 1024;
 /** A small-files journal of this size is rewritten even if many of its files are not synced yet. */
 const maxPostponedBytes = 64 * 1024 * 1024;
+/** A failed sync does not match, because a later sync would not prove that the files are durable. */
+const noSpaceToWrite = /^(write|open) .*(ENOSPC|EDQUOT|no space left|quota exceeded)/i;
 
 interface Entry {
   /** The path relative to the journal's directory. */
@@ -38,7 +40,7 @@ export class SmallFiles {
   readonly #directory: string;
   #journal: JournalFile;
   /** The durable journal entries, by path. */
-  readonly #entries: ByDirectory<Entry> = new ByDirectory();
+  #entries: ByDirectory<Entry> = new ByDirectory();
   /** Directories that the journal lists as deleted, until their removal is durable. */
   readonly #gone: Set<string> = new Set();
   /** Entries whose files are synced, so that the next journal can omit them. */
@@ -106,10 +108,45 @@ export class SmallFiles {
       this.#waiting.items.some(({ entry }) => isWithin(entry.path, path)) ||
       this.#entries.hasWithin(path)
     ) {
-      this.#put({ path, content: null }, onDone);
+      this.#put({ path, content: null }, (failure) =>
+        onDone(failure !== null && this.#dropFullJournal(path) ? null : failure),
+      );
     } else {
       onDone(null);
     }
+  }
+
+  /**
+   * Syncs all files and removes a journal that has no space to record a deletion. That needs no space, and leaves nothing to recreate
+   * the directory. Returns false if the journal is still needed.
+   */
+  #dropFullJournal(deleted: string): boolean {
+    const { disk, files } = this.#deps;
+    const isExpendable = (entry: Entry): boolean =>
+      isWithin(entry.path, deleted) || this.#isWritten(entry);
+    let isDropped = false;
+    failureOf(() => {
+      if (
+        !this.#isClosed &&
+        noSpaceToWrite.test(this.#journal.failure ?? "") &&
+        !this.#hasUnfinishedDeletion() &&
+        [...this.#entries.values()].every(isExpendable)
+      ) {
+        disk.syncVolumeNow(this.#directory);
+        for (const path of this.#journalPaths()) {
+          files.remove(path);
+        }
+        disk.syncDirectoryNow(this.#directory);
+        this.#entries = new ByDirectory();
+        isDropped = true;
+      }
+    });
+    return isDropped;
+  }
+
+  #journalPaths(): string[] {
+    const paths = [0, 1].map((turn) => journalPath(this.#directory, journalName, turn));
+    return paths.filter((path) => this.#deps.disk.exists(path));
   }
 
   /** Records that the directory's removal is durable. */
@@ -124,8 +161,7 @@ export class SmallFiles {
     const journal = this.#journal;
     await journal.close();
     const { disk, log } = this.#deps;
-    const paths = [0, 1].map((turn) => journalPath(this.#directory, journalName, turn));
-    const there = paths.filter((path) => disk.exists(path));
+    const there = this.#journalPaths();
     if (journal.failure !== null || there.length === 0 || this.#hasUnfinishedDeletion()) {
       return;
     }

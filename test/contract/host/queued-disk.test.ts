@@ -220,6 +220,42 @@ describe.skipIf(thread === null)("during a stall", () => {
     disk.queue.close();
   });
 
+  test("stores whose queue has failed can be closed, and opened again with a new one", async () => {
+    const [calls, directory] = [new HeldCalls(), newDirectory()];
+    const wake = (): void => host.timers.endOfTurn(() => stores.commitTurn());
+    const open = (disk: Disk) =>
+      openFileStores({
+        ...host,
+        checksumModule: host.checksumModule,
+        disk,
+        directory,
+        syncIntervalMillis: 0,
+        sealers: null,
+        memory: new MemoryStores({ wake }),
+        wake,
+      });
+    const create = (stream: string): Promise<string | null> =>
+      new Promise((done) =>
+        stores.describeStream({ account: "A", stream }, Uint8Array.of(1), done),
+      );
+    const full = queuedDisk(calls);
+    let stores = open(full);
+    expect(await create("A")).toBeNull();
+    calls.isHeld = (): boolean => true;
+    full.queue.call(["close", -1], () => undefined);
+    full.writeText(`${newDirectory()}/late`, "x");
+    calls.failing = "pwrite64";
+    calls.isHeld = (): boolean => false;
+    expect(await create("B")).toContain("no space left");
+    expect(full.queue.failure?.code).toBe("ENOSPC");
+    await stores.close();
+    full.queue.close();
+    stores = open(queuedDisk(new HeldCalls()));
+    expect(await create("C")).toBeNull();
+    expect(stores.find().map(({ location }) => location.stream)).toEqual(["A", "C"]);
+    await stores.close();
+  });
+
   test("stores with a sync interval confirm a change only when the kernel has it", async () => {
     const calls = new HeldCalls();
     const wake = (): void => host.timers.endOfTurn(() => stores.commitTurn());
