@@ -656,6 +656,11 @@ export class Engine {
     return this.#fullReason !== null;
   }
 
+  /** See `EngineCluster.mayRestart`. */
+  mayRestart(hasSpace: boolean): boolean {
+    return this.#cluster?.mayRestart(hasSpace) ?? hasSpace;
+  }
+
   /** Whether a restart would empty a volatile replica, although only a quota is exhausted. */
   get postponesRestart(): boolean {
     const isVolatile = (local: AccountStream): boolean =>

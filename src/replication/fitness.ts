@@ -5,6 +5,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { DiskProgress, DiskStatus } from "../storage/file/disk-progress.ts";
 import type { PeerId } from "./replica-id.ts";
+import { RestartTurns } from "./restart-turns.ts";
 
 /** A disk is stalled after this long without progress, and slow if its syncs take this long. */
 const stalledMillis = 1000;
@@ -53,6 +54,7 @@ const reportFields = [
   "delayMillis",
   "peakMillis",
   "sinceSyncMillis",
+  "restartPhase",
 ] as const;
 const maxReportedNumber = 2 ** 30;
 
@@ -68,6 +70,7 @@ const omitted: Numbers = {
   delayMillis: maxReportedNumber,
   peakMillis: maxReportedNumber,
   sinceSyncMillis: maxReportedNumber,
+  restartPhase: 0,
 };
 
 interface Report extends Fitness, Numbers {
@@ -92,6 +95,7 @@ export class ServerFitness {
   isMetaLeader: () => boolean = () => false;
   /** Set when the streams have no space left. The journal may still work, because it overwrites its own files. */
   isDiskFull = false;
+  readonly restarts: RestartTurns;
   readonly #deps: FitnessDeps;
   readonly #reports: Map<PeerId, Report> = new Map();
   #disk: DiskState = "ok";
@@ -106,6 +110,7 @@ export class ServerFitness {
 
   constructor(deps: FitnessDeps) {
     this.#deps = deps;
+    this.restarts = new RestartTurns(deps.self);
   }
 
   get own(): Fitness {
@@ -148,6 +153,7 @@ export class ServerFitness {
       delayMillis,
       peakMillis,
       sinceSyncMillis,
+      restartPhase: this.restarts.phase,
     };
     return reportFields.map((name) => Math.min(Math.round(all[name]), maxReportedNumber));
   }
@@ -165,6 +171,9 @@ export class ServerFitness {
     const receivedMillis = this.#deps.storage.clock.monotonicMillis();
     const report = { ...(named as Numbers), disk, receivedMillis };
     this.#reports.set(peer, report);
+    if (numbers.length > 1) {
+      this.restarts.receive(peer, report.restartPhase);
+    }
     // An idle disk proves nothing, so this server measures its own for the sender to compare with.
     const suspectMillis = Math.max(report.waitMillis, disk === "ok" ? report.syncMillis : 0);
     const { syncMillis } = this.#deps.storage.progress;

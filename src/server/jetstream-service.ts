@@ -365,15 +365,16 @@ export class JetStreamService implements Service {
     this.#awaitsSpace = true;
     const isDue = (): boolean => {
       const reason = this.#disk.queue?.failure?.message ?? engine.spaceFailure;
-      return (
+      const hasSpace =
         reason !== null &&
         isRunning() &&
         !engine.postponesRestart &&
         // The probe would block on a disk that has stalled.
         this.#progress.waitMillis < maxProbeWaitMillis &&
         this.#spaceWatch.hasSpace() &&
-        hasSpaceAfter(this.#deps.host.disk, this.#storeDirectory, reason)
-      );
+        hasSpaceAfter(this.#deps.host.disk, this.#storeDirectory, reason);
+      // After a failure of the queue the journal cannot reopen, so no peer could copy this server's replicas.
+      return engine.mayRestart(hasSpace) || (hasSpace && Boolean(this.#disk.queue?.failure));
     };
     this.#spaceWatch.wait(isDue, () => {
       this.#formerMaxStore = engine.settings.maxStore;

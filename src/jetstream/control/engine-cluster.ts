@@ -1,6 +1,7 @@
 // Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
 
 import type { ReplicaId } from "../../replication/replica-id.ts";
+import { peerOf } from "../../replication/replica-id.ts";
 import type { ApiOperation, Execute } from "../api/request-dispatch.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "../assets/account-deps.ts";
@@ -252,6 +253,33 @@ export class EngineCluster {
     this.#service.replicator.fitness.isDiskFull = true;
   }
 
+  /** Called every second while the disk has failed for lack of space. Returns whether JetStream may restart now. */
+  mayRestart(hasSpace: boolean): boolean {
+    const { replicator } = this.#service;
+    const { restarts } = replicator.fitness;
+    if (!hasSpace) {
+      restarts.withdraw();
+      return false;
+    }
+    const groups = [...this.#replicas.replicated()].flatMap(
+      ({ replicated: { isVolatile, group } }) =>
+        isVolatile && group !== null && group.peers.length > 0 ? [group.peers.map(peerOf)] : [],
+    );
+    return restarts.request(
+      groups,
+      (peer) => replicator.isActive(peer),
+      replicator.monotonicMillis,
+    );
+  }
+
+  #noteCatchUp(): void {
+    const { meta, replicator } = this.#service;
+    const isBehind = (name: string): boolean =>
+      meta.state?.streams.get(name)?.stream.isInMemory === true &&
+      !replicator.group(name)?.hasCaughtUp;
+    replicator.fitness.restarts.hasCaughtUp ||= meta.isCurrent && !replicator.names.some(isBehind);
+  }
+
   leave(account: AccountAssets): void {
     this.#replicas.haltAll(account);
   }
@@ -322,6 +350,7 @@ export class EngineCluster {
   #maintain(): void {
     this.#replicas.maintain();
     this.#stored.sweep();
+    this.#noteCatchUp();
     for (const replica of this.#replicas.replicated()) {
       const { replicated, local } = replica;
       if (replicated.isLeading && this.#deps.account(local.access.account)?.isEnabled === false) {

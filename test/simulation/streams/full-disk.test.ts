@@ -260,13 +260,39 @@ test("a pull request on a memory stream stays open while JetStream restarts", ()
     cluster.client(0).publish("$JS.API.CONSUMER.MSG.NEXT.M.C", "1", "inbox");
     fill(cluster, 0, 0);
     expect(await ledger.publish(1)).toBe(false);
+    await api(cluster, "STREAM.DELETE.S");
     free(cluster, 0);
     await cluster.pause(3000);
-    expect(await ledger.publish(1)).toBe(true);
+    await untilHealthy(cluster);
     await cluster.ask(0, "m", "later", succeeded);
     await cluster.pause(100);
     expect(bodies).toEqual(["later"]);
   }));
+
+test.each(seeds(3))(
+  "a deletion with 0 bytes free is durable and spares other streams, seed %d",
+  (seed) =>
+    standalone(seed, async (cluster, ledger) => {
+      await createStream(cluster, "D", {});
+      await api(cluster, "CONSUMER.CREATE.D.C", {
+        stream_name: "D",
+        config: { durable_name: "C" },
+      });
+      await cluster.ask(0, "d", "x".repeat(100_000), succeeded);
+      fill(cluster, 0, 0);
+      await api(cluster, "STREAM.DELETE.D");
+      await cluster.pause(100);
+      const later = seed % 2 === 0 ? ["T"] : [];
+      for (const name of later) {
+        await createStream(cluster, name, {});
+      }
+      cluster.losePower(0);
+      free(cluster, 0);
+      cluster.start(0);
+      expect((await api(cluster, "STREAM.NAMES")).streams).toEqual(["S", ...later]);
+      await ledger.verify();
+    }),
+);
 
 test.each([1, 3])("with a full disk, the first of %d servers is live and serves reads", (count) =>
   onServers(count, async (cluster) => {
@@ -372,3 +398,47 @@ test.each([
     await ledger.verify();
   });
 });
+
+test.each([
+  [1, 0, false],
+  [6, 10_000, true],
+])(
+  "memory streams with write caching outlast full disks on all servers, seed %d, freed %d ms apart, failed journals: %p",
+  async (seed, gapMillis, failsJournals) => {
+    const cluster = new StreamCluster(seed);
+    await cluster.play(async () => {
+      const names = ["A", "B", "C"];
+      const metadata = { "midge.write_caching": "true" };
+      for (const name of names) {
+        await createStream(cluster, name, {
+          storage: "memory",
+          num_replicas: name === "C" ? 2 : 3,
+          metadata,
+        });
+      }
+      await createStream(cluster, "S", { num_replicas: 3 });
+      expect(await new Ledger(cluster, names).publish(3)).toBe(true);
+      for (const at of cluster.alive) {
+        fill(cluster, at, 0);
+      }
+      await new Ledger(cluster, ["S"]).publish(3);
+      await cluster.pause(8000);
+      for (const at of failsJournals ? cluster.alive : []) {
+        cluster.machine(at).disk.fault = (action) => (action === "write" ? "ENOSPC" : null);
+      }
+      await cluster.client(0).request("$JS.API.STREAM.LEADER.STEPDOWN.A", "");
+      await cluster.pause(5000);
+      for (const at of cluster.alive) {
+        expect(cluster.server(at)?.jetStream.spaceOutage).toBe("full");
+        free(cluster, at);
+        await cluster.pause(gapMillis);
+      }
+      await cluster.pause(15_000);
+      await untilHealthy(cluster);
+      for (const name of names) {
+        expect((await api(cluster, `STREAM.INFO.${name}`)).state.messages).toBe(3);
+      }
+      expect(await new Ledger(cluster, [...names, "S"]).publish(1)).toBe(true);
+    });
+  },
+);
