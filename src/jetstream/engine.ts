@@ -30,6 +30,7 @@ import { LocalCatalog } from "./control/local-catalog.ts";
 import type { DiskSpace } from "./disk-headroom.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { reservationError, ServerResources } from "./resources.ts";
+import { isOutOfSpace, lacksSpace } from "./store/space-failures.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import { ArchiveCatalog } from "./store/tier/archive-catalog.ts";
 import type { TieredStorage } from "./store/tier/tiered-storage.ts";
@@ -145,6 +146,7 @@ export class Engine {
         context: () => this.context,
         execute: (request, execution) => this.#router.execute(request, execution),
         wantTurnEnd: wake,
+        checkSpace: (reason) => this.checkSpace(reason),
         account: (name) => (this.#isRecovered ? this.#accountOrFetch(name) : null),
         accounts: () => this.#accounts.values(),
         waiting: () => this.#router.waiting,
@@ -670,12 +672,4 @@ export class Engine {
       this.#accounts.values().some((account) => [...account.streams()].some(isVolatile))
     );
   }
-}
-
-function isOutOfSpace(reason: string): boolean {
-  return /ENOSPC|EDQUOT|no space left/i.test(reason);
-}
-
-function lacksSpace(reason: string): boolean {
-  return isOutOfSpace(reason) || reason.includes("quota exceeded");
 }

@@ -16,6 +16,7 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
+import { misleadsConsumers } from "../stream/durable-state.ts";
 import {
   identityHeader,
   lastSequenceHeader,
@@ -131,6 +132,10 @@ function createOn(
     return;
   }
   if (former === null && !isServedEverywhere(call, wanted)) {
+    return;
+  }
+  if (former === null && misleadsConsumers(stream.access)) {
+    call.refuse(apiErrors.consumerStoreFailed("the disk is full"));
     return;
   }
   const { action, isPedantic } = request;

@@ -22,6 +22,7 @@ import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../store/rea
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
+import { keepsExpired } from "../stream/durable-state.ts";
 import { indexedSequence, locate, needsSearch } from "../stream/read/located-get.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -60,8 +61,8 @@ export function getMessage(call: ApiCall): void {
     return;
   }
   const { readGate, config } = stream.access;
-  if (readGate && readModeOf(config) === "linearizable") {
-    // This server may have been replaced as the leader without knowing it.
+  if (readGate && (readModeOf(config) === "linearizable" || keepsExpired(stream.access))) {
+    // This server may have been replaced as the leader without knowing it, or be out of space.
     readGate.wait({ count: 1, byteLength: call.text.length }, (mayServe) =>
       mayServe ? replyWithMessage(call, stream, wanted) : call.refuse(apiErrors.clusterNotAvail),
     );

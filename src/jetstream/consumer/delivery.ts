@@ -9,6 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { ReadRetry } from "../store/read-waits.ts";
+import { misleadsConsumers } from "../stream/durable-state.ts";
 import type { AckHandler } from "./ack/ack-handler.ts";
 import { BatchSender } from "./batch-sender.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
@@ -86,7 +87,11 @@ export class Delivery {
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
-    if (this.#core.isFenced || this.#core.isSuspended) {
+    if (
+      this.#core.isFenced ||
+      this.#core.isSuspended ||
+      misleadsConsumers(this.#core.deps.stream)
+    ) {
       return;
     }
     if (this.isPaused && this.#isRunning) {

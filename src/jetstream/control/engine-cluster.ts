@@ -44,6 +44,8 @@ export interface EngineClusterDeps extends ClusterBasis {
   readonly accountDeps: AccountDeps;
   readonly execute: Execute<ApiOperation>;
   readonly wantTurnEnd: () => void;
+  /** See `Engine.checkSpace`. */
+  readonly checkSpace: (reason: string) => void;
 }
 
 export class EngineCluster {
@@ -357,8 +359,26 @@ export class EngineCluster {
         this.#transfer.begin(replica);
       }
     }
+    this.#stopUncontrolledStreams();
     this.#logMissingServers();
     this.#scheduleReconcile();
+  }
+
+  /** Without its journal, this server would not learn that an unreplicated stream was deleted. JetStream restarts when there is space. */
+  #stopUncontrolledStreams(): void {
+    const { replicator, meta } = this.#service;
+    const error = meta.group?.error ?? null;
+    const streams = error === null ? [] : [...this.#replicas.standalone()];
+    if (error !== null && streams.length > 0) {
+      this.#deps.checkSpace(error);
+    }
+    if (replicator.fitness.isDiskFull) {
+      for (const { stream, consumerSet } of streams) {
+        stream?.stop();
+        stream?.direct.end();
+        consumerSet.setSuspended(true);
+      }
+    }
   }
 
   /** Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form two separate clusters. */
@@ -394,7 +414,7 @@ export class EngineCluster {
     await this.#transfer.all(() => all().filter(({ local }) => !kept.has(local)), null, isBusy);
     const replicas = all().map(({ local }) => local);
     await this.#transfer.holdAll([...this.#replicas.standalone(), ...replicas]);
-    const saving = savePulls(this.#deps, all());
+    const saving = savePulls(this.#deps, all(), [...this.#replicas.standalone()]);
     for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
       replicated.stream.readGate.stop?.();

@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { Tally } from "../../base/holds.ts";
+import { returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
@@ -16,7 +17,7 @@ import {
 } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
+import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import { maxNoWaitMillis } from "./refusals.ts";
 
 /** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
@@ -46,7 +47,7 @@ interface Inbox {
   requested: number;
 }
 
-type Deps = Pick<HoldingDeps, "clock" | "isMeshLink">;
+type Deps = Pick<HoldingDeps, "clock" | "isMeshLink" | "clientOf">;
 
 export class ForwardedPulls implements Disposable {
   readonly #client: InternalClient;
@@ -169,8 +170,12 @@ export class ForwardedPulls implements Disposable {
       this.#client.isImportedReply(reply) ? openPullsOf(reply, inbox, now) : [],
     );
     for (const [subject, pull] of open) {
-      this.#client.publish(pull.reply, "", { headers: endOfImport(pull) });
-      this.#client.publish(subject, "", endedMessage(pull.reply));
+      const address = returnAddressOf(pull.reply);
+      // The leader sends the status to a client that is still reconnecting, as after a crash.
+      if (address === null || !isAway(this.#deps, address)) {
+        this.#client.publish(pull.reply, "", { headers: endOfImport(pull) });
+        this.#client.publish(subject, "", endedMessage(pull.reply));
+      }
       this.#forget(pull.reply);
     }
     return open.length > 0;

@@ -53,3 +53,12 @@ export interface HoldingDeps {
    */
   readonly exists: (stream: StreamName, lastLeader?: Sender) => boolean | null;
 }
+
+/** Whether a client's inbox has no subscription but a standby, here or on another server. */
+export function isAway(
+  { clientOf }: Pick<HoldingDeps, "clientOf">,
+  { account, inbox }: { readonly account: string; readonly inbox: string },
+): boolean {
+  const client = clientOf(account);
+  return client !== null && (!client.hasInterest(inbox) || client.isOnStandby(inbox));
+}

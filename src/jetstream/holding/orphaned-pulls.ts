@@ -17,7 +17,7 @@ import {
   type StreamStates,
 } from "../stream/receiver-state.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
+import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
 /** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
@@ -62,6 +62,10 @@ export class OrphanedPulls implements PullCluster, Disposable {
 
   isForwarded({ origin }: PassingMessage): boolean {
     return this.#deps.isMeshLink(origin);
+  }
+
+  isAway(account: string, reply: string): boolean {
+    return isAway(this.#deps, returnAddressOf(reply) ?? { account, inbox: reply });
   }
 
   endAtReturnAddress(account: string, pull: OpenPull): boolean {

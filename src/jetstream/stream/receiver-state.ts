@@ -113,6 +113,8 @@ export interface PullCluster {
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
+  /** Whether a status would reach no client now. */
+  isAway(account: string, reply: string): boolean;
   /** Sends a status to the return address of a request that came through a service import. Returns false if no client listens there. */
   endAtReturnAddress(account: string, pull: OpenPull): boolean;
   /** Reports requests that the next leader continues. This server may be their entry server from now on. */

@@ -333,6 +333,51 @@ test.each([1, 3])("with a full disk, the first of %d servers is live and serves 
   }),
 );
 
+test("a stream that is out of space serves no expired message, and its consumers skip none", () =>
+  standalone(1, async (cluster) => {
+    const client = cluster.client(0);
+    await createStream(cluster, "T", { allow_direct: true, max_age: 4e9 });
+    await createStream(cluster, "M", { max_msgs: 2 });
+    await api(cluster, "CONSUMER.CREATE.M.C", { stream_name: "M", config: { durable_name: "C" } });
+    for (const [at, subject] of [..."mmt"].entries()) {
+      await cluster.ask(0, subject, `${at}`, succeeded);
+    }
+    fill(cluster, 0, 0);
+    for (const subject of "mt") {
+      expect((await client.request(subject, "x".repeat(500_000)))?.body).toContain("10077");
+    }
+    await cluster.pause(10_000);
+    expect((await client.request("$JS.API.DIRECT.GET.T.t", ""))?.headers).toContain("503");
+    expect((await client.request("$JS.API.STREAM.MSG.GET.T", '{"seq":1}'))?.body).toContain("503");
+    const watch = JSON.stringify({ stream_name: "M", config: { mem_storage: true } });
+    expect((await client.request("$JS.API.CONSUMER.CREATE.M", watch))?.body).toContain("10104");
+    const pulled = await client.request(
+      "$JS.API.CONSUMER.MSG.NEXT.M.C",
+      '{"batch":1,"expires":100000000}',
+    );
+    expect(pulled?.headers).toContain("408");
+    free(cluster, 0);
+    await untilHealthy(cluster);
+    expect((await pullOne(cluster))?.body).toBe("0");
+  }));
+
+test("a server whose journal is out of space does not serve a stream that was deleted", () =>
+  onServers(3, async (cluster) => {
+    await createLocal(cluster, "D", { storage: "memory" });
+    await createLocal(cluster, "M", { storage: "memory" });
+    await cluster.ask(0, "m", "kept", succeeded);
+    fill(cluster, 0, 0);
+    exhaust(cluster, "ENOSPC");
+    await cluster.client(1).request("$JS.API.STREAM.CREATE.X", '{"name":"X","num_replicas":3}');
+    await cluster.pause(5000);
+    await cluster.ask(1, "$JS.API.STREAM.DELETE.D", "", succeeded);
+    await cluster.pause(5000);
+    expect((await cluster.client(0).request("d", "lost", "", 6000))?.headers).toContain("503");
+    free(cluster, 0);
+    await untilHealthy(cluster);
+    expect(await cluster.ask(1, "m", "next", succeeded)).toContain('"seq":2');
+  }));
+
 test.each(["/", "/messages/"])(
   "a replica resumes after its quota for %s was exhausted",
   async (part) => {

@@ -361,13 +361,15 @@ test("a no_wait request that has waited long for a leader gets a status and no m
   }));
 
 test.each([
-  ["stop", "leader"],
-  ["stop", "follower"],
-  ["kill", "leader"],
-  ["kill", "follower"],
+  ["stop", "leader", 500],
+  ["stop", "follower", 500],
+  ["stop", "leader", 6000],
+  ["stop", "follower", 6000],
+  ["kill", "leader", 3000],
+  ["kill", "follower", 3000],
 ] as const)(
-  "a request through an imported API gets one status after a %s of its entry server, the %s",
-  async (event, role) => {
+  "a request through an imported API gets one status after a %s of its entry server, the %s, and %d ms",
+  async (event, role, reconnectMillis) => {
     const cluster = new StreamCluster(71, []);
     const api = {
       kind: "service",
@@ -404,7 +406,7 @@ test.each([
       await cluster.pause(200);
       Object.assign(worker, {
         server: client.server,
-        reconnectMillis: event === "kill" ? 3000 : 500,
+        reconnectMillis,
       });
       const received = [
         pull(worker, "_INBOX.done", { batch: 1 }),
@@ -457,3 +459,21 @@ test.each([
     expect(textsOf(open.filter((one) => !isStatus(one)))).toEqual([..."bcd"]);
   }),
 );
+
+test("the requests of a slowly reconnecting client outlast the restart of an unreplicated stream", () =>
+  play(patient, async (scene) => {
+    const { cluster } = scene;
+    await change(scene, "scaling down");
+    const at = await leaderOf(cluster);
+    const [worker, client] = [cluster.client(at), cluster.client((at + 1) % 3)];
+    const received = [0, 60e9].map((expires) =>
+      pull(worker, `_INBOX.${expires}`, { batch: 1, expires }),
+    );
+    await cluster.pause(200);
+    Object.assign(worker, { server: client.server, reconnectMillis: 6000 });
+    await cluster.stop(at);
+    cluster.start(at);
+    await cluster.pause(8000);
+    await publish({ ...scene, client }, ..."abc");
+    expect(received.flatMap(textsOf).sort()).toEqual([..."ab"]);
+  }));

@@ -308,8 +308,9 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   /** nats-server ends a partly served request with 408 instead of 404 if it replicates the consumer's deliveries. */
   #endNoWaits(now: number): void {
     const { deps, config, sender } = this.#core;
-    const isReplicated =
-      deps.reporter !== undefined && config.ackPolicy !== "none" && config.replicas !== 1;
+    const isEphemeral = config.durable === "" && !this.#core.keepsUntilAcknowledged;
+    const isSingle = config.replicas === 1 || (config.replicas === 0 && isEphemeral);
+    const isReplicated = deps.reporter !== undefined && config.ackPolicy !== "none" && !isSingle;
     this.#each((request) => {
       const hasExpiry = request.expiresAt !== Number.POSITIVE_INFINITY;
       if (request.noWait && now < request.expiresAt && (!hasExpiry || request.delivered > 0)) {
@@ -468,8 +469,13 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         this.#queue.add(request);
       }
     }
+    const { pullCluster, account } = this.#core.deps.stream;
     this.#each((request) => {
-      if (request.expiresAt !== Number.POSITIVE_INFINITY) {
+      // The requests of absent clients are saved for the next start.
+      if (
+        request.expiresAt !== Number.POSITIVE_INFINITY &&
+        !pullCluster?.isAway(account, request.reply)
+      ) {
         this.#end(request, "408 Request Timeout");
       }
     });

@@ -1,11 +1,12 @@
 // Keeps pull requests in a file while this server is down, if it stops and no other server has taken them. That happens when the whole
-// cluster is restarted. Their clients have disconnected by then, so a status would not reach them.
+// cluster is restarted, or the stream is unreplicated. Their clients have disconnected by then, so a status would not reach them.
 
 import { ServerError } from "../../../base/server-error.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
+import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import { decodeSavedStates, encodeSavedStates } from "../../replica/receiver-report.ts";
-import { maxOrphanMillis } from "../../stream/receiver-state.ts";
+import { maxOrphanMillis, statesOf } from "../../stream/receiver-state.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusteredEngineDeps } from "../cluster-deps.ts";
 
@@ -17,12 +18,23 @@ type Deps = Pick<ClusteredEngineDeps, "storage" | "directory" | "sealer" | "hold
 export async function savePulls(
   { storage, directory, sealer, holding }: Deps,
   replicas: readonly LocalReplica[],
+  unreplicated: readonly AccountStream[],
 ): Promise<void> {
   const ofReplicas = replicas.map(({ local, replicated: { stream } }) => ({
     ...nameOf(stream),
     states: local.leaderConsumers?.untakenStates.filter(({ kind }) => kind === "pull") ?? [],
   }));
-  const streams = [...holding.orphanedPulls.all, ...ofReplicas].filter(
+  const { orphanedPulls } = holding;
+  const ofUnreplicated = unreplicated.flatMap(({ stream, consumerSet }) => {
+    if (stream?.config.storage !== "file") {
+      return [];
+    }
+    const states = statesOf([...consumerSet.reportables()]).filter(
+      (state) => state.kind === "pull" && orphanedPulls.isAway(stream.account, state.reply),
+    );
+    return { ...nameOf(stream), states };
+  });
+  const streams = [...orphanedPulls.all, ...ofReplicas, ...ofUnreplicated].filter(
     ({ states }) => states.length > 0,
   );
   if (streams.length === 0) {

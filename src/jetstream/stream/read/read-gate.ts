@@ -2,8 +2,10 @@
 // replica/replica-reads.ts.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import type { MessageStore } from "../../store/message-store.ts";
 import { readModeOf } from "../config/read-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
+import { keepsExpired } from "../durable-state.ts";
 
 /** The size of a group of requests that wait together. */
 export interface WaitingSize {
@@ -43,13 +45,18 @@ export interface Assignments {
   ): void;
 }
 
-/** The only copy of a stream is always up to date, unless the cluster has replaced it. */
-export function unreplicatedGate(stream: ReadStream): ReadGate {
+/** The only copy of a stream is always up to date, unless the cluster has replaced it or its disk is full. */
+export function unreplicatedGate(stream: ReadStream & { readonly store: MessageStore }): ReadGate {
   return {
-    mustWait: () => readModeOf(stream.config) === "linearizable" && stream.assignments() !== null,
+    mustWait: () =>
+      keepsExpired(stream) ||
+      (readModeOf(stream.config) === "linearizable" && stream.assignments() !== null),
     wait: (size, onDone) => {
       const cluster = stream.assignments();
-      cluster === null ? onDone(true) : cluster.confirm(stream, null, size, onDone);
+      const isOutdated = keepsExpired(stream);
+      cluster === null || isOutdated
+        ? onDone(!isOutdated)
+        : cluster.confirm(stream, null, size, onDone);
     },
   };
 }
