@@ -6,6 +6,7 @@ import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { standbyGroup } from "../../subjects/reserved.ts";
 import type { StreamName } from "../stream/stream-name.ts";
 import type { NoticeLink, Sender } from "./notice.ts";
 
@@ -60,5 +61,12 @@ export function isAway(
   { account, inbox }: { readonly account: string; readonly inbox: string },
 ): boolean {
   const client = clientOf(account);
-  return client !== null && (!client.hasInterest(inbox) || client.isOnStandby(inbox));
+  if (client === null) {
+    return false;
+  }
+  const matched = client.fabric.match(client.account, inbox);
+  // The standby groups of leaf nodes begin with the same name.
+  return matched.length === 0
+    ? !client.hasInterest(inbox)
+    : matched.every(({ queue }) => queue.startsWith(standbyGroup));
 }
