@@ -148,8 +148,7 @@ describe.each([
 
   test("gives a no-wait pull all messages, and reads ahead for it", () =>
     play(config, async (stream) => {
-      const status = "num_replicas" in config ? -408 : -404;
-      expect(await stream.consume({}, messages + 1)).toEqual([...range(messages), status]);
+      expect(await stream.consume({}, messages + 1)).toEqual([...range(messages), -404]);
       expect(stream.total("blockingReads")).toBe(0);
       expect(stream.total("loads")).toBeWithin(1, 30);
     }));

@@ -119,6 +119,7 @@ export class StageStream implements ApiStream {
           .search,
         state: emptyState,
         lost: null,
+        failure: null,
         read: () => false,
         next: () => false,
         previous: () => false,
