@@ -113,8 +113,8 @@ export interface DiskFile extends Disposable {
   sync(onDone: OnSynced): void;
   /** The synchronous version of `sync`. */
   syncNow(): void;
-  /** Whether the file system supports `overwrite`. The file's first block must have been written and synced. */
-  canOverwrite(): boolean;
+  /** Whether the file system supports `overwrite`, or null if that cannot be checked now. The file's first block must have been written and synced. */
+  canOverwrite(): boolean | null;
   /**
    * Writes the start of a buffer from `alignedBytes` in the background, past the page cache. Only these bytes are durable when
    * `onDone` is called. The range must consist of whole 4 KiB blocks that have been written and synced before. Until then, the buffer

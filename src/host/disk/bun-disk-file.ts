@@ -189,8 +189,11 @@ export class BunDiskFile implements DiskFile {
     attempt("sync", this.path, () => fdatasyncSync(this.descriptor));
   }
 
-  canOverwrite(): boolean {
+  canOverwrite(): boolean | null {
     if (this.#direct === undefined) {
+      if (!this.#limit.hasFree()) {
+        return null;
+      }
       this.#direct = overwritesInPlace(this.path) ? this.#reopen(directFlags) : null;
       this.#canOverwrite = this.#direct !== null && bypassesCache(this.#direct);
     }

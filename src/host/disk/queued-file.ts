@@ -44,7 +44,7 @@ export class QueuedFile implements DiskFile {
   readonly #opened: Opened;
   readonly #content: FileContent;
   readonly #onUnused: () => void;
-  #canOverwrite = false;
+  #canOverwrite: boolean | null = null;
   #isOpen = true;
 
   /** `onUnused` is called when the file's last handle has been closed. */
@@ -142,9 +142,9 @@ export class QueuedFile implements DiskFile {
     this.#file.syncNow();
   }
 
-  canOverwrite(): boolean {
+  canOverwrite(): boolean | null {
     if (!this.#queue.isStalled) {
-      this.#canOverwrite = this.#opened.file?.canOverwrite() ?? false;
+      this.#canOverwrite = this.#opened.file?.canOverwrite() ?? null;
     }
     return this.#canOverwrite;
   }

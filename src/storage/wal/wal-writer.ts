@@ -225,9 +225,11 @@ export class WalWriter {
     if (kind === "part" || followsPart || !file.isListed) {
       return false;
     }
-    this.#isDirectRefused = !file.open(this.#deps).canOverwrite();
+    const canOverwrite = file.open(this.#deps).canOverwrite();
+    // After a refusal, a single log stops using the redo log, and no later write may come to correct it.
+    this.#isDirectRefused = canOverwrite === null ? this.#isDirectRefused : !canOverwrite;
     return (
-      !this.#isDirectRefused && length <= maxDirectBytes && position + length <= file.allocatedEnd
+      canOverwrite === true && length <= maxDirectBytes && position + length <= file.allocatedEnd
     );
   }
 

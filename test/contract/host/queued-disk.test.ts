@@ -163,6 +163,19 @@ describe.skipIf(thread === null)("during a stall", () => {
     expect(() => file.read(new Uint8Array(3), 0, 3, 0)).toThrow("no space left");
   });
 
+  test("a new handle does not report that the file system refuses direct writes", () => {
+    const calls = new HeldCalls();
+    const [disk, path] = [queuedDisk(calls), `${newDirectory()}/log`];
+    disk.writeText(path, "x".repeat(4096));
+    calls.isHeld = (): boolean => true;
+    disk.writeText(`${path}.other`, "stalls");
+    using file = disk.openFile(path, "update");
+    expect(file.canOverwrite()).toBeNull();
+    calls.isHeld = (): boolean => false;
+    disk.queue.close();
+    expect(file.canOverwrite()).toBeBoolean();
+  });
+
   test("a name that is too long is rejected at once, and fails no other change", () => {
     const calls = new HeldCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];

@@ -49,7 +49,7 @@ export class SimulatedDisk implements Disk {
   /** Called before every operation that can fail. */
   fault: Fault = () => null;
   /** False for a file system that refuses direct writes. */
-  canOverwrite = true;
+  canOverwrite: boolean | null = true;
   /** The file of each direct write in flight. */
   readonly overwriting: SimulatedFile[] = [];
   /** The files in which the failure of this instance left a direct write mixed with old data. */
@@ -579,7 +579,7 @@ class OpenedFile implements DiskFile {
     this.#disk.syncFile(this.#file, this.path, onDone);
   }
 
-  canOverwrite(): boolean {
+  canOverwrite(): boolean | null {
     return this.#disk.canOverwrite;
   }
 

@@ -215,3 +215,17 @@ test.each([
   }
   expect(stage.redoFiles.length > 0).toBe(isShared);
 });
+
+test("a stream keeps using the redo log after direct writes were briefly unavailable", async () => {
+  const stage = new RedoStage(1, 1);
+  stage.disk.extraSyncMillis = 10;
+  let isDirect = false;
+  for (let round = 0; round < 60; round++) {
+    stage.disk.canOverwrite = round === 20 ? null : true;
+    stage.streams[0]?.publish("x".repeat(40_000));
+    await stage.time.run(0);
+    isDirect ||= round > 20 && stage.disk.overwriting.length > 0;
+    await stage.time.run(40);
+  }
+  expect(isDirect).toBe(true);
+});

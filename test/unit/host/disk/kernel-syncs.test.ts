@@ -120,7 +120,7 @@ function allocatedFile(name: string, syncs: KernelSyncs): BunDiskFile {
 
 function hasDirectWrites(): boolean {
   using file = allocatedFile("probed", new KernelSyncs(() => null));
-  return file.canOverwrite();
+  return file.canOverwrite() === true;
 }
 
 test.skipIf(!hasDirectWrites())(
