@@ -2,6 +2,7 @@
 
 import type { RemovalLoads } from "../store/removal-loads.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
+import { probePurge } from "../stream/requested-removals.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges } from "./changes-reader.ts";
 import { entryKind } from "./entry-layout.ts";
@@ -17,7 +18,13 @@ export function loadForEntry(stream: Stream, entry: Uint8Array, onLoaded: () => 
   const loads = stream.store.removalLoads;
   const { maxMessagesPerSubject, retention } = stream.config;
   const removesOften = maxMessagesPerSubject > 0 || retention !== "limits";
-  if (loads === undefined || !removesOften || stream.failure !== null || !loads.takeProbe()) {
+  const isPurge = entry[1] === entryKind.purge;
+  if (
+    loads === undefined ||
+    !(removesOften || isPurge) ||
+    stream.failure !== null ||
+    !loads.takeProbe()
+  ) {
     return false;
   }
   if (isChanges(entry)) {
@@ -27,6 +34,9 @@ export function loadForEntry(stream: Stream, entry: Uint8Array, onLoaded: () => 
     }
     // The reader must not keep the entry in memory.
     reader.open(noEntry);
+  } else if (isPurge) {
+    const purge = readEntry(entry, draft);
+    probePurge(stream.store, purge?.kind === "purge" ? purge.filter : "");
   } else if (entry[1] === entryKind.messages || entry[1] === entryKind.remove) {
     probe(loads, readEntry(entry, draft));
   }

@@ -61,9 +61,9 @@ export class FileRemovalLoads implements RemovalLoads {
   }
 
   /** A subject's oldest message is found through the back links of the others. */
-  probeSubject(subject: TextBytes, min: number): void {
+  probeSubject(subject: TextBytes, min: number, max: number = maxLoadedHistory): void {
     const bounds = this.#index.boundsOf(subject);
-    if (bounds !== null && bounds.messages >= min && bounds.messages <= maxLoadedHistory) {
+    if (bounds !== null && bounds.messages >= min && bounds.messages <= max) {
       const { messages, first, last } = bounds;
       this.#probesLeft -= messages - 1;
       this.#probe(last, first, messages, messages * loadsPerRecord, null);

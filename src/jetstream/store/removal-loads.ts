@@ -14,8 +14,8 @@ export interface RemovalLoads {
   /** Whether the next removal should be probed. Each call uses up one probe. */
   takeProbe(): boolean;
   probeMessage(sequence: number): void;
-  /** Probes the messages of a literal subject, if it has at least `min`. */
-  probeSubject(subject: TextBytes, min: number): void;
+  /** Probes the messages of a literal subject, if it has at least `min`. `max` defaults to a bucket's longest history. */
+  probeSubject(subject: TextBytes, min: number, max?: number): void;
   /** Must directly follow the probes. Returns the loads that they have begun, or null if no record was cold. */
   takePending(): PendingLoads | null;
 }

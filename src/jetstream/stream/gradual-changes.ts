@@ -10,8 +10,8 @@ export const maxRemovalsPerStep = 250;
 /** After this many steps, or one step's worth of searching, the next one waits until their entries are applied. This bounds the work of one commit. */
 const maxUnappliedSteps = 16;
 
-/** Returns whether there is more to do. */
-type Step = () => boolean;
+/** Returns whether there is more to do. After "waiting", no further step is taken until it has called `resume` in a later turn. */
+type Step = (resume: () => void) => boolean | "waiting";
 
 export class GradualChanges {
   readonly #work: Pick<JobQueue, "add">;
@@ -54,7 +54,7 @@ export class GradualChanges {
   /** Calls each step one last time. The caller has made sure that they all give up. */
   cancel(): void {
     for (const step of this.#changes.splice(0)) {
-      step();
+      step(this.#resume);
     }
   }
 
@@ -65,9 +65,18 @@ export class GradualChanges {
     }
   }
 
+  readonly #resume = (): void => {
+    this.#isScheduled = false;
+    this.#schedule();
+  };
+
   #step(): boolean {
     const { cost } = this.#search;
-    if (this.#changes[0]?.() !== true) {
+    const result = this.#changes[0]?.(this.#resume);
+    if (result === "waiting") {
+      return false;
+    }
+    if (result !== true) {
       this.#changes.shift();
     }
     if (this.#changes.length === 0) {
@@ -80,10 +89,7 @@ export class GradualChanges {
     }
     this.#unappliedSteps = 0;
     this.#unappliedCost = 0;
-    this.#committer.whenApplied(() => {
-      this.#isScheduled = false;
-      this.#schedule();
-    });
+    this.#committer.whenApplied(this.#resume);
     return false;
   }
 }

@@ -1,12 +1,12 @@
 // Translates a purge request, which may give a number of messages to keep, into an entry that removes all messages on the
 // filter's subjects below a sequence.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import { MessageView } from "../store/message-view.ts";
 import { maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { coldSequence } from "../store/unreadable.ts";
 import { largestJump } from "./publish/rules/limits.ts";
 import { maxIndividualNotifications } from "./removal.ts";
 import type { PurgeRequest } from "./stream-access.ts";
@@ -39,7 +39,7 @@ export function purgeEntryOf(
   // Messages stored after the request must not be purged.
   const limit = sequence > 0 ? Math.min(sequence, lastSequence + 1) : lastSequence + 1;
   const { below } =
-    keep === 0 ? { below: limit } : cutBehind(store, wanted, 1, found - keep, limit);
+    keep === 0 ? { below: limit } : atOnce(cutBehind(store, wanted, 1, found - keep, limit));
   const reported = keep > 0 && (all || hasWildcard(filter)) ? found - keep : found;
   return {
     kind: "purge",
@@ -57,20 +57,30 @@ export interface Cut {
 
 /**
  * Finds the sequence just after the first `max` matching messages at or after `from`. Only messages below `limit` are counted.
+ * It pauses only at cold records.
  */
-export function cutBehind(
+export function* cutBehind(
   store: MessageStore,
   wanted: SubjectFilter,
   from: number,
   max: number,
   limit: number,
-): Cut {
-  const message = new MessageView();
+): Gradual<Cut> {
+  const view = store.search.stepView;
   let below = from;
   let messages = 0;
-  while (messages < max && store.describeNext(wanted, below, message, limit - 1)) {
-    below = message.sequence + 1;
-    messages++;
+  for (let next = from; messages < max; ) {
+    try {
+      if (!store.describeNext(wanted, next, view, limit - 1)) {
+        break;
+      }
+      below = view.sequence + 1;
+      next = below;
+      messages++;
+    } catch (failure) {
+      next = Math.max(next, coldSequence(failure, view));
+      yield;
+    }
   }
   return { below, messages };
 }

@@ -2,18 +2,20 @@
 // error if some messages could not be read.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
-import { describeMessage, endOfCached } from "../store/message-reads.ts";
+import { describeMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { averageRecordCost, endOfRange, maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead } from "../store/unreadable.ts";
+import { attemptRead, UnreadableError } from "../store/unreadable.ts";
 import type { OnCommitted } from "./committer.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import { cutBehind, firstKept } from "./purge-plan.ts";
+import { stepWith } from "./scans.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry, Removed, StreamEntry } from "./stream-entry.ts";
 
@@ -114,7 +116,7 @@ export function purgeRequested(
     target.whenDurable((failure) => finish(planned === "unavailable" ? planned : removed, failure));
     return;
   }
-  changes.add(() => {
+  changes.add((resume) => {
     const isUnfinished =
       target.isAlive && wide.step((entry, onCommitted) => target.propose(entry, onCommitted));
     if (!isUnfinished) {
@@ -122,7 +124,7 @@ export function purgeRequested(
       const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
       target.whenDurable((failure) => finish(wide.removed, failure ?? refusal, wide.restBelow));
     }
-    return isUnfinished;
+    return isUnfinished && (wide.awaitsLoad(resume) ? "waiting" : true);
   });
 }
 
@@ -139,6 +141,10 @@ class WidePurge {
   readonly #request: PurgeRequest;
   #steps: Gradual<void> | null = null;
   #hasProposed = false;
+  /** Whether the last step has ended at a cold record. */
+  #isCold = false;
+  /** A cold step without a load to wait for is repeated with blocking reads. */
+  #mayWait = true;
 
   private constructor(store: MessageStore, request: PurgeRequest, wanted: SubjectFilter) {
     const { sequence } = request;
@@ -162,7 +168,7 @@ class WidePurge {
     const mayScanFar = keep > 0 && wanted.literal === null && messages > maxStepCost;
     const isShort = wanted.isAll
       ? messages - keep <= maxRemovalsPerStep
-      : !mayScanFar && hasFew(store, wanted);
+      : !mayScanFar && fewSubjects(store, wanted) !== null;
     return isShort ? null : new WidePurge(store, request, wanted);
   }
 
@@ -170,6 +176,7 @@ class WidePurge {
   step(propose: Propose): boolean {
     const steps = this.#steps ?? this.#plan(propose);
     this.#steps = steps;
+    this.#isCold = false;
     const isOver = attemptRead(() => steps.next().done === true);
     if (isOver === false) {
       return true;
@@ -182,21 +189,48 @@ class WidePurge {
     return false;
   }
 
+  /** Must directly follow a step. Returns true if that needs a load, at whose end `onLoaded` is called. */
+  awaitsLoad(onLoaded: () => void): boolean {
+    const isWaiting = this.#isCold && this.#store.whenReadable(onLoaded) !== null;
+    this.#mayWait = isWaiting || !this.#isCold;
+    return isWaiting;
+  }
+
   cancel(): void {
     this.#steps?.return();
+  }
+
+  /** Runs a search whose steps end at cold records. */
+  *#search<Result>(work: Gradual<Result>): Gradual<Result> {
+    const view = this.#store.search.stepView;
+    try {
+      for (;;) {
+        const part = stepWith(work, view, this.#mayWait);
+        if (part === "unavailable") {
+          throw new UnreadableError("the messages to purge could not be searched");
+        }
+        if (part.done === true) {
+          return part.value;
+        }
+        this.#isCold = view.isCold;
+        yield;
+      }
+    } finally {
+      (work as Gradual<unknown>).return(undefined);
+    }
   }
 
   *#plan(propose: Propose): Gradual<void> {
     const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
     const { keep, sequence, shouldYield } = this.#request;
     // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
-    const limit = yield* firstKept(store, wanted, keep, sequence);
+    const limit = yield* this.#search(firstKept(store, wanted, keep, sequence));
     for (let next = 1; next < limit; ) {
       if (shouldYield?.() === true) {
         this.restBelow = limit;
         return;
       }
-      const from = yield* store.search.seekNext(wanted, next, limit - 1);
+      const from = yield* this.#search(store.search.seekNext(wanted, next, limit - 1));
       if (from >= limit) {
         return;
       }
@@ -208,12 +242,8 @@ class WidePurge {
         Math.max(span, wanted.isAll ? maxRemovalsPerStep : 0),
         limit,
       );
-      const { below, messages } = cutBehind(
-        store,
-        wanted,
-        from,
-        maxRemovalsPerStep,
-        endOfCached(store, from, end),
+      const { below, messages } = yield* this.#search(
+        cutBehind(store, wanted, from, maxRemovalsPerStep, end),
       );
       this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
@@ -227,14 +257,25 @@ class WidePurge {
   }
 }
 
-/** Whether one step of a walk finds all matching subjects, and one step can remove their messages. */
-function hasFew(store: MessageStore, wanted: SubjectFilter): boolean {
+/** Begins the loads for a purge that is a single entry. `RemovalLoads.takePending` must follow. */
+export function probePurge(store: MessageStore, filter: string): void {
+  const wanted = new SubjectFilter(filter === "" ? [] : [filter]);
+  const subjects = wanted.isAll ? null : attemptRead(() => fewSubjects(store, wanted));
+  for (const subject of subjects === "unavailable" ? [] : (subjects ?? [])) {
+    store.removalLoads?.probeSubject(new TextBytes().set(subject), 1, maxRemovalsPerStep);
+  }
+}
+
+/** Returns the matching subjects, if one step of a walk finds them all and one step can remove their messages. */
+function fewSubjects(store: MessageStore, wanted: SubjectFilter): string[] | null {
+  const subjects: string[] = [];
   const position = new WalkPosition().allow(maxStepCost);
   let found = 0;
-  const visit = (_subject: string, { messages }: { readonly messages: number }): boolean => {
+  const visit = (subject: string, { messages }: { readonly messages: number }): boolean => {
     found += messages;
+    subjects.push(subject);
     return found <= maxRemovalsPerStep;
   };
   store.eachSubject(wanted, visit, position);
-  return position.isComplete && found <= maxRemovalsPerStep;
+  return position.isComplete && found <= maxRemovalsPerStep ? subjects : null;
 }

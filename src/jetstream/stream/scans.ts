@@ -186,7 +186,7 @@ export class Scans {
 }
 
 /** Outside this call the view blocks, because other callers run searches to their end. */
-function stepWith<Result>(
+export function stepWith<Result>(
   work: Gradual<Result>,
   view: MessageView | undefined,
   mayWait: boolean,

@@ -44,7 +44,7 @@ import { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import { type RecoveredStream, recoverStreamState } from "./recovery.ts";
 import { Removal } from "./removal.ts";
-import { purgeRequested, removeRequested } from "./requested-removals.ts";
+import { probePurge, purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
 import { Scans } from "./scans.ts";
 import { ScheduleTable } from "./schedule/schedule-table.ts";
@@ -484,10 +484,17 @@ export class Stream implements StreamCore {
   }
 
   purge(request: PurgeRequest, onDone: OnPurged): void {
-    this.publishing.waiting.afterLoads(request.filter.length, (isRunning) =>
-      isRunning
-        ? purgeRequested(this, this.#changes, request, onDone)
-        : onDone(apiErrors.streamPurgeFailed("stream closed"), 0),
+    const loads = this.store.removalLoads;
+    if (loads?.takeProbe() === true) {
+      probePurge(this.store, request.filter);
+    }
+    this.publishing.waiting.afterLoads(
+      request.filter.length,
+      (isRunning) =>
+        isRunning
+          ? purgeRequested(this, this.#changes, request, onDone)
+          : onDone(apiErrors.streamPurgeFailed("stream closed"), 0),
+      loads?.takePending(),
     );
   }
 

@@ -375,6 +375,42 @@ describe("replacing cold messages", () => {
     }));
 });
 
+describe.each([{}, { compression: "s2" }, { num_replicas: 3 }])(
+  "purging cold messages with %j",
+  (config) => {
+    const purge = "$JS.API.STREAM.PURGE.S";
+    const countOf = async ({ cluster }: ColdStream): Promise<number> =>
+      JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded)).state.messages;
+
+    test.each([
+      [{ filter: "s.*" }, 594, true],
+      [{ filter: "s.*" }, 594, false],
+      [{ filter: "s.*", keep: 100 }, 494, true],
+      [{ seq: 490 }, 489, true],
+      [{ keep: 120 }, 480, false],
+    ])("%j removes all %d matches (the page cache keeps pages: %p)", (request, count, keepsPages) =>
+      play(config, async (stream) => {
+        stream.change({ keepsPages, loadMillis: 1 });
+        const { purged } = JSON.parse(await stream.cluster.ask(0, purge, request, succeeded));
+        expect([purged, await countOf(stream)]).toEqual([count, messages - count]);
+        // The leader reads the new first message. Followers read the range of each entry.
+        const ofLeader = Math.min(...stream.caches.map((cache) => cache.blockingReads));
+        expect(ofLeader <= 1).toBe(keepsPages);
+      }),
+    );
+
+    test.each(["s.333", "*.333"])("%s blocks no server, and spares a later publish", (filter) =>
+      play(config, async (stream) => {
+        void stream.send([], 0, [[purge, { filter }]]);
+        expect(await stream.send([["s.333", "601"]])).toEqual([601]);
+        await stream.cluster.pause(1000);
+        expect(stream.total("blockingReads")).toBe(0);
+        expect(await countOf(stream)).toBe(messages);
+      }),
+    );
+  },
+);
+
 test("a connection does not wait for the gets of another, even of one that had its slot", () =>
   play({}, async (stream) => {
     const { cluster } = stream;

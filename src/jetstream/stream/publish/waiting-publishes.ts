@@ -43,6 +43,7 @@ interface WaitingPublish {
 interface WaitingRequest {
   readonly byteLength: number;
   readonly proceed: (isRunning: boolean) => void;
+  readonly loads: PendingLoads | null;
 }
 
 type Waiting = WaitingPublish | WaitingRequest;
@@ -85,10 +86,17 @@ export class WaitingPublishes {
     return true;
   }
 
-  /** Keeps a request from overtaking the publishes that wait for the disk. `proceed` receives false if the stream stops first. */
-  afterLoads(byteLength: number, proceed: (isRunning: boolean) => void): void {
-    if (this.isLoading && this.bytes < maxBytesBeforeRequest) {
-      this.#add({ byteLength, proceed });
+  /**
+   * Keeps a request from overtaking the publishes that wait for the disk, and makes it wait for its own `loads`. `proceed` receives
+   * false if the stream stops first.
+   */
+  afterLoads(
+    byteLength: number,
+    proceed: (isRunning: boolean) => void,
+    loads: PendingLoads | null = null,
+  ): void {
+    if ((this.isLoading || loads !== null) && this.bytes < maxBytesBeforeRequest) {
+      this.#add({ byteLength, proceed, loads });
     } else {
       proceed(true);
     }
@@ -124,6 +132,10 @@ export class WaitingPublishes {
   }
 
   #add(waiting: Waiting): void {
+    if (waiting.loads !== null) {
+      this.isLoading = true;
+      waiting.loads.onLoaded = (): void => this.#schedule();
+    }
     this.#queue.push(waiting);
     this.bytes += sizeOf(waiting);
     this.isHigh ||= this.isLoading && this.size >= maxUnheldWaiting;
@@ -155,12 +167,7 @@ export class WaitingPublishes {
     const min = this.#minReplaced(draft);
     const loads = min > 0 ? this.#deps.store.removalLoads : undefined;
     loads?.probeSubject(draft.subjectBytes, min);
-    const pending = loads?.takePending() ?? null;
-    if (pending !== null) {
-      this.isLoading = true;
-      pending.onLoaded = (): void => this.#schedule();
-    }
-    return pending;
+    return loads?.takePending() ?? null;
   }
 
   #schedule(): void {
@@ -224,7 +231,7 @@ export class WaitingPublishes {
 }
 
 function isReady(waiting: Waiting | undefined): boolean {
-  return waiting !== undefined && ("proceed" in waiting || (waiting.loads?.count ?? 0) === 0);
+  return waiting !== undefined && (waiting.loads?.count ?? 0) === 0;
 }
 
 /** Returns false if the search has ended. After a read error, the admission rule meets the same error and reports it. */
