@@ -51,7 +51,7 @@ export interface Load {
   hasEnded: boolean;
 }
 
-/** The latest cold read of a reader, and the end of what was loaded for it. */
+/** The range that was loaded for the latest cold read of a reader. */
 interface SequentialRun {
   readonly path: string;
   position: number;
@@ -150,9 +150,18 @@ export class ColdReads {
       this.#running++;
       this.#runningBytes += load.length;
       const { segment, position, length } = load;
-      const aheadBytes = load.mode === "ahead" ? this.#aheadBytesOf(load) : 0;
+      const end = position + length;
+      const run = load.mode === "ahead" ? this.#runOf(load) : { position, end };
       const onDone = (): void => this.#onEnded(load);
-      if (!this.#files.load(segment.path, position, length, aheadBytes, onDone)) {
+      if (
+        !this.#files.load(
+          segment.path,
+          run.position,
+          end - run.position,
+          Math.max(0, run.end - end),
+          onDone,
+        )
+      ) {
         this.#timers.endOfTurn(onDone);
       }
     }
@@ -168,27 +177,34 @@ export class ColdReads {
     load.waiters.wakeAll(this.#timers, "cold reads");
   }
 
-  /** Nothing is loaded ahead of a first read. The amount doubles with each read that continues an earlier one. */
-  #aheadBytesOf({ segment, position, length }: Load): number {
+  /** Nothing is loaded ahead of a first read. The amount doubles with each read that continues an earlier one, forwards or backwards. */
+  #runOf({ segment, position, length }: Load): SequentialRun {
     const end = position + length;
     for (const run of this.#runs) {
-      if (
-        run.path === segment.path &&
-        position > run.position &&
-        position <= run.end + aheadStepBytes
-      ) {
-        const bytes = Math.min(
-          2 * (run.end - run.position),
-          maxAheadBytes,
-          sharedAheadBytes / this.#running,
-        );
+      const isNear = end >= run.position - aheadStepBytes && position <= run.end + aheadStepBytes;
+      if (run.path !== segment.path || position === run.position || !isNear) {
+        continue;
+      }
+      const bytes = Math.min(
+        2 * (run.end - run.position),
+        maxAheadBytes,
+        sharedAheadBytes / this.#running,
+      );
+      if (position > run.position) {
         run.position = position;
         run.end = Math.min(segment.end, Math.ceil((end + bytes) / aheadStepBytes) * aheadStepBytes);
-        return Math.max(0, run.end - end);
+      } else {
+        run.position = Math.max(
+          0,
+          Math.floor((position - bytes) / aheadStepBytes) * aheadStepBytes,
+        );
+        run.end = end;
       }
+      return run;
     }
-    this.#runs.add({ path: segment.path, position, end });
-    return 0;
+    const first = { path: segment.path, position, end };
+    this.#runs.add(first);
+    return first;
   }
 }
 

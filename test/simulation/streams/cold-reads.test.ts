@@ -411,6 +411,14 @@ describe.each([{}, { compression: "s2" }, { num_replicas: 3 }])(
   },
 );
 
+test("a purge reads ahead while it searches backwards for the messages to keep", () =>
+  play({}, async (stream) => {
+    const request = { filter: "s.*", keep: 590 };
+    const response = await stream.cluster.ask(0, "$JS.API.STREAM.PURGE.S", request, succeeded);
+    expect(JSON.parse(response).purged).toBe(4);
+    expect(stream.total("loads")).toBeWithin(1, 30);
+  }));
+
 test("a connection does not wait for the gets of another, even of one that had its slot", () =>
   play({}, async (stream) => {
     const { cluster } = stream;
