@@ -18,6 +18,7 @@ export class GradualChanges {
   readonly #committer: Pick<Committer, "whenApplied">;
   readonly #changes: Step[] = [];
   #isScheduled = false;
+  #isWaiting = false;
   readonly #search: Pick<StoreSearch, "cost">;
   #unappliedSteps = 0;
   #unappliedCost = 0;
@@ -58,6 +59,13 @@ export class GradualChanges {
     }
   }
 
+  /** Continues a change that waits for a load, whose end a closed store does not report. */
+  wake(): void {
+    if (this.#isWaiting) {
+      this.#resume();
+    }
+  }
+
   #schedule(): void {
     if (!this.#isScheduled && this.#changes.length > 0) {
       this.#isScheduled = true;
@@ -66,6 +74,7 @@ export class GradualChanges {
   }
 
   readonly #resume = (): void => {
+    this.#isWaiting = false;
     this.#isScheduled = false;
     this.#schedule();
   };
@@ -74,6 +83,7 @@ export class GradualChanges {
     const { cost } = this.#search;
     const result = this.#changes[0]?.(this.#resume);
     if (result === "waiting") {
+      this.#isWaiting = true;
       return false;
     }
     if (result !== true) {

@@ -429,6 +429,7 @@ export class Stream implements StreamCore {
     this.readGate.stop?.();
     this.waitingGets.finish();
     this.scans.failAll();
+    this.#changes.wake();
     this.#later[Symbol.dispose]();
     this.#tiering?.[Symbol.dispose]();
     await this.store.close();

@@ -411,6 +411,22 @@ describe.each([{}, { compression: "s2" }, { num_replicas: 3 }])(
   },
 );
 
+test.each([{}, { num_replicas: 3 }])(
+  "a purge that waits for a load fails when its stream is deleted, with %j",
+  (config) =>
+    play(config, async (stream) => {
+      const { cluster } = stream;
+      const replies: string[] = [];
+      stream.change({ loadMillis: 500 });
+      cluster.client(0).subscribe("purged", ({ body }) => void replies.push(body));
+      cluster.client(0).publish("$JS.API.STREAM.PURGE.S", '{"filter":"s.*"}', "purged");
+      await cluster.pause(200);
+      await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", succeeded);
+      await cluster.pause(3000);
+      expect(replies).toEqual([expect.stringContaining('"error"')]);
+    }),
+);
+
 test("a purge reads ahead while it searches backwards for the messages to keep", () =>
   play({}, async (stream) => {
     const request = { filter: "s.*", keep: 590 };
