@@ -16,6 +16,7 @@ import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
+import { startExitThread } from "../host/exit-thread.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
@@ -180,6 +181,10 @@ async function serve(flags: Flags): Promise<number> {
   }
   host.disk.queuesChanges = true;
   loneClient.isEnabled = loaded.options.cluster === null;
+  if (loaded.options.cluster !== null && process.platform === "linux") {
+    host.disk.locksUntilExit = true;
+    startExitThread();
+  }
   handleSignals(process, server, host.log);
   try {
     await server.start();

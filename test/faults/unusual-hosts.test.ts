@@ -75,20 +75,32 @@ describe.skipIf(process.platform !== "linux")("a restricted server", () => {
     }
   }, 30_000);
 
-  test("joins a cluster without netlink sockets", async () => {
-    const flags = ["--cluster_name", "c", "--cluster", "nats://127.0.0.1:-1"];
-    await using seed = await ServerProcess.start({ flags });
-    await using server = await ServerProcess.start({
-      command: [...restricted("only-ip-sockets"), ...serverCommand()],
-      flags: [...flags, "--routes", `nats://127.0.0.1:${seed.clusterPort}`],
-      monitoring: true,
-    });
-    await waitUntil(
-      "a route",
-      async () => Number((await server.page("/varz"))["remotes"]) === 1,
-      15_000,
-    );
-  }, 60_000);
+  test.each([
+    ["netlink sockets", restricted("only-ip-sockets")],
+    ["close_range", restricted("no-close-range")],
+    ["inotify", restricted("no-inotify")],
+    ["inotify watches", restricted("no-watches")],
+    ["anonymous files", restricted("no-memfd")],
+    ["a temporary directory", ["env", "TMPDIR=/proc/missing"]],
+    ["a JIT compiler", ["env", "BUN_JSC_useJIT=0"]],
+  ])(
+    "joins a cluster without %s",
+    async (_, prefix) => {
+      const flags = ["--cluster_name", "c", "--cluster", "nats://127.0.0.1:-1"];
+      await using seed = await ServerProcess.start({ flags });
+      await using server = await ServerProcess.start({
+        command: [...prefix, ...serverCommand()],
+        flags: [...flags, "--routes", `nats://127.0.0.1:${seed.clusterPort}`],
+        monitoring: true,
+      });
+      await waitUntil(
+        "a route",
+        async () => Number((await server.page("/varz"))["remotes"]) === 1,
+        15_000,
+      );
+    },
+    60_000,
+  );
 });
 
 describe.skipIf(process.platform !== "linux")("a log that is not read", () => {

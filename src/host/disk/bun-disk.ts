@@ -39,6 +39,7 @@ import { ChangeQueue } from "./change-queue.ts";
 import { alignedBytes } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { startFileCall } from "./disk-threads.ts";
+import { BunFileLock } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
@@ -53,25 +54,7 @@ interface Sync {
   readonly callbacks: OnSynced[];
 }
 
-/** Returns 0 on success, or the errno value. */
-type Flock = (descriptor: number, operation: number) => number;
-
-/** LOCK_EX | LOCK_NB, the same on Linux and macOS. */
-const exclusiveNonBlocking = 6;
-const fileMode = 0o600;
-
 const { errno } = constants;
-/** The errors returned by a file system that does not support locks or whose lock server is unavailable, and by a sandbox. */
-const unknown: ReadonlySet<number> = new Set([
-  errno.ENOSYS,
-  errno.ENOTSUP,
-  errno.EOPNOTSUPP,
-  errno.EINVAL,
-  errno.ENOLCK,
-  errno.EPERM,
-]);
-
-let cachedFlock: Flock | null | undefined;
 
 class BunAppendFile implements AppendFile {
   readonly #path: string;
@@ -120,6 +103,8 @@ class BunAppendFile implements AppendFile {
 export class BunDisk implements Disk {
   /** Set by the executable. A program that embeds the server gets no additional thread. */
   queuesChanges = false;
+  /** Set by an executable that starts the exit thread. See `BunFileLock`. */
+  locksUntilExit = false;
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
   /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
@@ -254,7 +239,7 @@ export class BunDisk implements Disk {
   }
 
   lock(path: string): FileLock {
-    return this.#limit.within(() => new BunFileLock(path));
+    return this.#limit.within(() => new BunFileLock(path, this.locksUntilExit));
   }
 
   space(path: string): DiskSpace {
@@ -379,49 +364,5 @@ export class SharedSyncs {
         onDone(failure);
       }
     });
-  }
-}
-
-function systemFlock(): Flock | null {
-  cachedFlock ??= findFlock();
-  return cachedFlock;
-}
-
-/** Null where the system has no flock. */
-function findFlock(): Flock | null {
-  const { i32 } = FFIType;
-  const lastError = errnoReader();
-  const library = cFunctions({ flock: { args: [i32, i32], returns: i32 } });
-  return (
-    library &&
-    lastError &&
-    ((descriptor, operation) => (library.flock(descriptor, operation) === 0 ? 0 : lastError()))
-  );
-}
-
-/** Locks a file with flock. The operating system releases the lock when the process exits, even after a crash. */
-export class BunFileLock implements FileLock {
-  readonly isExclusive: boolean;
-  readonly #descriptor: number;
-  #held = true;
-
-  constructor(path: string, flock: Flock | null = systemFlock()) {
-    this.#descriptor = attempt("open", path, () => openSync(path, "a", fileMode));
-    let code = flock === null ? errno.ENOSYS : errno.EINTR;
-    while (flock !== null && code === errno.EINTR) {
-      code = flock(this.#descriptor, exclusiveNonBlocking);
-    }
-    this.isExclusive = code === 0;
-    if (code !== 0 && !unknown.has(code)) {
-      closeSync(this.#descriptor);
-      throw diskFailure("lock", path, errnoName(code));
-    }
-  }
-
-  [Symbol.dispose](): void {
-    if (this.#held) {
-      this.#held = false;
-      closeSync(this.#descriptor);
-    }
   }
 }

@@ -1,9 +1,10 @@
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { DiskError } from "../../../../src/base/server-error.ts";
-import { BunDisk, BunFileLock, SharedSyncs, spaceOf } from "../../../../src/host/disk/bun-disk.ts";
+import { BunDisk, SharedSyncs, spaceOf } from "../../../../src/host/disk/bun-disk.ts";
+import { BunFileLock } from "../../../../src/host/disk/file-lock.ts";
 import type { OnSynced } from "../../../../src/ports/disk.ts";
 
 interface Stage {
@@ -86,18 +87,36 @@ test("a lock that another owner holds is reported as held", () => {
   expect(() => new BunFileLock(path)).toThrow("held by another process");
 });
 
+describe.skipIf(process.platform !== "linux")("a lock that lasts until the exit", () => {
+  test("is mapped while it is held, and can be released earlier", () => {
+    {
+      using _first = new BunFileLock(path, true);
+      expect(readFileSync("/proc/self/maps", "utf8")).toContain(path);
+    }
+    using second = new BunFileLock(path);
+    expect(second.isExclusive).toBe(true);
+  });
+
+  test("waits for a predecessor", () => {
+    const codes = [errno.EWOULDBLOCK, errno.EINTR, errno.EWOULDBLOCK];
+    using lock = new BunFileLock(path, true, () => codes.shift() ?? 0);
+    expect(lock.isExclusive).toBe(true);
+    expect(codes).toEqual([]);
+  });
+});
+
 test("a file system without locks blocks no one, and that is reported", () => {
   for (const code of [errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS]) {
-    using lock = new BunFileLock(path, () => code);
+    using lock = new BunFileLock(path, false, () => code);
     expect(lock.isExclusive).toBe(false);
   }
 });
 
 test("an interrupted call is retried, and other failures are reported unchanged", () => {
   const codes = [errno.EINTR, 0];
-  using lock = new BunFileLock(path, () => codes.shift() ?? 0);
+  using lock = new BunFileLock(path, false, () => codes.shift() ?? 0);
   expect(lock.isExclusive).toBe(true);
-  expect(() => new BunFileLock(path, () => errno.EIO)).toThrow("input/output error");
+  expect(() => new BunFileLock(path, false, () => errno.EIO)).toThrow("input/output error");
 });
 
 test.skipIf(process.platform !== "linux")(
