@@ -2,7 +2,7 @@
 // compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
 
 /** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
-export const protocolLevel = 7;
+export const protocolLevel = 8;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -24,6 +24,8 @@ export const featureLevels = {
   handover: 6,
   /** Honours the metadata key `midge.write_caching`, and decodes `hasPartialCopy` in a pre-vote request. */
   caching: 7,
+  /** Decodes the continued reply subjects in its leader's reports. */
+  continuedReplies: 8,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

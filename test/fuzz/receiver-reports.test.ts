@@ -39,6 +39,7 @@ function anyReport(random: SimulatedRandom): Report {
       priority: random.pick([null, priority]),
     },
     { kind: "pin", consumer, id: "id", group, pinnedNanos: 2n ** 61n + 1n, lastSeenAt: time() },
+    { kind: "continued", consumer, reply: "in.\xff", outdatedTerm: count(), untilMillis: time() },
     { kind: "push", consumer, sentAt: time(), flow: random.pick([null, flow]) },
     {
       kind: "delivery",

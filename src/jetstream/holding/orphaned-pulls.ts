@@ -7,10 +7,9 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
-import { continuedMessage, resumeMessage } from "../consumer/receive/resumed-pull.ts";
+import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
 import {
-  type ContinuedReply,
   maxOrphanMillis,
   type OpenPull,
   type PullCluster,
@@ -20,20 +19,18 @@ import { idOf, type StreamName } from "../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
-/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
-const maxContinuedWaitMillis = 1000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
 const stepPulls = 256;
 
-/** The requests of one consumer with one reply subject, or its continued reply subjects. */
+/** The requests of one consumer with one reply subject. */
 interface Orphans {
   readonly stream: StreamName;
   readonly subject: string;
   readonly isLate: boolean;
   readonly pulls: readonly OpenPull[];
-  readonly continued?: readonly ContinuedReply[];
+  readonly term: number | undefined;
   readonly untilMillis: number;
 }
 
@@ -85,7 +82,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return isListening === true;
   }
 
-  passOn(stream: StreamName, all: readonly OpenPull[], isLate = false): void {
+  passOn(stream: StreamName, all: readonly OpenPull[], isLate = false, term?: number): void {
     const latest = this.#deps.clock.monotonicMillis() + maxOrphanMillis;
     for (const pulls of Map.groupBy(
       all,
@@ -97,24 +94,12 @@ export class OrphanedPulls implements PullCluster, Disposable {
         stream,
         subject,
         isLate,
+        term,
         pulls,
         untilMillis: Math.min(latest, expiresAt + maxLateStatusMillis),
       });
     }
     if (all.length > 0) {
-      this.#pollAfter(minPollMillis);
-    }
-  }
-
-  passOnContinued(
-    stream: StreamName,
-    consumer: string,
-    continued: readonly ContinuedReply[],
-  ): void {
-    if (continued.length > 0) {
-      const subject = nextSubject(stream.name, consumer);
-      const untilMillis = this.#deps.clock.monotonicMillis() + maxContinuedWaitMillis;
-      this.#orphans.add({ stream, subject, isLate: false, pulls: [], continued, untilMillis });
       this.#pollAfter(minPollMillis);
     }
   }
@@ -157,7 +142,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 /** Returns false if the requests must wait. */
 function trySend(
   client: InternalClient,
-  { subject, pulls, untilMillis, isLate, continued = [] }: Orphans,
+  { subject, pulls, untilMillis, isLate, term }: Orphans,
   now: number,
 ): boolean {
   if (now >= untilMillis) {
@@ -170,15 +155,13 @@ function trySend(
   if (!client.hasListener(subject)) {
     return false;
   }
-  for (const one of continued) {
-    client.publish(subject, "", continuedMessage(one, now));
-  }
   for (const [at, pull] of pulls.entries()) {
     const { body, ...options } = resumeMessage(
       pull,
       isLate ? "late" : "leader",
       at === 0 && !isLate,
       now,
+      term,
     );
     client.publish(subject, body, options);
   }

@@ -96,7 +96,14 @@ export class ReceiverCopy {
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.#quality === "final" && term === this.#term + 1;
     const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxDelayMillis;
-    const byConsumer = Map.groupBy(this.#states.values(), ({ consumer }) => consumer);
+    const all = this.#states
+      .values()
+      .map((state) =>
+        state.kind === "continued" && !isExact
+          ? { ...state, outdatedTerm: Math.min(state.outdatedTerm, this.#term - 1) }
+          : state,
+      );
+    const byConsumer = Map.groupBy(all, ({ consumer }) => consumer);
     return (consumer) => {
       const states = byConsumer.get(consumer) ?? [];
       byConsumer.delete(consumer);

@@ -119,6 +119,7 @@ const state = variants<ReceiverState>({
   pin: [2, { consumer, id: text(), group: unicode, pinnedNanos: nanos, lastSeenAt: time }],
   push: [3, { consumer, sentAt: time, flow: nullable(flow) }],
   delivery: [4, { consumer, streamSequence: number, consumerSequence: number, deliveredAt: time }],
+  continued: [5, { consumer, reply: text(), outdatedTerm: amount, untilMillis: time }],
 });
 const changes = list(record<ReportedChange>({ id: number, state: nullable(state) }));
 const codec = variants<ReportMessage>({

@@ -45,8 +45,8 @@ function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
 }
 
 export class ReceiverReporter implements Reporter {
+  readonly term: number;
   readonly #deps: ReceiverReporterDeps;
-  readonly #term: number;
   readonly #urgent: Set<Reportable> = new Set();
   readonly #later: Set<Reportable> = new Set();
   readonly #queuedBytes: Map<ReplicaId, number> = new Map();
@@ -62,7 +62,7 @@ export class ReceiverReporter implements Reporter {
 
   constructor(deps: ReceiverReporterDeps) {
     this.#deps = deps;
-    this.#term = deps.group.term;
+    this.term = deps.group.term;
   }
 
   get hasHandedOver(): boolean {
@@ -174,7 +174,7 @@ export class ReceiverReporter implements Reporter {
     const isFirst = listing?.hasBegun === false;
     this.#listing = listing === null || isListed ? null : { ...listing, hasBegun: true };
     this.#send(
-      { kind: "report", term: this.#term, serial: ++this.#serial, isFirst, isFinal, changes },
+      { kind: "report", term: this.term, serial: ++this.#serial, isFirst, isFinal, changes },
       onSent !== null,
     );
     this.#phase = isFinal ? "handedOver" : "reporting";
@@ -205,12 +205,19 @@ export class ReceiverReporter implements Reporter {
       const queued = group.paths.hasQueuedResponses(peer) ? (this.#queuedBytes.get(peer) ?? 0) : 0;
       this.#queuedBytes.set(peer, queued + bytes.length);
       if (takesReports(group, peer) && (isOfHandover || queued < maxQueuedReportBytes)) {
-        group.sendToReplica(isOfHandover ? "request" : "response", peer, bytes);
+        const readable = hasFeature(group.levelOf(peer), "continuedReplies")
+          ? bytes
+          : encodeReport(withoutContinuedReplies(report), now);
+        group.sendToReplica(isOfHandover ? "request" : "response", peer, readable);
       } else {
         this.#absent.add(peer);
       }
     }
   }
+}
+
+function withoutContinuedReplies(report: Report): Report {
+  return { ...report, changes: report.changes.filter(({ state }) => state?.kind !== "continued") };
 }
 
 /** Unlike `Iterator.take`, this leaves the iterator open. */

@@ -6,6 +6,8 @@ import type { StreamName } from "./stream-name.ts";
 
 /** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
 export const maxOrphanMillis = 600_000;
+/** Exceeds every term. It also stands for a term that is unknown. */
+export const anyTerm: number = Number.MAX_SAFE_INTEGER;
 
 export interface PullPriority {
   readonly group: string;
@@ -37,7 +39,11 @@ export interface OpenPull {
 
 /** A reply subject whose requests have continued after a leader's failure. That leader may return with outdated copies until `untilMillis`. */
 export interface ContinuedReply {
+  readonly kind: "continued";
+  readonly consumer: string;
   readonly reply: string;
+  /** The copies of leaders up to this term are outdated. It is `anyTerm` until another leader fails, which may have newer requests. */
+  readonly outdatedTerm: number;
   readonly untilMillis: number;
 }
 
@@ -74,7 +80,7 @@ export interface LastDelivery {
   readonly deliveredAt: number;
 }
 
-export type ReceiverState = OpenPull | PinState | PushState | LastDelivery;
+export type ReceiverState = OpenPull | PinState | PushState | LastDelivery | ContinuedReply;
 
 export interface StreamStates extends StreamName {
   readonly states: readonly ReceiverState[];
@@ -94,6 +100,7 @@ export function statesOf(items: readonly Reportable[]): readonly ReceiverState[]
 }
 
 export interface Reporter {
+  readonly term: number;
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
   /** A change that is not urgent is reported within a second. */
@@ -119,8 +126,6 @@ export interface PullCluster {
   endAtReturnAddress(account: string, pull: OpenPull): boolean;
   /** Reports requests that the next leader continues. This server may be their entry server from now on. */
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
-  /** Sends these to the leader to which the consumer was handed over. */
-  passOnContinued(stream: StreamName, consumer: string, replies: readonly ContinuedReply[]): void;
   /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
-  passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean): void;
+  passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean, term?: number): void;
 }

@@ -4,6 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { featureLevels } from "../../../src/formats/peer-features.ts";
 import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
+import { decodeReport } from "../../../src/jetstream/replica/receiver-report.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { leaderOf, prepare, stream } from "./maintained-stream.ts";
@@ -223,6 +224,81 @@ test.each([1, 2])(
       expect(textsOf(received)).toEqual([..."abc"]);
     }),
 );
+
+/** Cuts the leader off while a request is open, and lets its successor finish that request. */
+async function finishAtSuccessor(
+  scene: Scene,
+): Promise<{ received: readonly Received[]; successor: number }> {
+  const { cluster, client } = scene;
+  const received = pull(client, "in", { batch: 3 });
+  await publish(scene, "a");
+  await change(scene, "a partition");
+  await publish(scene, "b", "c");
+  return { received, successor: await leaderOf(cluster, client) };
+}
+
+test.each([
+  ["a crash", 0],
+  ["a crash", 1],
+  ["a partition", 0],
+  ["a partition", 1],
+] as const)(
+  "a former leader does not revive a finished request after %s that follows %d step-downs",
+  (name, stepDowns) =>
+    play(patient, async (scene) => {
+      const { cluster, client, leader } = scene;
+      const { received, successor } = await finishAtSuccessor(scene);
+      const failing = stepDowns === 0 ? successor : 3 - leader - successor;
+      if (stepDowns > 0) {
+        await change(scene, "a step-down");
+      }
+      Object.assign(client, {
+        server: cluster.client(3 - leader - failing).server,
+        reconnectMillis: 100,
+      });
+      cluster.simulation.network.healAll();
+      await change({ ...scene, leader: failing }, name);
+      await cluster.pause(20_000);
+      cluster.simulation.network.healAll();
+      await cluster.pause(20_000);
+      await publish(scene, ..."def");
+      expect(textsOf(received)).toEqual([..."abc"]);
+    }),
+);
+
+test.each([
+  [featureLevels.continuedReplies - 1, ["pull"]],
+  [featureLevels.continuedReplies, ["continued", "pull"]],
+])("a follower of level %d gets reports of %j", async (level, expected) => {
+  using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(level);
+  using sent = spyOn(ReplicaGroup.prototype, "sendToReplica");
+  await play(patient, async (scene) => void (await finishAtSuccessor(scene)));
+  const kinds = sent.mock.calls.flatMap(([, , bytes]) => {
+    const report = decodeReport(bytes, 0);
+    return report?.kind === "report"
+      ? report.changes.flatMap(({ state }) => state?.kind ?? [])
+      : [];
+  });
+  expect(new Set<string>(kinds)).toEqual(new Set(expected));
+});
+
+test("a successor that is cut off passes on a newer request with a continued reply subject", () =>
+  play(patient, async (scene) => {
+    const { cluster, client } = scene;
+    const { received, successor } = await finishAtSuccessor(scene);
+    const entry = (scene.leader + 1) % 3;
+    if (successor !== entry) {
+      await change(scene, "a step-down");
+    }
+    cluster.simulation.network.healAll();
+    cluster.cutOff(entry);
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
+    await cluster.pause(20_000);
+    cluster.simulation.network.healAll();
+    await cluster.pause(20_000);
+    await publish(scene, ..."defg");
+    expect(textsOf(received)).toEqual([..."abcde"]);
+  }));
 
 test.each([20, 60])("a client of a leader that was cut off for %d s is still served", (seconds) =>
   play(patient, async (scene) => {

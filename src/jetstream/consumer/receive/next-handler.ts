@@ -8,7 +8,7 @@ import type { ConsumerCore } from "../consumer-core.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
 import { PullRequestReader } from "./pull-request.ts";
-import { continuedReplyOf, endedReplyOf, lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
+import { endedReplyOf, lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
@@ -46,10 +46,6 @@ export class NextHandler implements Subscriber {
     const ended = endedReplyOf(message.headers);
     if (ended !== null) {
       this.#pull?.takeover.onEndedByEntry(ended);
-    }
-    const continued = continuedReplyOf(message.headers, this.#core.now);
-    if (continued !== null) {
-      this.#pull?.takeover.noteContinued(continued);
     }
     const delivery = lastDeliveryOf(message.headers, deps.name, this.#core.now);
     if (delivery !== null) {

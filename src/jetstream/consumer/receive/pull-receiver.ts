@@ -428,7 +428,8 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   }
 
   get reportables(): readonly Reportable[] {
-    return [this.pin, this.position, ...this.#open].filter((one) => one !== null);
+    const continued = this.#takeover?.reportables ?? [];
+    return [this.pin, this.position, ...continued, ...this.#open].filter((one) => one !== null);
   }
 
   inherit({ states, settleMillis }: Inheritance): void {
@@ -437,6 +438,8 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     for (const state of states) {
       if (state.kind === "pull") {
         takeover.inherit(state);
+      } else if (state.kind === "continued") {
+        takeover.inheritContinued(state);
       } else if (state.kind === "pin") {
         // Requests that only renew the pin are not reported.
         this.pin?.take(settleMillis === 0 ? state : { ...state, lastSeenAt: this.#core.now });
@@ -452,6 +455,8 @@ export class PullReceiver implements Receiver, TakeoverTarget {
       request.unsent = 0;
       request.unsentBytes = 0;
     }
+    // The next Raft group has terms of its own.
+    this.#takeover?.clear();
     const states = statesOf(this.reportables);
     this.endAll("none");
     return states;
@@ -502,16 +507,14 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const { account, name, pullCluster } = deps.stream;
     const isLate = deps.reporter?.hasHandedOver === true;
     const stream = { domain: deps.settings.domain, account, name };
-    pullCluster?.passOn(stream, passed, isLate);
+    pullCluster?.passOn(stream, passed, isLate, deps.reporter?.term);
     pullCluster?.onHandedOver(stream, handedOver);
-    if (isLate && reason === "leadership") {
-      pullCluster?.passOnContinued(stream, deps.name, this.#takeover?.continued ?? []);
-    }
   }
 
   stop(): void {
     this.#timer.stop();
     this.#parked?.stop();
+    this.#takeover?.clear();
     this.pin?.clear();
     if (this.position !== null) {
       this.#core.deps.reporter?.changed(this.position, true);

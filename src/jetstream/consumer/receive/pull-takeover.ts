@@ -4,9 +4,11 @@
 import { byteTextBytes } from "../../../base/byte-text.ts";
 import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
 import {
+  anyTerm,
   type ContinuedReply,
   maxOrphanMillis,
   type OpenPull,
+  type Reportable,
 } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
@@ -18,6 +20,13 @@ import type { Resumption } from "./resumed-pull.ts";
 export const maxLateStatusMillis = 5000;
 /** The requests that one server resumes arrive within this time. */
 const burstMillis = 20;
+/** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */
+const maxContinuedPerWaiting = 2;
+
+interface Continued extends Reportable {
+  hasState: boolean;
+  state: ContinuedReply;
+}
 
 export interface TakeoverTarget {
   readonly parked: ParkedPulls;
@@ -31,8 +40,8 @@ export class PullTakeover {
   readonly #core: ConsumerCore;
   readonly #target: TakeoverTarget;
   readonly #settleMillis: number;
-  /** The reply subjects whose requests have continued on this leader, or on one that handed over to it. A former leader's knowledge of them is outdated. */
-  readonly #continued: Map<string, ContinuedReply> = new Map();
+  /** The reply subjects whose requests have continued on this leader, or on an earlier one. Oldest first. */
+  readonly #continued: Map<string, Continued> = new Map();
   /** The queue by reply subject, for one burst of resumed requests. */
   #index: Map<string, PullRequest[]> | null = null;
 
@@ -61,9 +70,9 @@ export class PullTakeover {
   }
 
   /** Removes the requests that a resumed one replaces. Returns false if that one is outdated itself. */
-  prepare(request: PullRequest, { source, isFirst, leftMillis }: Resumption): boolean {
+  prepare(request: PullRequest, { source, isFirst, leftMillis, term }: Resumption): boolean {
     const { reply } = request;
-    if (source === "leader" && this.#continued.has(reply)) {
+    if (source === "leader" && term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
       return false;
     }
     request.expiresAt = Math.min(request.expiresAt, this.#core.now + leftMillis);
@@ -84,26 +93,35 @@ export class PullTakeover {
 
   /** The client did not return in time. It may be connected to a former leader that is still cut off. */
   onAbandoned({ reply }: PullRequest): void {
-    this.#continued.delete(reply);
+    this.#forget(reply);
   }
 
   onContinued({ reply }: PullRequest): void {
-    const leftMillis = this.#settleMillis > 0 ? maxOrphanMillis : 0;
-    if (!this.#continued.has(reply)) {
-      this.noteContinued({ reply, untilMillis: this.#core.now + leftMillis });
+    const { deps, now } = this.#core;
+    const untilMillis = now + (this.#settleMillis > 0 ? maxOrphanMillis : 0);
+    this.#remember({
+      kind: "continued",
+      consumer: deps.name,
+      reply,
+      outdatedTerm: anyTerm,
+      untilMillis,
+    });
+  }
+
+  inheritContinued(state: ContinuedReply): void {
+    if (this.#core.now < state.untilMillis) {
+      this.#remember(state);
     }
   }
 
-  noteContinued(one: ContinuedReply): void {
-    if (this.#continued.size < this.#core.config.maxWaiting || this.#continued.has(one.reply)) {
-      this.#continued.set(one.reply, one);
-    }
+  get reportables(): Iterable<Reportable> {
+    return this.#continued.values();
   }
 
-  /** The reply subjects that the next leader must also know. */
-  get continued(): readonly ContinuedReply[] {
-    const { now } = this.#core;
-    return [...this.#continued.values()].filter(({ untilMillis }) => now < untilMillis);
+  clear(): void {
+    for (const reply of this.#continued.keys()) {
+      this.#forget(reply);
+    }
   }
 
   onEndedByEntry(reply: string): void {
@@ -112,6 +130,31 @@ export class PullTakeover {
       for (const request of [...this.#target.parked.take(reply), ...this.#queuedFor(reply)]) {
         this.#target.close(request);
       }
+    }
+  }
+
+  #remember(state: ContinuedReply): void {
+    const { config, deps, now } = this.#core;
+    const item = this.#continued.get(state.reply) ?? { reportId: 0, hasState: false, state };
+    const outdatedTerm = Math.max(item.state.outdatedTerm, state.outdatedTerm);
+    const untilMillis = Math.max(item.state.untilMillis, state.untilMillis);
+    item.state = { ...state, outdatedTerm, untilMillis };
+    item.hasState = now < untilMillis;
+    deps.reporter?.changed(item, true);
+    this.#continued.delete(state.reply);
+    this.#continued.set(state.reply, item);
+    if (this.#continued.size > maxContinuedPerWaiting * config.maxWaiting) {
+      const [oldest = ""] = this.#continued.keys();
+      this.#forget(oldest);
+    }
+  }
+
+  #forget(reply: string): void {
+    const item = this.#continued.get(reply);
+    if (item !== undefined) {
+      this.#continued.delete(reply);
+      item.hasState = false;
+      this.#core.deps.reporter?.changed(item, true);
     }
   }
 

@@ -4,13 +4,12 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import type { ContinuedReply, LastDelivery, OpenPull } from "../../stream/receiver-state.ts";
+import { anyTerm, type LastDelivery, type OpenPull } from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
 const deliveryHeader = "Midge-Last-Delivery";
 const endedHeader = "Midge-Ended-Pull";
-const continuedHeader = "Midge-Continued-Pull";
-const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const termHeader = "Midge-Leader-Term";
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
@@ -20,6 +19,8 @@ export interface Resumption {
   /** The first request for a reply subject replaces those that the leader has. */
   readonly isFirst: boolean;
   readonly leftMillis: number;
+  /** The term of the former leader, or `anyTerm`. */
+  readonly term: number;
 }
 
 export type ResumedPull = Omit<OpenPull, "kind" | "consumer" | "delivered" | "heartbeatAt">;
@@ -35,6 +36,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
+  term?: number,
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -56,7 +58,7 @@ export function resumeMessage(
   const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
   return {
     reply,
-    headers: headerOf(resumeHeader, value),
+    headers: headerOf(resumeHeader, value, term === undefined ? "" : `${termHeader}: ${term}\r\n`),
     body: utf8Bytes(priority === null ? String(batch) : body),
   };
 }
@@ -65,8 +67,13 @@ export function resumptionOf(headers: Uint8Array): Resumption | null {
   const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
   const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
   return source === "entry" || source === "leader" || source === "late"
-    ? { source, isFirst: order === "first", leftMillis }
+    ? { source, isFirst: order === "first", leftMillis, term: termOf(headers) }
     : null;
+}
+
+function termOf(headers: Uint8Array): number {
+  const value = headerValue(headers, termHeader) ?? "";
+  return /^\d{1,15}$/.test(value) ? Number(value) : anyTerm;
 }
 
 /** `ack` is the end of the delivery's acknowledgement subject. */
@@ -102,24 +109,11 @@ export function endedReplyOf(headers: Uint8Array): string | null {
   return headerValue(headers, endedHeader);
 }
 
-export function continuedMessage(
-  { reply, untilMillis }: ContinuedReply,
-  now: number,
-): ResumeMessage {
-  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
-  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
-}
-
-export function continuedReplyOf(headers: Uint8Array, now: number): ContinuedReply | null {
-  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
-  return reply === undefined ? null : { reply, untilMillis: now + Number(left) };
-}
-
 /** A larger number may be rounded to more than 64 bits, which makes the request invalid. */
 function exact(value = 0): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-function headerOf(name: string, value: string): Uint8Array {
-  return utf8Bytes(`NATS/1.0\r\n${name}: ${value}\r\n\r\n`);
+function headerOf(name: string, value: string, moreLines = ""): Uint8Array {
+  return utf8Bytes(`NATS/1.0\r\n${name}: ${value}\r\n${moreLines}\r\n`);
 }
