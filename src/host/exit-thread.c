@@ -53,7 +53,7 @@ static void *superviseReader(void *unused) {
   prctl(PR_SET_NAME, "midge-exit");
   void *failure;
   do {
-    // This gives the thread an empty descriptor table of its own, which the reader shares.
+    // This gives the thread a separate, empty descriptor table, which the reader shares.
     if (syscall(SYS_close_range, 0L, 0xffffffffL, (long)CLOSE_RANGE_UNSHARE) != 0) {
       return 0;
     }

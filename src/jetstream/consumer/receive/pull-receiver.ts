@@ -455,7 +455,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
       request.unsent = 0;
       request.unsentBytes = 0;
     }
-    // The next Raft group has terms of its own.
+    // Terms begin again in the next Raft group.
     this.#takeover?.clear();
     const states = statesOf(this.reportables);
     this.endAll("none");
