@@ -15,6 +15,7 @@ import {
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
+import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
 import { startExitThread } from "../host/exit-thread.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
@@ -182,7 +183,7 @@ async function serve(flags: Flags): Promise<number> {
   host.disk.queuesChanges = true;
   loneClient.isEnabled = loaded.options.cluster === null;
   if (loaded.options.cluster !== null && process.platform === "linux") {
-    host.disk.locksUntilExit = true;
+    host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
     startExitThread();
   }
   handleSignals(process, server, host.log);
@@ -192,6 +193,8 @@ async function serve(flags: Flags): Promise<number> {
     host.log.fatal(messageOrRethrow(failure));
     return 1;
   }
+  // A reload that enables JetStream must not block the clients.
+  host.disk.lockOptions = { ...host.disk.lockOptions, waitMillis: 0 };
   return server.whenStopped;
 }
 

@@ -9,7 +9,7 @@ import source from "./exit-thread.c" with { type: "text" };
 /** Holds the compiled code, which the thread runs until the process ends. */
 const libraries: object[] = [];
 
-/** Does nothing where the system lacks or denies a call. Store locks must outlast the sockets: see `BunFileLock`. */
+/** Does nothing where the system lacks or denies a call. Store locks must outlast the sockets: see `LockOptions`. */
 export function startExitThread(): void {
   const { i32, ptr } = FFIType;
   const system = cFunctions({

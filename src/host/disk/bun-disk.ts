@@ -39,7 +39,7 @@ import { ChangeQueue } from "./change-queue.ts";
 import { alignedBytes } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { startFileCall } from "./disk-threads.ts";
-import { BunFileLock } from "./file-lock.ts";
+import { BunFileLock, type LockOptions } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
@@ -103,8 +103,8 @@ class BunAppendFile implements AppendFile {
 export class BunDisk implements Disk {
   /** Set by the executable. A program that embeds the server gets no additional thread. */
   queuesChanges = false;
-  /** Set by an executable that starts the exit thread. See `BunFileLock`. */
-  locksUntilExit = false;
+  /** Set by an executable that starts the exit thread. */
+  lockOptions: LockOptions = {};
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
   /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
@@ -239,7 +239,7 @@ export class BunDisk implements Disk {
   }
 
   lock(path: string): FileLock {
-    return this.#limit.within(() => new BunFileLock(path, this.locksUntilExit));
+    return this.#limit.within(() => new BunFileLock(path, this.lockOptions));
   }
 
   space(path: string): DiskSpace {

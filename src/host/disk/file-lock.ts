@@ -11,10 +11,20 @@ import { attempt, diskFailure, errnoName } from "./disk-failure.ts";
 /** Returns 0 on success, or the errno value. */
 type Flock = (descriptor: number, operation: number) => number;
 
+export interface LockOptions {
+  /**
+   * With the exit thread, a killed process closes its descriptors while its direct writes may still be running. This option ties the
+   * lock to the memory, which Linux releases after those writes.
+   */
+  readonly isUntilExit?: boolean;
+  /** How long to block while another process holds the lock. */
+  readonly waitMillis?: number;
+}
+
 /** LOCK_EX | LOCK_NB, the same on Linux and macOS. */
 const exclusiveNonBlocking = 6;
 /** How long a starting clustered server waits for a killed process to release the store's lock. */
-const maxLockWaitMillis = 3000;
+export const maxLockWaitMillis = 3000;
 const retryMillis = 10;
 
 const { errno } = constants;
@@ -77,15 +87,14 @@ export class BunFileLock implements FileLock {
   readonly isExclusive: boolean;
   readonly #held: DisposableStack;
 
-  /**
-   * With the exit thread, a killed process closes its descriptors while its direct writes may still be running. `isUntilExit` therefore
-   * ties the lock to the memory, which Linux releases after those writes, and waits briefly for a predecessor that is still exiting.
-   */
-  constructor(path: string, isUntilExit = false, flock: Flock | null = systemFlock()) {
+  constructor(
+    path: string,
+    { isUntilExit, waitMillis = 0 }: LockOptions = {},
+    flock: Flock | null = systemFlock(),
+  ) {
     using held = new DisposableStack();
     const descriptor = attempt("open", path, () => openSync(path, "a+", fileMode));
     held.defer(() => closeSync(descriptor));
-    const waitMillis = isUntilExit ? maxLockWaitMillis : 0;
     const code = flock === null ? errno.ENOSYS : acquire(descriptor, flock, waitMillis);
     if (code !== 0 && !unknown.has(code)) {
       throw diskFailure("lock", path, errnoName(code));

@@ -90,7 +90,7 @@ test("a lock that another owner holds is reported as held", () => {
 describe.skipIf(process.platform !== "linux")("a lock that lasts until the exit", () => {
   test("is mapped while it is held, and can be released earlier", () => {
     {
-      using _first = new BunFileLock(path, true);
+      using _first = new BunFileLock(path, { isUntilExit: true });
       expect(readFileSync("/proc/self/maps", "utf8")).toContain(path);
     }
     using second = new BunFileLock(path);
@@ -99,7 +99,11 @@ describe.skipIf(process.platform !== "linux")("a lock that lasts until the exit"
 
   test("waits for a predecessor", () => {
     const codes = [errno.EWOULDBLOCK, errno.EINTR, errno.EWOULDBLOCK];
-    using lock = new BunFileLock(path, true, () => codes.shift() ?? 0);
+    using lock = new BunFileLock(
+      path,
+      { isUntilExit: true, waitMillis: 60_000 },
+      () => codes.shift() ?? 0,
+    );
     expect(lock.isExclusive).toBe(true);
     expect(codes).toEqual([]);
   });
@@ -107,16 +111,16 @@ describe.skipIf(process.platform !== "linux")("a lock that lasts until the exit"
 
 test("a file system without locks blocks no one, and that is reported", () => {
   for (const code of [errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS]) {
-    using lock = new BunFileLock(path, false, () => code);
+    using lock = new BunFileLock(path, {}, () => code);
     expect(lock.isExclusive).toBe(false);
   }
 });
 
 test("an interrupted call is retried, and other failures are reported unchanged", () => {
   const codes = [errno.EINTR, 0];
-  using lock = new BunFileLock(path, false, () => codes.shift() ?? 0);
+  using lock = new BunFileLock(path, {}, () => codes.shift() ?? 0);
   expect(lock.isExclusive).toBe(true);
-  expect(() => new BunFileLock(path, false, () => errno.EIO)).toThrow("input/output error");
+  expect(() => new BunFileLock(path, {}, () => errno.EIO)).toThrow("input/output error");
 });
 
 test.skipIf(process.platform !== "linux")(
