@@ -128,12 +128,12 @@ export class ForwardedPulls implements Disposable {
     }
   }
 
-  /** Call this when the stream has a leader again, before any newer request is forwarded. `isLost` means that there was no handover. */
-  *resume(key: number, isLost: boolean): Gradual<void> {
+  /** Call this when the stream has a leader again, before any newer request is forwarded. `lostMillis` is null after a handover. */
+  *resume(key: number, lostMillis: number | null): Gradual<void> {
     const client = this.#client;
     const send = (subject: string, { reply, body, headers }: ResumeMessage): unknown =>
       client.release({ ...client.messageOf(subject, reply, body), headers }, key, false);
-    const inboxes = isLost ? this.#inboxes : new Map<string, Inbox>();
+    const inboxes = lostMillis === null ? new Map<string, Inbox>() : this.#inboxes;
     // A position must arrive before the requests that are served from it.
     yield* this.#each(inboxes, (_, { tally, pulls }, now) => {
       if (tally.lastAck !== "") {
@@ -148,8 +148,10 @@ export class ForwardedPulls implements Disposable {
         inbox.tally.messages > 0 && this.#seesDeliveriesTo(reply)
           ? openPullsOf(reply, inbox, now)
           : [];
+      const { lastAck, deliveredMillis } = inbox.tally;
+      const isIdle = lastAck === "" || deliveredMillis + failoverMillis < (lostMillis ?? 0);
       for (const [at, [subject, pull]] of open.entries()) {
-        send(subject, resumeMessage(pull, "entry", at === 0, now));
+        send(subject, resumeMessage(pull, "entry", at === 0, now, { isIdle }));
       }
     });
     yield* this.#each(this.#refused, (reply, pull, now) => {

@@ -37,6 +37,7 @@ interface Tenure {
 
 interface Loss {
   readonly tenure: Tenure;
+  readonly noticedMillis: number;
   /** Null once the acknowledgements are repeated. Pull requests wait for that, or they would get those messages again. */
   onRepeated: (() => void) | null;
 }
@@ -128,7 +129,8 @@ export class KnownStreams implements Disposable {
   *#resumePulls(known: Known, isCurrent: () => boolean): Gradual<void> {
     const { pulls, loss, stream } = known;
     known.loss = null;
-    yield* pulls?.resume(holdKeyOf(stream), loss?.tenure.isSettled === false) ?? [];
+    const lostMillis = loss?.tenure.isSettled === false ? loss.noticedMillis : null;
+    yield* pulls?.resume(holdKeyOf(stream), lostMillis) ?? [];
     if (known.tenure.leader.id === this.#deps.self().id) {
       // The fabric counts only deliveries from other servers.
       this.#dropPulls(known);
@@ -287,7 +289,11 @@ export class KnownStreams implements Disposable {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
       return;
     }
-    const loss: Loss = { tenure, onRepeated: () => undefined };
+    const loss: Loss = {
+      tenure,
+      noticedMillis: clock.monotonicMillis(),
+      onRepeated: () => undefined,
+    };
     if (isLost && known.loss?.tenure.isSettled !== false) {
       known.loss = loss;
     }
@@ -295,7 +301,7 @@ export class KnownStreams implements Disposable {
       stream,
       from: tenure.logFrom,
       until: this.#logPosition(known),
-      noticedMillis: clock.monotonicMillis(),
+      noticedMillis: loss.noticedMillis,
       onDone: () => {
         const { onRepeated } = loss;
         loss.onRepeated = null;

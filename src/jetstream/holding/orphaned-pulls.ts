@@ -7,9 +7,10 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
-import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
+import { continuedMessage, resumeMessage } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
 import {
+  type ContinuedReply,
   maxOrphanMillis,
   type OpenPull,
   type PullCluster,
@@ -19,18 +20,21 @@ import { idOf, type StreamName } from "../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
+/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
+const maxContinuedWaitMillis = 1000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
 const stepPulls = 256;
 
-/** The requests of one consumer with one reply subject. */
+/** The requests of one consumer with one reply subject, or its continued reply subjects. */
 interface Orphans {
   readonly stream: StreamName;
   readonly subject: string;
   readonly isLate: boolean;
   readonly pulls: readonly OpenPull[];
-  readonly term: number | undefined;
+  readonly term?: number | undefined;
+  readonly continued?: readonly ContinuedReply[];
   readonly untilMillis: number;
 }
 
@@ -59,6 +63,12 @@ export class OrphanedPulls implements PullCluster, Disposable {
 
   isForwarded({ origin }: PassingMessage): boolean {
     return this.#deps.isMeshLink(origin);
+  }
+
+  hasRemoteListener(account: string, subject: string): boolean {
+    const client = this.#deps.clientOf(account);
+    const matches = client?.fabric.match(client.account, subject) ?? [];
+    return matches.some((one) => one.subject === subject && this.#deps.isMeshLink(one.slot));
   }
 
   isAway(account: string, reply: string): boolean {
@@ -104,6 +114,19 @@ export class OrphanedPulls implements PullCluster, Disposable {
     }
   }
 
+  passOnContinued(
+    stream: StreamName,
+    consumer: string,
+    continued: readonly ContinuedReply[],
+  ): void {
+    if (continued.length > 0) {
+      const subject = nextSubject(stream.name, consumer);
+      const untilMillis = this.#deps.clock.monotonicMillis() + maxContinuedWaitMillis;
+      this.#orphans.add({ stream, subject, isLate: false, pulls: [], continued, untilMillis });
+      this.#pollAfter(minPollMillis);
+    }
+  }
+
   #pollAfter(millis: number): void {
     const { timers } = this.#deps;
     const isWanted = (): boolean => this.#timer === timer && !this.#isDisposed;
@@ -142,7 +165,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 /** Returns false if the requests must wait. */
 function trySend(
   client: InternalClient,
-  { subject, pulls, untilMillis, isLate, term }: Orphans,
+  { subject, pulls, untilMillis, isLate, term, continued = [] }: Orphans,
   now: number,
 ): boolean {
   if (now >= untilMillis) {
@@ -155,13 +178,16 @@ function trySend(
   if (!client.hasListener(subject)) {
     return false;
   }
+  for (const one of continued) {
+    client.publish(subject, "", continuedMessage(one, now));
+  }
   for (const [at, pull] of pulls.entries()) {
     const { body, ...options } = resumeMessage(
       pull,
       isLate ? "late" : "leader",
       at === 0 && !isLate,
       now,
-      term,
+      { term },
     );
     client.publish(subject, body, options);
   }

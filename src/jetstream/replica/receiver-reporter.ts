@@ -7,7 +7,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
-import type { Reportable, Reporter } from "../stream/receiver-state.ts";
+import { minPauseMillis, type Reportable, type Reporter } from "../stream/receiver-state.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import { encodeReport, type Report, type ReportedChange } from "./receiver-report.ts";
 
@@ -59,14 +59,32 @@ export class ReceiverReporter implements Reporter {
   #lastId = 0;
   #serial = 0;
   #nextReportAt = Number.NEGATIVE_INFINITY;
+  /** The times of the last two calls of `maintain`. */
+  #maintainedAt: number;
+  #maintainedBeforeAt: number;
 
   constructor(deps: ReceiverReporterDeps) {
     this.#deps = deps;
     this.term = deps.group.term;
+    this.#maintainedAt = deps.clock.monotonicMillis();
+    this.#maintainedBeforeAt = this.#maintainedAt;
   }
 
   get hasHandedOver(): boolean {
     return this.#phase === "handedOver";
+  }
+
+  get omitsContinuedReplies(): boolean {
+    const { group } = this.#deps;
+    return group.peers.some((peer) => lacksFeature(group.levelOf(peer), "continuedReplies"));
+  }
+
+  get pausedSince(): number {
+    if (this.#deps.clock.monotonicMillis() - this.#maintainedAt >= minPauseMillis) {
+      return this.#maintainedAt;
+    }
+    const wasPaused = this.#maintainedAt - this.#maintainedBeforeAt >= minPauseMillis;
+    return wasPaused ? this.#maintainedBeforeAt : Number.POSITIVE_INFINITY;
   }
 
   get isStarting(): boolean {
@@ -113,6 +131,8 @@ export class ReceiverReporter implements Reporter {
 
   /** Call this once a second. */
   maintain(): void {
+    this.#maintainedBeforeAt = this.#maintainedAt;
+    this.#maintainedAt = this.#deps.clock.monotonicMillis();
     for (const item of this.#later) {
       this.changed(item, true);
     }

@@ -6,6 +6,8 @@ import type { StreamName } from "./stream-name.ts";
 
 /** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
 export const maxOrphanMillis = 600_000;
+/** A leader whose maintenance, which is due once a second, has not run for this long was paused. It may have been replaced meanwhile. */
+export const minPauseMillis = 1500;
 /** Exceeds every term. It also stands for a term that is unknown. */
 export const anyTerm: number = Number.MAX_SAFE_INTEGER;
 
@@ -103,6 +105,9 @@ export interface Reporter {
   readonly term: number;
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
+  readonly omitsContinuedReplies: boolean;
+  /** If this process has just been paused, a time up to a second before the pause. Otherwise Infinity. */
+  readonly pausedSince: number;
   /** A change that is not urgent is reported within a second. */
   changed(item: Reportable, isUrgent: boolean): void;
 }
@@ -120,12 +125,16 @@ export interface PullCluster {
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
+  /** Whether another server subscribes to exactly this subject. */
+  hasRemoteListener(account: string, subject: string): boolean;
   /** Whether a status would reach no client now. */
   isAway(account: string, reply: string): boolean;
   /** Sends a status to the return address of a request that came through a service import. Returns false if no client listens there. */
   endAtReturnAddress(account: string, pull: OpenPull): boolean;
   /** Reports requests that the next leader continues. This server may be their entry server from now on. */
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
+  /** Sends these to the leader to which the consumer was handed over, if the reports lacked them. */
+  passOnContinued(stream: StreamName, consumer: string, replies: readonly ContinuedReply[]): void;
   /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
   passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean, term?: number): void;
 }

@@ -30,8 +30,8 @@ const changes = {
 const planned = ["a step-down", "a shutdown"] as const;
 const all = [...planned, "scaling down", "a crash", "a partition"] as const;
 
-function play(config: object, story: (scene: Scene) => Promise<void>): Promise<void> {
-  const cluster = new StreamCluster(71);
+function play(config: object, story: (scene: Scene) => Promise<void>, seed = 71): Promise<void> {
+  const cluster = new StreamCluster(seed);
   return cluster.play(async () => {
     await prepare(cluster, {}, config);
     const leader = await leaderOf(cluster);
@@ -281,6 +281,89 @@ test.each([
   });
   expect(new Set<string>(kinds)).toEqual(new Set(expected));
 });
+
+test("a step-down among servers whose reports lack continued reply subjects revives no request", async () => {
+  using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(
+    featureLevels.continuedReplies - 1,
+  );
+  await play(patient, async (scene) => {
+    const { received } = await finishAtSuccessor(scene);
+    await change(scene, "a step-down");
+    scene.cluster.simulation.network.healAll();
+    await scene.cluster.pause(20_000);
+    await publish(scene, ..."def");
+    expect(textsOf(received)).toEqual([..."abc"]);
+  });
+});
+
+test.each(
+  [1, 2].flatMap((follower) => [
+    [follower, 100, 1600],
+    [follower, 100, 6000],
+    [follower, 3500, 500],
+    [follower, 6000, 2000],
+  ]),
+)(
+  "a request to follower %d is served once if the leader is frozen for %d ms before it and %d ms after",
+  (follower, beforeMillis, afterMillis) =>
+    play(patient, async (scene) => {
+      const { cluster, leader } = scene;
+      cluster.machine(leader).freeze("running");
+      await cluster.pause(beforeMillis);
+      const received = pull(cluster.client((leader + follower) % 3), "in", { batch: 2 });
+      await cluster.pause(afterMillis);
+      cluster.machine(leader).thaw();
+      await cluster.pause(8000);
+      await publish(scene, ..."abcde");
+      expect(textsOf(received)).toEqual([..."ab"]);
+    }),
+);
+
+// The seed decides whether the leader first reads the request, or the subscription of its successor.
+test.each([71, 72, 73, 74, 75, 76, 77, 78])(
+  "a second request of a frozen leader's client is served once, with seed %d",
+  (seed) =>
+    play(
+      patient,
+      async (scene) => {
+        const { cluster, leader } = scene;
+        const client = cluster.client(leader);
+        const received = pull(client, "in", { batch: 2 });
+        await cluster.pause(100);
+        cluster.machine(leader).freeze("running");
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "3", "in");
+        await cluster.pause(6000);
+        cluster.machine(leader).thaw();
+        await cluster.pause(8000);
+        await publish(scene, ..."abcdefghi");
+        expect(textsOf(received)).toEqual([..."abcde"]);
+      },
+      seed,
+    ),
+);
+
+test.each([[[1]], [[3]], [[1, 2]]])(
+  "a crash keeps a request from before a reconnection, and later ones for %j messages",
+  (batches) =>
+    play(patient, async (scene) => {
+      const { cluster, leader } = scene;
+      const entry = (leader + 2) % 3;
+      const client = cluster.client(entry);
+      Object.assign(client, { server: scene.client.server, reconnectMillis: 100 });
+      const received = pull(client, "in", { batch: 2 });
+      await cluster.pause(100);
+      cluster.kill(entry);
+      await cluster.start(entry);
+      await cluster.pause(5000);
+      for (const batch of batches) {
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", `${batch}`, "in");
+      }
+      await cluster.pause(2000);
+      await change(scene, "a crash");
+      await publish(scene, ..."abcdefghi");
+      expect(received).toHaveLength(batches.reduce((sum: number, batch) => sum + batch, 2));
+    }),
+);
 
 test("a successor that is cut off passes on a newer request with a continued reply subject", () =>
   play(patient, async (scene) => {

@@ -8,7 +8,7 @@ import type { ConsumerCore } from "../consumer-core.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
 import { PullRequestReader } from "./pull-request.ts";
-import { endedReplyOf, lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
+import { continuedReplyOf, endedReplyOf, lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
@@ -47,6 +47,10 @@ export class NextHandler implements Subscriber {
     if (ended !== null) {
       this.#pull?.takeover.onEndedByEntry(ended);
     }
+    const continued = continuedReplyOf(message.headers, deps.name, this.#core.now);
+    if (continued !== null) {
+      this.#pull?.takeover.inheritContinued(continued);
+    }
     const delivery = lastDeliveryOf(message.headers, deps.name, this.#core.now);
     if (delivery !== null) {
       this.#pull?.position?.advanceTo(delivery);
@@ -81,6 +85,12 @@ export class NextHandler implements Subscriber {
     const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
     const resumption = message.headerLength > 0 ? resumptionOf(message.headers) : null;
     request.isForwarded = isForwarded && (resumption === null || resumption.source === "entry");
+    if (deps.reporter !== undefined && deps.reporter.pausedSince < now) {
+      // After a pause, this server may have routed the request to its successor too, and is then its entry server.
+      const { account, name, pullCluster } = deps.stream;
+      request.isForwarded ||=
+        pullCluster?.hasRemoteListener(account, nextSubject(name, deps.name)) === true;
+    }
     if (pull.take(request, parsed.value, resumption)) {
       this.#core.owner.onRequest();
     }

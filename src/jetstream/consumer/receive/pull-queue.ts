@@ -14,6 +14,7 @@ export class PullRequest implements Reportable {
   readonly to: Uint8Array;
   readonly reply: string;
   readonly noWait: boolean;
+  readonly arrivedAt: number;
   /** Infinity if the request does not expire. */
   expiresAt: number;
   readonly heartbeatMillis: number;
@@ -50,6 +51,7 @@ export class PullRequest implements Reportable {
     this.left = wanted.batch;
     this.bytesLeft = Math.max(0, wanted.maxBytes);
     this.noWait = wanted.noWait;
+    this.arrivedAt = now;
     this.expiresAt = wanted.expiresMillis === 0 ? never : now + wanted.expiresMillis;
     this.heartbeatMillis = wanted.heartbeatMillis;
     this.heartbeatAt = wanted.heartbeatMillis === 0 ? never : now + wanted.heartbeatMillis;

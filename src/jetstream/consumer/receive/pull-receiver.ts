@@ -16,7 +16,6 @@ import { standbySubject } from "../../../subjects/reserved.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
 import {
   type Inheritance,
-  type OpenPull,
   type ReceiverState,
   type Reportable,
   statesOf,
@@ -25,6 +24,7 @@ import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { isShortLived } from "../state/consumer-store.ts";
+import { DepartingPulls } from "./departing-pulls.ts";
 import { OrderedPosition } from "./ordered-position.ts";
 import { maxReconnectMillis, ParkedPulls } from "./parked-pulls.ts";
 import { PinnedClient } from "./pinned-client.ts";
@@ -167,10 +167,14 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     this.#arm(nextCheckOf(request, now));
   }
 
-  close(request: PullRequest): void {
+  dequeue(request: PullRequest): void {
     if (request.isQueued) {
       this.#queue.remove(request);
     }
+  }
+
+  close(request: PullRequest): void {
+    this.dequeue(request);
     request.isOpen = false;
     this.#changed(request);
   }
@@ -488,11 +492,13 @@ export class PullReceiver implements Receiver, TakeoverTarget {
 
   /** Ends all requests because the consumer stops. `unserved` are those whose deferred deliveries were discarded. */
   endAll(reason: StopReason | "deleted", unserved: readonly PullRequest[] = []): void {
-    const { deps, sender } = this.#core;
-    const passed: OpenPull[] = [];
-    const handedOver: OpenPull[] = [];
+    const { sender } = this.#core;
+    const departing = new DepartingPulls(this.#core);
     for (const request of new Set([...this.#open, ...unserved])) {
-      const { state, to, reportId } = request;
+      const { state, to } = request;
+      if (reason === "leadership") {
+        departing.add(request);
+      }
       request.unsent = 0;
       this.#parked?.take(request.reply);
       this.close(request);
@@ -500,15 +506,11 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         sender.sendStatus(to, endOfRequest("409 Server Shutdown", state.batch, state.maxBytes));
       } else if (reason === "deleted") {
         sender.sendStatus(to, block("409 Consumer Deleted"));
-      } else if (reason === "leadership") {
-        (deps.reporter?.hasHandedOver && reportId !== 0 ? handedOver : passed).push(state);
       }
     }
-    const { account, name, pullCluster } = deps.stream;
-    const isLate = deps.reporter?.hasHandedOver === true;
-    const stream = { domain: deps.settings.domain, account, name };
-    pullCluster?.passOn(stream, passed, isLate, deps.reporter?.term);
-    pullCluster?.onHandedOver(stream, handedOver);
+    if (reason === "leadership") {
+      departing.passOn(this.#takeover?.continued ?? []);
+    }
   }
 
   stop(): void {

@@ -32,6 +32,7 @@ export interface TakeoverTarget {
   readonly parked: ParkedPulls;
   readonly queued: Iterable<PullRequest>;
   enqueue(request: PullRequest): void;
+  dequeue(request: PullRequest): void;
   /** Ends the request without a status. */
   close(request: PullRequest): void;
 }
@@ -70,21 +71,52 @@ export class PullTakeover {
   }
 
   /** Removes the requests that a resumed one replaces. Returns false if that one is outdated itself. */
-  prepare(request: PullRequest, { source, isFirst, leftMillis, term }: Resumption): boolean {
+  prepare(
+    request: PullRequest,
+    { source, isFirst, leftMillis, term, isIdle }: Resumption,
+  ): boolean {
     const { reply } = request;
     if (source === "leader" && term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
       return false;
     }
     request.expiresAt = Math.min(request.expiresAt, this.#core.now + leftMillis);
-    if (isFirst) {
-      const queued = source === "entry" ? this.#queuedFor(reply) : [];
-      for (const replaced of [...this.#target.parked.take(reply), ...queued]) {
-        // The entry server does not know that the request was pinned.
-        request.pinId ||= replaced.pinId;
-        this.#target.close(replaced);
-      }
+    if (isFirst || isIdle) {
+      const queued = isFirst && source === "entry" ? this.#queuedFor(reply) : [];
+      // An entry server lacks the requests that its client made before it reconnected, so it replaces only its share of current copies.
+      const share = isIdle && request.bytesLeft === 0 ? request.left : Number.POSITIVE_INFINITY;
+      this.#replace([...queued, ...this.#target.parked.take(reply)], request, share, isFirst);
     }
     return true;
+  }
+
+  /** Removes `share` messages from the newest copies, and parks the rest. */
+  #replace(
+    copies: readonly PullRequest[],
+    request: PullRequest,
+    share: number,
+    isFirst: boolean,
+  ): void {
+    const kept: PullRequest[] = [];
+    let left = share;
+    for (const copy of copies.toReversed()) {
+      // The entry server does not know that the request was pinned.
+      request.pinId ||= copy.pinId;
+      // The requests that it has just resumed are parked too if their client's interest has not arrived.
+      const isResumed = !isFirst && copy.isForwarded;
+      const replaced = isResumed ? 0 : Math.min(left, copy.left);
+      left -= replaced;
+      if (replaced < copy.left) {
+        copy.left -= replaced;
+        copy.isForwarded = isResumed;
+        kept.push(copy);
+      } else {
+        this.#target.close(copy);
+      }
+    }
+    for (const copy of kept.reverse()) {
+      this.#target.dequeue(copy);
+      this.#add(copy, Math.max(this.#settleMillis, burstMillis));
+    }
   }
 
   resume(request: PullRequest, { source }: Resumption): void {
@@ -116,6 +148,14 @@ export class PullTakeover {
 
   get reportables(): Iterable<Reportable> {
     return this.#continued.values();
+  }
+
+  /** The reply subjects for which a successor that knows no terms may ignore all former leaders. */
+  get continued(): readonly ContinuedReply[] {
+    const { now } = this.#core;
+    return Array.from(this.#continued.values(), ({ state }) => state).filter(
+      ({ outdatedTerm, untilMillis }) => outdatedTerm === anyTerm && now < untilMillis,
+    );
   }
 
   clear(): void {

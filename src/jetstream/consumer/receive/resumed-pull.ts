@@ -4,11 +4,19 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import { anyTerm, type LastDelivery, type OpenPull } from "../../stream/receiver-state.ts";
+import {
+  anyTerm,
+  type ContinuedReply,
+  type LastDelivery,
+  type OpenPull,
+} from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
 const deliveryHeader = "Midge-Last-Delivery";
 const endedHeader = "Midge-Ended-Pull";
+const continuedHeader = "Midge-Continued-Pull";
+const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const idleHeader = "Midge-Idle-Inbox";
 const termHeader = "Midge-Leader-Term";
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
@@ -21,6 +29,8 @@ export interface Resumption {
   readonly leftMillis: number;
   /** The term of the former leader, or `anyTerm`. */
   readonly term: number;
+  /** The entry server saw no delivery shortly before the failure, so the reported copies are up to date. */
+  readonly isIdle: boolean;
 }
 
 export type ResumedPull = Omit<OpenPull, "kind" | "consumer" | "delivered" | "heartbeatAt">;
@@ -36,7 +46,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
-  term?: number,
+  { term, isIdle }: { readonly term?: number | undefined; readonly isIdle?: boolean },
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -55,10 +65,12 @@ export function resumeMessage(
     id: priority?.id,
     priority: priority?.priority,
   });
+  const termLine = term === undefined ? "" : `${termHeader}: ${term}\r\n`;
+  const idleLine = isIdle ? `${idleHeader}: true\r\n` : "";
   const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
   return {
     reply,
-    headers: headerOf(resumeHeader, value, term === undefined ? "" : `${termHeader}: ${term}\r\n`),
+    headers: headerOf(resumeHeader, value, termLine + idleLine),
     body: utf8Bytes(priority === null ? String(batch) : body),
   };
 }
@@ -67,7 +79,13 @@ export function resumptionOf(headers: Uint8Array): Resumption | null {
   const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
   const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
   return source === "entry" || source === "leader" || source === "late"
-    ? { source, isFirst: order === "first", leftMillis, term: termOf(headers) }
+    ? {
+        source,
+        isFirst: order === "first",
+        leftMillis,
+        term: termOf(headers),
+        isIdle: headerValue(headers, idleHeader) === "true",
+      }
     : null;
 }
 
@@ -107,6 +125,32 @@ export function endedMessage(reply: string): ResumeMessage {
 
 export function endedReplyOf(headers: Uint8Array): string | null {
   return headerValue(headers, endedHeader);
+}
+
+/** Only for a peer without the feature `continuedReplies`. */
+export function continuedMessage(
+  { reply, untilMillis }: ContinuedReply,
+  now: number,
+): ResumeMessage {
+  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
+  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
+}
+
+export function continuedReplyOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): ContinuedReply | null {
+  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
+  return reply === undefined
+    ? null
+    : {
+        kind: "continued",
+        consumer,
+        reply,
+        outdatedTerm: anyTerm,
+        untilMillis: now + Number(left),
+      };
 }
 
 /** A larger number may be rounded to more than 64 bits, which makes the request invalid. */

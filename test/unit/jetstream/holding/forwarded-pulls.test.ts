@@ -48,7 +48,7 @@ function addAndResume(replies: readonly string[]) {
     }
     [maxLookups.add, lookups] = [Math.max(maxLookups.add, lookups), 0];
   }
-  for (const _ of pulls.resume(1, true)) {
+  for (const _ of pulls.resume(1, 0)) {
     [maxLookups.step, lookups] = [Math.max(maxLookups.step, lookups), 0];
   }
   const remembered = tallies.size;
