@@ -63,6 +63,10 @@ export class HoldingService implements Service {
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
       isMeshLink: (slot) => deps.broker.connections.at(slot)?.session instanceof MeshSession,
+      routePeerOf: (slot) =>
+        [...deps.cluster.mesh.servers].find(({ routes }) =>
+          routes.some(({ connection }) => connection.slot === slot),
+        )?.id ?? "",
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
         return session instanceof LeafnodeSession ? session : null;

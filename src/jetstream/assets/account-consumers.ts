@@ -135,11 +135,15 @@ export class AccountConsumers implements ConsumerChanges {
   setSuspended(isSuspended: boolean): void {
     this.#fence.isSuspended = isSuspended;
     if (!isSuspended) {
-      this.#eachInSteps(
-        (consumer) => consumer.wantPump(),
-        () => undefined,
-      );
+      this.wake();
     }
+  }
+
+  wake(): void {
+    this.#eachInSteps(
+      (consumer) => consumer.wantPump(),
+      () => undefined,
+    );
   }
 
   /** For a stream that is about to stop and to start again on this server, where `attachReceivers` follows. */

@@ -19,6 +19,7 @@ import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/
 import { areAllStored } from "../consumer/state/removals.ts";
 import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
+import { LeaderPause } from "../replica/leader-pause.ts";
 import { ReceiverCopy } from "../replica/receiver-copy.ts";
 import { decodeReport } from "../replica/receiver-report.ts";
 import { ReceiverReporter } from "../replica/receiver-reporter.ts";
@@ -123,6 +124,7 @@ export class LeaderConsumers implements ConsumerHost {
       group,
       clock: this.#deps.clock,
       timers: replica.stream.timers,
+      pause: new LeaderPause(lease, () => consumers.wake()),
       ownCopy: this.receivers,
       all: () => consumers.reportables(),
     });

@@ -12,6 +12,7 @@ import type { ConsumerDeps } from "./consumer-deps.ts";
 import { Cursor } from "./cursor.ts";
 import type { DeadLetterReason } from "./dead-letter.ts";
 import { MessageSender } from "./message-sender.ts";
+import { isSuspended } from "./one-shot-timer.ts";
 import type { Pacing } from "./pacing.ts";
 import { idleHeartbeat } from "./receive/status-headers.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
@@ -122,7 +123,7 @@ export class OwnedCore implements RemovalObserver {
   }
 
   get isSuspended(): boolean {
-    return this.deps.fence?.isSuspended === true;
+    return isSuspended(this.deps);
   }
 
   /** Monotonic time in milliseconds. */

@@ -3,6 +3,7 @@
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { mayBeReplaced, type Reporter } from "../stream/receiver-state.ts";
 
 /** The shortest delay, so that deadlines that are close together are handled at once. */
 const minMillis = 1;
@@ -20,6 +21,11 @@ export interface TimerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly fence?: Fence;
+  readonly reporter?: Reporter | undefined;
+}
+
+export function isSuspended({ fence, reporter }: TimerDeps): boolean {
+  return fence?.isSuspended === true || mayBeReplaced(reporter);
 }
 
 export class OneShotTimer {
@@ -42,7 +48,9 @@ export class OneShotTimer {
       this.due = Number.POSITIVE_INFINITY;
       const { fence, clock } = this.#deps;
       if (fence?.isClosed !== true) {
-        fence?.isSuspended ? this.at(clock.monotonicMillis() + suspendedMillis, action) : action();
+        isSuspended(this.#deps)
+          ? this.at(clock.monotonicMillis() + suspendedMillis, action)
+          : action();
       }
     });
   }

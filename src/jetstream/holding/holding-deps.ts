@@ -30,6 +30,8 @@ export interface HoldingDeps {
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
   /** Whether the connection is a route or a gateway. */
   readonly isMeshLink: (slot: PassingMessage["origin"]) => boolean;
+  /** The ID of the server at the other end of a route, or "" for another connection. */
+  readonly routePeerOf: (slot: PassingMessage["origin"]) => string;
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
   /** False for a local client that has not enabled `no_responders`. It would take the status for an empty response. */

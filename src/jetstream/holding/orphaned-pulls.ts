@@ -13,6 +13,7 @@ import {
   type ContinuedReply,
   maxOrphanMillis,
   type OpenPull,
+  type PassOnOptions,
   type PullCluster,
   type StreamStates,
 } from "../stream/receiver-state.ts";
@@ -22,18 +23,18 @@ import type { Holds } from "./holds.ts";
 
 /** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
 const maxContinuedWaitMillis = 1000;
+/** The time in which a server that was frozen restores its routes, and learns where the subscribers are. */
+const interestMillis = 5000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
 const stepPulls = 256;
 
 /** The requests of one consumer with one reply subject, or its continued reply subjects. */
-interface Orphans {
+interface Orphans extends PassOnOptions {
   readonly stream: StreamName;
   readonly subject: string;
-  readonly isLate: boolean;
   readonly pulls: readonly OpenPull[];
-  readonly term?: number | undefined;
   readonly continued?: readonly ContinuedReply[];
   readonly untilMillis: number;
 }
@@ -65,6 +66,10 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return this.#deps.isMeshLink(origin);
   }
 
+  entryOf({ origin }: PassingMessage): string {
+    return this.#deps.routePeerOf(origin);
+  }
+
   hasRemoteListener(account: string, subject: string): boolean {
     const client = this.#deps.clientOf(account);
     const matches = client?.fabric.match(client.account, subject) ?? [];
@@ -92,8 +97,9 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return isListening === true;
   }
 
-  passOn(stream: StreamName, all: readonly OpenPull[], isLate = false, term?: number): void {
-    const latest = this.#deps.clock.monotonicMillis() + maxOrphanMillis;
+  passOn(stream: StreamName, all: readonly OpenPull[], options: PassOnOptions = {}): void {
+    const waitMillis = options.entry === undefined ? maxOrphanMillis : interestMillis;
+    const latest = this.#deps.clock.monotonicMillis() + waitMillis;
     for (const pulls of Map.groupBy(
       all,
       ({ consumer, reply }) => `${consumer} ${reply}`,
@@ -103,8 +109,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
       this.#orphans.add({
         stream,
         subject,
-        isLate,
-        term,
+        ...options,
         pulls,
         untilMillis: Math.min(latest, expiresAt + maxLateStatusMillis),
       });
@@ -122,7 +127,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
     if (continued.length > 0) {
       const subject = nextSubject(stream.name, consumer);
       const untilMillis = this.#deps.clock.monotonicMillis() + maxContinuedWaitMillis;
-      this.#orphans.add({ stream, subject, isLate: false, pulls: [], continued, untilMillis });
+      this.#orphans.add({ stream, subject, pulls: [], continued, untilMillis });
       this.#pollAfter(minPollMillis);
     }
   }
@@ -146,7 +151,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
       // A hold could refuse the requests with "no responders". After a restart, the account may not be loaded yet.
       const mustWait = client === null || this.#holds.get("mesh", idOf(orphans.stream)) !== null;
       const isDue = !mustWait || now >= orphans.untilMillis;
-      if (isDue && (client === null || trySend(client, orphans, now))) {
+      if (isDue && (client === null || this.#settle(client, orphans, now))) {
         this.#orphans.delete(orphans);
       }
       if (++checked % stepPulls === 0) {
@@ -154,6 +159,23 @@ export class OrphanedPulls implements PullCluster, Disposable {
       }
     }
     this.#pollAfter(Math.min(1.25 * waitedMillis, maxPollMillis));
+  }
+
+  /** Returns false if the requests must wait. */
+  #settle(client: InternalClient, orphans: Orphans, now: number): boolean {
+    const { isMeshLink, routePeerOf } = this.#deps;
+    const { entry, pulls, untilMillis } = orphans;
+    if (entry === undefined) {
+      return trySend(client, orphans, now);
+    }
+    const subscribers = client.fabric.match(client.account, pulls[0]?.reply ?? "");
+    // Behind a gateway, the subscriber's server is unknown.
+    const isAtEntry = subscribers.some(
+      ({ slot }) => isMeshLink(slot) && ["", entry].includes(routePeerOf(slot)),
+    );
+    return (
+      isAtEntry || now >= untilMillis || (subscribers.length > 0 && trySend(client, orphans, now))
+    );
   }
 
   [Symbol.dispose](): void {

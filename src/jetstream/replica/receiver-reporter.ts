@@ -7,7 +7,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
-import { minPauseMillis, type Reportable, type Reporter } from "../stream/receiver-state.ts";
+import { mayBeReplaced, type Reportable, type Reporter } from "../stream/receiver-state.ts";
+import type { LeaderPause } from "./leader-pause.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import { encodeReport, type Report, type ReportedChange } from "./receiver-report.ts";
 
@@ -23,6 +24,7 @@ export interface ReceiverReporterDeps {
   readonly group: ReplicaGroup;
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly pause: LeaderPause;
   /** This replica may be elected again. */
   readonly ownCopy: ReceiverCopy;
   readonly all: () => Iterator<Reportable>;
@@ -59,15 +61,10 @@ export class ReceiverReporter implements Reporter {
   #lastId = 0;
   #serial = 0;
   #nextReportAt = Number.NEGATIVE_INFINITY;
-  /** The times of the last two calls of `maintain`. */
-  #maintainedAt: number;
-  #maintainedBeforeAt: number;
 
   constructor(deps: ReceiverReporterDeps) {
     this.#deps = deps;
     this.term = deps.group.term;
-    this.#maintainedAt = deps.clock.monotonicMillis();
-    this.#maintainedBeforeAt = this.#maintainedAt;
   }
 
   get hasHandedOver(): boolean {
@@ -79,12 +76,8 @@ export class ReceiverReporter implements Reporter {
     return group.peers.some((peer) => lacksFeature(group.levelOf(peer), "continuedReplies"));
   }
 
-  get pausedSince(): number {
-    if (this.#deps.clock.monotonicMillis() - this.#maintainedAt >= minPauseMillis) {
-      return this.#maintainedAt;
-    }
-    const wasPaused = this.#maintainedAt - this.#maintainedBeforeAt >= minPauseMillis;
-    return wasPaused ? this.#maintainedBeforeAt : Number.POSITIVE_INFINITY;
+  pausedSince(): number {
+    return this.#deps.pause.since();
   }
 
   get isStarting(): boolean {
@@ -117,11 +110,12 @@ export class ReceiverReporter implements Reporter {
     this.#hasEnded = true;
   }
 
+  /** A leader that may have been replaced reports no new item, because it could not tell whether the followers took it. */
   changed(item: Reportable, isUrgent: boolean): void {
     if (item.reportId === 0 && !item.hasState) {
       this.#urgent.delete(item);
       this.#later.delete(item);
-    } else if (isUrgent) {
+    } else if (isUrgent && (item.reportId !== 0 || !mayBeReplaced(this))) {
       this.#urgent.add(item);
       this.#schedule();
     } else {
@@ -131,12 +125,12 @@ export class ReceiverReporter implements Reporter {
 
   /** Call this once a second. */
   maintain(): void {
-    this.#maintainedBeforeAt = this.#maintainedAt;
-    this.#maintainedAt = this.#deps.clock.monotonicMillis();
-    for (const item of this.#later) {
+    this.#deps.pause.maintain();
+    const due = [...this.#later];
+    this.#later.clear();
+    for (const item of due) {
       this.changed(item, true);
     }
-    this.#later.clear();
     const { group } = this.#deps;
     for (const peer of group.peers) {
       if (!takesReports(group, peer)) {

@@ -6,8 +6,6 @@ import type { StreamName } from "./stream-name.ts";
 
 /** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
 export const maxOrphanMillis = 600_000;
-/** A leader whose maintenance, which is due once a second, has not run for this long was paused. It may have been replaced meanwhile. */
-export const minPauseMillis = 1500;
 /** Exceeds every term. It also stands for a term that is unknown. */
 export const anyTerm: number = Number.MAX_SAFE_INTEGER;
 
@@ -106,10 +104,14 @@ export interface Reporter {
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
   readonly omitsContinuedReplies: boolean;
-  /** If this process has just been paused, a time up to a second before the pause. Otherwise Infinity. */
-  readonly pausedSince: number;
+  /** After a pause of this process, and until a quorum confirms the leadership, a time up to a second before that pause. Otherwise Infinity. */
+  pausedSince(): number;
   /** A change that is not urgent is reported within a second. */
   changed(item: Reportable, isUrgent: boolean): void;
+}
+
+export function mayBeReplaced(reporter: Reporter | undefined): boolean {
+  return reporter !== undefined && reporter.pausedSince() !== Number.POSITIVE_INFINITY;
 }
 
 /** What a consumer's previous leader has left to it. */
@@ -119,12 +121,22 @@ export interface Inheritance {
   readonly settleMillis: number;
 }
 
+export interface PassOnOptions {
+  /** The requests were never reported, so there is no other copy. */
+  readonly isLate?: boolean;
+  readonly term?: number | undefined;
+  /** The ID of an entry server that resumes the requests itself, unless their subscriber is on another server. */
+  readonly entry?: string;
+}
+
 /** What the pull consumers of a clustered stream need from the cluster. */
 export interface PullCluster {
   /** When this server last lost another one, whose clients then reconnect. */
   readonly serverLostAt: number;
   /** Whether the request came from another entry server, which resumes it if this one fails. */
   isForwarded(request: PassingMessage): boolean;
+  /** The ID of the server whose route carried the request, or "". */
+  entryOf(request: PassingMessage): string;
   /** Whether another server subscribes to exactly this subject. */
   hasRemoteListener(account: string, subject: string): boolean;
   /** Whether a status would reach no client now. */
@@ -135,6 +147,6 @@ export interface PullCluster {
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
   /** Sends these to the leader to which the consumer was handed over, if the reports lacked them. */
   passOnContinued(stream: StreamName, consumer: string, replies: readonly ContinuedReply[]): void;
-  /** Sends requests that were not handed over to the stream's next leader. `isLate` means that they arrived after the final report. */
-  passOn(stream: StreamName, pulls: readonly OpenPull[], isLate: boolean, term?: number): void;
+  /** Sends requests that were not handed over to the stream's next leader. */
+  passOn(stream: StreamName, pulls: readonly OpenPull[], options: PassOnOptions): void;
 }

@@ -319,6 +319,51 @@ test.each(
     }),
 );
 
+test("a request to a frozen leader is served if its subscriber moves to another server", () =>
+  play(patient, async (scene) => {
+    const { cluster, leader, client } = scene;
+    cluster.machine(leader).freeze("running");
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
+    await cluster.pause(100);
+    const received = listen(cluster.client((leader + 2) % 3), "in");
+    await cluster.pause(3000);
+    cluster.machine(leader).thaw();
+    await cluster.pause(8000);
+    await publish(scene, ..."abcde");
+    expect(textsOf(received)).toEqual([..."ab"]);
+  }));
+
+test("a request that expires during a long freeze of the leader gets one status", () =>
+  play(patient, async ({ cluster, leader, client }) => {
+    const received = pull(client, "in", { batch: 2, expires: 5e9 });
+    await cluster.pause(100);
+    cluster.machine(leader).freeze("running");
+    await cluster.pause(12_000);
+    cluster.machine(leader).thaw();
+    await cluster.pause(8000);
+    expect(textsOf(received)).toEqual([expect.stringContaining("408")]);
+  }));
+
+test("requests are answered promptly after all servers were frozen", () =>
+  play(patient, async (scene) => {
+    const { cluster, leader } = scene;
+    const client = cluster.client(leader);
+    const machines = cluster.alive.map((at) => cluster.machine(at));
+    await cluster.pause(100);
+    for (const machine of machines) {
+      machine.freeze("running");
+    }
+    const polled = pull(client, "polled", { batch: 1, no_wait: true });
+    const received = pull(client, "in", { batch: 2 });
+    await cluster.pause(3000);
+    for (const machine of machines) {
+      machine.thaw();
+    }
+    await cluster.pause(200);
+    await publish(scene, ..."abc");
+    expect([polled, received].map(textsOf)).toEqual([[expect.stringContaining("404")], [..."ab"]]);
+  }));
+
 // The seed decides whether the leader first reads the request, or the subscription of its successor.
 test.each([71, 72, 73, 74, 75, 76, 77, 78])(
   "a second request of a frozen leader's client is served once, with seed %d",
@@ -332,7 +377,7 @@ test.each([71, 72, 73, 74, 75, 76, 77, 78])(
         await cluster.pause(100);
         cluster.machine(leader).freeze("running");
         client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "3", "in");
-        await cluster.pause(6000);
+        await cluster.pause(seed % 2 === 0 ? 6000 : 2500);
         cluster.machine(leader).thaw();
         await cluster.pause(8000);
         await publish(scene, ..."abcdefghi");

@@ -1,5 +1,5 @@
 // Sends pull requests with random options through random changes of leader. Each request must be served in full or end with one status
-// that has a cause in its own options. Its client never repeats it.
+// that has a cause in its own options. Its client never repeats it. After a freeze, a few may get an extra message or status.
 
 import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../src/jetstream/holding/refusals.ts";
@@ -94,17 +94,28 @@ class PullRun {
   }
 
   /** Publishes more jobs than all requests can take. */
-  async check(isPlanned: boolean): Promise<void> {
+  async check(event: string): Promise<void> {
     for (let left = 9 * this.#pulls.length; left > 0; left--) {
       this.#publish(0);
     }
     await this.cluster.pause(4000);
     expect(this.#pulls.length).toBeGreaterThan(10);
-    expect(this.#pulls.filter((pull) => !hasEndedWell(pull))).toEqual([]);
-    if (isPlanned) {
+    const inexact = this.#pulls.filter((pull) => !hasEndedWell(pull));
+    if (event === "freezes") {
+      // A leader that continues just as an entry server gives it up can answer the requests that the latter resumes.
+      expect(inexact.filter(isUnanswered)).toEqual([]);
+      expect(inexact.length).toBeLessThan(this.#pulls.length / 20);
+      return;
+    }
+    expect(inexact).toEqual([]);
+    if (event !== "crashes") {
       expect(new Set(this.#jobs).size).toBe(this.#jobs.length);
     }
   }
+}
+
+function isUnanswered({ options, messages, statuses }: Pull): boolean {
+  return statuses.length === 0 && messages < options.batch;
 }
 
 function hasEndedWell({ options, messages, statuses }: Pull): boolean {
@@ -165,12 +176,24 @@ const events: Record<string, Event> = {
   },
   restarts: restart(true),
   crashes: restart(false),
+  // A delivery that is under way would arrive after the thaw, in addition to those of the successor.
+  freezes: async (run, leader) => {
+    const { cluster } = run;
+    run.senders = [];
+    await cluster.pause(150);
+    run.senders = cluster.alive;
+    cluster.machine(leader).freeze("running");
+    await cluster.pause(cluster.simulation.random.pick([800, 1600, 2400, 3200, 4500]));
+    cluster.machine(leader).thaw();
+    await untilHealthy(cluster);
+    await cluster.pause(2000);
+  },
 };
 
 const cases = Object.keys(events).flatMap((name) => seeds(4).map((seed) => [name, seed] as const));
 
 test.each(cases)(
-  "no pull request is forgotten, ended early or served twice in %s: seed %d",
+  "pull requests are served or ended through %s: seed %d",
   async (name, seed) => {
     const regions = seed % 2 === 0 ? ["C", "C", "C", "D"] : ["C", "C", "C"];
     const cluster = new StreamCluster(seed, [...regions.keys()], {}, regions);
@@ -189,7 +212,7 @@ test.each(cases)(
         await run.trafficDuring(leaderOf(cluster).then((leader) => events[name]?.(run, leader)));
       }
       await run.trafficDuring(cluster.pause(500));
-      await run.check(name !== "crashes");
+      await run.check(name);
     });
   },
   120_000,

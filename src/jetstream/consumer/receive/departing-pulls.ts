@@ -1,11 +1,8 @@
 // Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once.
 
-import { type ContinuedReply, minPauseMillis, type OpenPull } from "../../stream/receiver-state.ts";
+import { type ContinuedReply, mayBeReplaced, type OpenPull } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { PullRequest } from "./pull-queue.ts";
-
-/** After a pause this long the followers have another leader, and ignore the reports of this one. */
-const replacedMillis = 4000;
 
 export class DepartingPulls {
   readonly #core: ConsumerCore;
@@ -15,6 +12,8 @@ export class DepartingPulls {
   readonly #orphaned: OpenPull[] = [];
   /** No other server knows these. */
   readonly #late: OpenPull[] = [];
+  /** These waited for this leader during a pause. By entry server, which normally resumes them. */
+  readonly #forwarded: Map<string, OpenPull[]> = new Map();
 
   constructor(core: ConsumerCore) {
     this.#core = core;
@@ -28,27 +27,41 @@ export class DepartingPulls {
     const { deps } = this.#core;
     const { account, name, pullCluster } = deps.stream;
     const stream = { domain: deps.settings.domain, account, name };
-    pullCluster?.passOn(stream, this.#orphaned, false, deps.reporter?.term);
-    pullCluster?.passOn(stream, this.#late, true);
+    const term = deps.reporter?.term;
+    pullCluster?.passOn(stream, this.#orphaned, { term });
+    pullCluster?.passOn(stream, this.#late, { isLate: true });
+    for (const [entry, pulls] of this.#forwarded) {
+      pullCluster?.passOn(stream, pulls, { term, entry });
+    }
     pullCluster?.onHandedOver(stream, this.#handedOver);
     if (deps.reporter?.hasHandedOver && deps.reporter.omitsContinuedReplies) {
       pullCluster?.passOnContinued(stream, deps.name, continued);
     }
   }
 
-  #listFor({ reportId, arrivedAt, isForwarded, isInherited }: PullRequest): OpenPull[] | null {
-    const { deps, isSuspended } = this.#core;
-    const { reporter } = deps;
+  #listFor(request: PullRequest): OpenPull[] | null {
+    const { deps, now } = this.#core;
+    const { reporter, fence } = deps;
     if (reporter?.hasHandedOver) {
-      return reportId === 0 ? this.#late : this.#handedOver;
+      return request.reportId === 0 ? this.#late : this.#handedOver;
     }
     // Entry servers resume nothing after a planned change.
-    const pauseMillis =
-      reporter === undefined || isSuspended ? 0 : arrivedAt - reporter.pausedSince;
-    if (isForwarded) {
-      // A request that waited for a paused leader also goes from its entry server to the successor, which may have served it by now.
-      return pauseMillis >= minPauseMillis ? null : this.#orphaned;
+    if (reporter === undefined || fence?.isSuspended || !mayBeReplaced(reporter)) {
+      return this.#orphaned;
     }
-    return pauseMillis >= replacedMillis && !isInherited ? this.#late : this.#orphaned;
+    const { afterPause, isForwarded } = request;
+    if (afterPause?.since !== reporter.pausedSince()) {
+      // The successor has sent the status of an expired request.
+      return isForwarded && now >= request.expiresAt ? null : this.#orphaned;
+    }
+    if (!isForwarded) {
+      return request.reportId === 0 && !request.isInherited ? this.#late : this.#orphaned;
+    }
+    if (afterPause.entry === "" || request.isInherited) {
+      return null;
+    }
+    const pulls = this.#forwarded.get(afterPause.entry) ?? [];
+    this.#forwarded.set(afterPause.entry, pulls);
+    return pulls;
   }
 }

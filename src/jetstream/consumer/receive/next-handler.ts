@@ -4,6 +4,7 @@ import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
+import { mayBeReplaced } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
@@ -85,9 +86,11 @@ export class NextHandler implements Subscriber {
     const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
     const resumption = message.headerLength > 0 ? resumptionOf(message.headers) : null;
     request.isForwarded = isForwarded && (resumption === null || resumption.source === "entry");
-    if (deps.reporter !== undefined && deps.reporter.pausedSince < now) {
-      // After a pause, this server may have routed the request to its successor too, and is then its entry server.
+    if (mayBeReplaced(deps.reporter)) {
       const { account, name, pullCluster } = deps.stream;
+      const since = deps.reporter?.pausedSince() ?? 0;
+      request.afterPause = { since, entry: pullCluster?.entryOf(message) ?? "" };
+      // After a pause, this server may have routed the request to its successor too, and is then its entry server.
       request.isForwarded ||=
         pullCluster?.hasRemoteListener(account, nextSubject(name, deps.name)) === true;
     }

@@ -14,7 +14,6 @@ export class PullRequest implements Reportable {
   readonly to: Uint8Array;
   readonly reply: string;
   readonly noWait: boolean;
-  readonly arrivedAt: number;
   /** Infinity if the request does not expire. */
   expiresAt: number;
   readonly heartbeatMillis: number;
@@ -34,6 +33,8 @@ export class PullRequest implements Reportable {
   readonly #limitsBytes: boolean;
   /** See `PullCluster.isForwarded`. */
   isForwarded = false;
+  /** Set if it arrived after a pause of this leader. See `Reporter.pausedSince` and `PullCluster.entryOf`. */
+  afterPause: { readonly since: number; readonly entry: string } | null = null;
   /** It was sent to an earlier leader. */
   isInherited = false;
   /** An open request is either queued or parked. */
@@ -51,7 +52,6 @@ export class PullRequest implements Reportable {
     this.left = wanted.batch;
     this.bytesLeft = Math.max(0, wanted.maxBytes);
     this.noWait = wanted.noWait;
-    this.arrivedAt = now;
     this.expiresAt = wanted.expiresMillis === 0 ? never : now + wanted.expiresMillis;
     this.heartbeatMillis = wanted.heartbeatMillis;
     this.heartbeatAt = wanted.heartbeatMillis === 0 ? never : now + wanted.heartbeatMillis;

@@ -16,6 +16,7 @@ import { standbySubject } from "../../../subjects/reserved.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
 import {
   type Inheritance,
+  mayBeReplaced,
   type ReceiverState,
   type Reportable,
   statesOf,
@@ -61,6 +62,8 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   readonly #core: ConsumerCore;
   readonly #queue: PullQueue;
   readonly #timer: OneShotTimer;
+  /** Answers the `no_wait` requests that had to wait for a confirmation of the leadership. */
+  #noWaitTimer: OneShotTimer | null = null;
   #parked: ParkedPulls | null = null;
   #takeover: PullTakeover | null = null;
   #chosen: PullRequest | null = null;
@@ -399,6 +402,10 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     }
   }
 
+  get #available(): number {
+    return this.#core.cursor.pending + this.#core.ledger.redelivery.queued;
+  }
+
   get #mayPark(): boolean {
     return (this.#parked?.size ?? 0) < this.#core.config.maxWaiting;
   }
@@ -515,6 +522,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
 
   stop(): void {
     this.#timer.stop();
+    this.#noWaitTimer?.stop();
     this.#parked?.stop();
     this.#takeover?.clear();
     this.pin?.clear();
@@ -571,8 +579,13 @@ export class PullReceiver implements Receiver, TakeoverTarget {
 
   /** Handles a `no_wait` request. Returns false if it was answered immediately with a status. */
   #admitsNoWait(to: Uint8Array, wanted: PullSpec, now: number): boolean {
-    const { cursor, ledger, sender } = this.#core;
-    const available = cursor.pending + ledger.redelivery.queued;
+    const { deps, sender } = this.#core;
+    if (mayBeReplaced(deps.reporter)) {
+      this.#noWaitTimer ??= new OneShotTimer(deps);
+      this.#noWaitTimer.after(0, () => this.ranDry(this.#available === 0, this.#core.now));
+      return true;
+    }
+    const available = this.#available;
     if (available === 0) {
       if (wanted.expiresMillis !== 0) {
         return true;

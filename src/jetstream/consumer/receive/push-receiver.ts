@@ -118,7 +118,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
 
   /** The state changes with every delivery, so it is reported only in a handover. */
   get hasState(): boolean {
-    return this.#core.isSuspended;
+    return this.#core.deps.fence?.isSuspended === true;
   }
 
   get state(): PushState {

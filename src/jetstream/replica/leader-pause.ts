@@ -1,0 +1,61 @@
+// Notices that a leader's process was paused, and may have been replaced meanwhile. Until a quorum confirms the leadership, its
+// consumers wait, because a successor may already have answered their pull requests.
+
+import type { Lease } from "../../replication/lease.ts";
+
+/** A leader whose maintenance, which is due once a second, has not run for this long was paused. */
+const minPauseMillis = 1500;
+/** A leader that has lasted this many seconds after a pause needs no confirmation. */
+const unconfirmedRounds = 4;
+const never: number = Number.POSITIVE_INFINITY;
+
+export class LeaderPause {
+  readonly #lease: Lease;
+  readonly #onEnded: () => void;
+  #runningAt: number;
+  #since: number = never;
+  #rounds = 0;
+  #isAwaited = false;
+
+  constructor(lease: Lease, onEnded: () => void) {
+    this.#lease = lease;
+    this.#onEnded = onEnded;
+    this.#runningAt = lease.nowMillis;
+  }
+
+  /** See `Reporter.pausedSince`. The first call after a pause asks the quorum, so an idle stream sends nothing. */
+  since(): number {
+    const now = this.#lease.nowMillis;
+    this.#detect(now);
+    if (this.#since !== never && !this.#isAwaited && !this.#lease.hasEnded) {
+      this.#isAwaited = true;
+      this.#lease.whenConfirmed(now, () => this.#end());
+    }
+    return this.#since;
+  }
+
+  /** Call this once a second. */
+  maintain(): void {
+    this.#detect(this.#lease.nowMillis);
+    this.#runningAt = this.#lease.nowMillis;
+    if (this.#since !== never && ++this.#rounds > unconfirmedRounds) {
+      this.#end();
+    }
+  }
+
+  #detect(now: number): void {
+    if (now - this.#runningAt >= minPauseMillis) {
+      this.#since = Math.min(this.#since, this.#runningAt);
+      this.#runningAt = now;
+    }
+  }
+
+  #end(): void {
+    this.#since = never;
+    this.#rounds = 0;
+    if (this.#isAwaited) {
+      this.#isAwaited = false;
+      this.#onEnded();
+    }
+  }
+}
