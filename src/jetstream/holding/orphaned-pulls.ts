@@ -24,7 +24,7 @@ import type { Holds } from "./holds.ts";
 /** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
 const maxContinuedWaitMillis = 1000;
 /** The time in which a server that was frozen restores its routes, and learns where the subscribers are. */
-const interestMillis = 5000;
+const interestMillis = 2000;
 const minPollMillis = 20;
 /** The longest interval at which a former leader looks for the successor that takes its pull requests. */
 const maxPollMillis = 640;
@@ -174,7 +174,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
       ({ slot }) => isMeshLink(slot) && ["", entry].includes(routePeerOf(slot)),
     );
     return (
-      isAtEntry || now >= untilMillis || (subscribers.length > 0 && trySend(client, orphans, now))
+      now >= untilMillis || (subscribers.length > 0 && !isAtEntry && trySend(client, orphans, now))
     );
   }
 

@@ -51,6 +51,8 @@ export class LeaderPause {
   }
 
   #end(): void {
+    // Otherwise a server whose turns are all long would never deliver.
+    this.#runningAt = this.#lease.nowMillis;
     this.#since = never;
     this.#rounds = 0;
     if (this.#isAwaited) {

@@ -29,7 +29,7 @@ export interface Resumption {
   readonly leftMillis: number;
   /** The term of the former leader, or `anyTerm`. */
   readonly term: number;
-  /** The entry server saw no delivery shortly before the failure, so the reported copies are up to date. */
+  /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
   readonly isIdle: boolean;
 }
 
