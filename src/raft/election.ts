@@ -18,6 +18,8 @@ interface Candidacy {
 type LogEnd = Pick<VoteRequest, "lastIndex" | "lastTerm">;
 
 export class Election {
+  /** Whether the last election began because the leader transferred its leadership. */
+  isTransfer = false;
   /**
    * Every member that may hold a committed entry, from a source other than this member's log; null if unknown. A recovering member may
    * vote for a candidate whose log is at least as up to date as each of theirs, since no better log exists. Without this rule a group of
@@ -142,6 +144,7 @@ export class Election {
 
   /** Starts an election in a new term. `isTransfer` means that the leader requested it to transfer leadership. */
   startElection(isTransfer: boolean): void {
+    this.isTransfer = isTransfer;
     const term = this.#store.state.term + 1;
     this.#store.save({ term, vote: this.#self });
     this.#candidacy = { isPre: false, agreeing: new Set(), change: this.#store.wantedChange };

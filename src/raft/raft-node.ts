@@ -379,6 +379,11 @@ export class RaftNode {
     return this.#leadership?.transferLeadership(to) ?? false;
   }
 
+  /** Whether this node last campaigned at the request of a leader. */
+  get isTransferee(): boolean {
+    return this.#election.isTransfer;
+  }
+
   /** Steps down in favour of `to` without waiting for anything. Proposals that are not applied yet have an unknown outcome. */
   resign(to: MemberId): void {
     if (this.#leadership !== null) {

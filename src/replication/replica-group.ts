@@ -148,6 +148,10 @@ export class ReplicaGroup {
     return this.#node.leader;
   }
 
+  get isTransferee(): boolean {
+    return this.#node.isTransferee;
+  }
+
   get term(): number {
     return this.#node.term;
   }

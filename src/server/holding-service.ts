@@ -62,11 +62,14 @@ export class HoldingService implements Service {
       },
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
+      connectionIdOf: (slot) => deps.broker.connections.at(slot)?.connection.cid ?? 0,
       isMeshLink: (slot) => deps.broker.connections.at(slot)?.session instanceof MeshSession,
-      routePeerOf: (slot) =>
-        [...deps.cluster.mesh.servers].find(({ routes }) =>
-          routes.some(({ connection }) => connection.slot === slot),
-        )?.id ?? "",
+      routePeerOf: (slot) => {
+        const session = deps.broker.connections.at(slot)?.session;
+        return session instanceof MeshSession && session.kind === "route"
+          ? session.info.serverId
+          : "";
+      },
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
         return session instanceof LeafnodeSession ? session : null;
@@ -110,7 +113,7 @@ export class HoldingService implements Service {
     broker.silentPeers.listeners.add(({ serverName, isSilent }) => {
       const server = [...cluster.mesh.servers].find(({ info }) => info.serverName === serverName);
       if (isSilent && server !== undefined) {
-        this.holding.onLost(server.id);
+        this.holding.onLost(server.id, "mesh", "silent");
       }
     });
   }

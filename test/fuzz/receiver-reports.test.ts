@@ -1,12 +1,15 @@
 // Fuzzes the reports in which a leader sends its pull requests, pins and flow control to the other replicas.
 
 import { expect, test } from "bun:test";
+import { featureLevels } from "../../src/formats/peer-features.ts";
 import {
   decodeReport,
+  encodeOlderReport,
   encodeReport,
   type Report,
+  type ReportMessage,
 } from "../../src/jetstream/replica/receiver-report.ts";
-import type { ReceiverState } from "../../src/jetstream/stream/receiver-state.ts";
+import { type ReceiverState, unknownOrigin } from "../../src/jetstream/stream/receiver-state.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import { scaled, seedOr } from "../support/seeds.ts";
 
@@ -37,6 +40,13 @@ function anyReport(random: SimulatedRandom): Report {
       heartbeatMillis: count(),
       heartbeatAt: time(),
       priority: random.pick([null, priority]),
+      origin: {
+        entry: random.pick(["", "?", "NABC"]),
+        uncounted: count(),
+        uncountedBytes: count(),
+        ordinal: count(),
+        sinceAt: time(),
+      },
     },
     { kind: "pin", consumer, id: "id", group, pinnedNanos: 2n ** 61n + 1n, lastSeenAt: time() },
     { kind: "continued", consumer, reply: "in.\xff", outdatedTerm: count(), untilMillis: time() },
@@ -53,10 +63,35 @@ function anyReport(random: SimulatedRandom): Report {
   return { kind: "report", term: count(), serial: count(), isFirst: true, isFinal: false, changes };
 }
 
+function anyMessage(random: SimulatedRandom): ReportMessage {
+  const report = anyReport(random);
+  const { term, serial, changes } = report;
+  const states = changes.flatMap(({ state }) => state ?? []);
+  const total = random.pick([null, states.length]);
+  return random.pick<ReportMessage>([
+    report,
+    { kind: "copyRequest", term, serial, isComplete: true },
+    { kind: "copy", term, serial, isFinal: true, leaderTerm: 7, total, states },
+  ]);
+}
+
+test("a report for the previous protocol level lacks only the origins of its requests", () => {
+  const random = new SimulatedRandom(seedOr(1));
+  for (let round = 0; round < scaled(300); round++) {
+    const report = anyReport(random);
+    const changes = report.changes.map(({ id, state }) => ({
+      id,
+      state: state?.kind === "pull" ? { ...state, origin: unknownOrigin } : state,
+    }));
+    const bytes = encodeOlderReport(report, featureLevels.pullOrigins - 1, now);
+    expect(decodeReport(bytes, now)).toEqual({ ...report, changes });
+  }
+});
+
 test("a report decodes to what was encoded, a truncated one is rejected, and a damaged one causes no exception", () => {
   const random = new SimulatedRandom(seedOr(1));
   for (let round = 0; round < scaled(3000); round++) {
-    const report = anyReport(random);
+    const report = anyMessage(random);
     const bytes = encodeReport(report, now);
     expect(decodeReport(bytes, now)).toEqual(report);
     expect(decodeReport(bytes.subarray(0, random.below(bytes.length)), now)).toBeNull();

@@ -19,6 +19,7 @@ import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/
 import { areAllStored } from "../consumer/state/removals.ts";
 import { AnnouncedConsumers } from "../replica/announced-consumers.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
+import { CopyFetch, sendCopy } from "../replica/copy-exchange.ts";
 import { LeaderPause } from "../replica/leader-pause.ts";
 import { ReceiverCopy } from "../replica/receiver-copy.ts";
 import { decodeReport } from "../replica/receiver-report.ts";
@@ -45,7 +46,8 @@ export interface LeaderConsumersDeps {
 interface Leadership {
   readonly log: LeadershipLog;
   readonly consumers: AccountConsumers;
-  readonly inheritanceOf: (consumer: string) => Inheritance;
+  readonly fetch: CopyFetch;
+  inheritanceOf: (consumer: string) => Inheritance;
   /** Identifies the running handover, if any. */
   onHandedOver: (() => void) | null;
 }
@@ -135,14 +137,27 @@ export class LeaderConsumers implements ConsumerHost {
       this.#deps.onTurnEnded,
     );
     const consumers: AccountConsumers = this.#deps.make(log);
-    this.#leadership = {
-      log,
-      consumers,
-      inheritanceOf: this.receivers.take(group),
-      onHandedOver: null,
+    const { timers } = replica.stream;
+    const start = (): void => {
+      leadership.inheritanceOf = this.receivers.take(group);
+      this.#start(leadership, replica, onStarted);
     };
+    const fetch = new CopyFetch(
+      { group, clock: this.#deps.clock, timers, copy: this.receivers },
+      replica.stream.guarded(start),
+    );
+    const inheritanceOf = this.receivers.take(group);
+    const leadership: Leadership = { log, consumers, fetch, inheritanceOf, onHandedOver: null };
+    this.#leadership = leadership;
+    if (replica.consumers.size === 0 || !fetch.start()) {
+      this.#start(leadership, replica, onStarted);
+    }
+  }
+
+  #start(leadership: Leadership, replica: StreamReplica, onStarted: () => void): void {
+    const { consumers, log } = leadership;
     const jobs = replica.stream.timers.scheduler.recovery;
-    const waiting = takeOverAll(this.#leadership, replica);
+    const waiting = takeOverAll(leadership, replica);
     const firstBatch = replica.consumers.values().take(startBatchSize);
     let untimed = firstBatch.some(({ ledger }) => isLarge(ledger)) ? 0 : startBatchSize;
     const startSome = replica.stream.guarded(() => {
@@ -152,7 +167,7 @@ export class LeaderConsumers implements ConsumerHost {
         }
         if (waiting.next().done === true) {
           this.#announced.lead();
-          reporter.start();
+          log.reporter.start();
           onStarted();
           break;
         }
@@ -215,6 +230,17 @@ export class LeaderConsumers implements ConsumerHost {
     const message = decodeReport(received.bytes, this.#deps.clock.monotonicMillis());
     if (message?.kind === "report") {
       this.receivers.apply(message);
+    } else if (message?.kind === "copy") {
+      this.#leadership?.fetch.receive(received.from, message);
+    } else if (message?.kind === "copyRequest") {
+      const [group, timers] = [this.#deps.group(), this.replica?.stream.timers];
+      if (group !== null && timers !== undefined) {
+        sendCopy(
+          { group, clock: this.#deps.clock, timers, copy: this.receivers },
+          received.from,
+          message,
+        );
+      }
     } else if (message !== null) {
       this.#leadership?.log.reporter.onIncomplete();
     }
@@ -225,6 +251,7 @@ export class LeaderConsumers implements ConsumerHost {
     const leadership = this.#leadership;
     this.#leadership = null;
     if (leadership !== null) {
+      leadership.fetch[Symbol.dispose]();
       leadership.log.end();
       this.#stopping++;
       leadership.consumers.stopInSteps(() => this.#stopping--);

@@ -10,13 +10,15 @@ import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-reque
 import {
   endedMessage,
   lastDeliveryMessage,
+  type Owed,
   type ResumedPull,
+  type ResumedTally,
   type ResumeMessage,
   resumeMessage,
   resumptionOf,
 } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
-import type { OpenPull } from "../stream/receiver-state.ts";
+import { type OpenPull, unknownEntry } from "../stream/receiver-state.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import { maxNoWaitMillis } from "./refusals.ts";
 
@@ -30,6 +32,8 @@ const sweptPerPull = 4;
 const stepInboxes = 128;
 /** The time in which a leader's failure is noticed and the next one is elected. */
 const failoverMillis = 5000;
+/** The time in which a forwarded request reaches the leader, and its followers get a copy. */
+const reportMillis = 1500;
 
 const reader: PullRequestReader = new PullRequestReader();
 
@@ -45,9 +49,21 @@ interface Inbox {
   readonly pulls: Pull[];
   /** The sum of their batch sizes. */
   requested: number;
+  /** The ID of the connection that sent the last request, the number of its requests, and the time of the first. */
+  connection: number;
+  count: number;
+  sinceMillis: number;
+  /** A request went through a gateway, so the leader does not know its entry server. */
+  isFar: boolean;
 }
 
-type Deps = Pick<HoldingDeps, "clock" | "isMeshLink" | "clientOf">;
+/** A leader's failure, which happened up to `delayMillis` before this server noticed it. */
+export interface NoticedFailure {
+  readonly noticedMillis: number;
+  readonly delayMillis: number;
+}
+
+type Deps = Pick<HoldingDeps, "clock" | "isMeshLink" | "clientOf" | "self" | "connectionIdOf">;
 
 export class ForwardedPulls implements Disposable {
   readonly #client: InternalClient;
@@ -64,17 +80,17 @@ export class ForwardedPulls implements Disposable {
     this.#deps = deps;
   }
 
-  add(request: PassingMessage, subject: string): void {
+  add(request: PassingMessage, subject: string, isFar: boolean): void {
     const { reply, bytes, bodyStart, bodyLength, headerLength } = request;
     const parsed = reader.read(bytes, bodyStart, bodyLength);
     if (
       reply === "" ||
       !parsed.ok ||
-      (headerLength > 0 && resumptionOf(request.headers) !== null)
+      (headerLength > 0 && resumptionOf(request.headers, 0) !== null)
     ) {
       return;
     }
-    this.#remember(reply, subject, parsed.value);
+    this.#remember(reply, subject, parsed.value, isFar, this.#deps.connectionIdOf(request.origin));
   }
 
   addOpen(pull: OpenPull, subject: string): void {
@@ -85,18 +101,29 @@ export class ForwardedPulls implements Disposable {
     });
   }
 
-  #remember(reply: string, subject: string, wanted: PullSpec): void {
+  #remember(reply: string, subject: string, wanted: PullSpec, isFar = false, connection = 0): void {
     const known = this.#inboxes.get(reply);
     const tally = known?.tally ?? this.#client.openTally(reply);
     if (tally === null) {
       return;
     }
-    const inbox = known ?? { tally, pulls: [], requested: 0 };
-    append(inbox, {
-      subject,
-      wanted,
-      sinceMillis: this.#deps.clock.monotonicMillis(),
-    });
+    const sinceMillis = this.#deps.clock.monotonicMillis();
+    const inbox = known ?? {
+      tally,
+      pulls: [],
+      requested: 0,
+      connection,
+      count: 0,
+      sinceMillis,
+      isFar,
+    };
+    inbox.isFar ||= isFar;
+    if (connection !== 0 && inbox.connection !== 0 && connection !== inbox.connection) {
+      // The client may have been on another server meanwhile.
+      Object.assign(inbox, { count: 0, sinceMillis });
+    }
+    inbox.connection = connection || inbox.connection;
+    append(inbox, { subject, wanted, sinceMillis });
     this.#inboxes.delete(reply);
     this.#inboxes.set(reply, inbox);
     if (this.#inboxes.size > maxForwardedInboxes) {
@@ -128,32 +155,26 @@ export class ForwardedPulls implements Disposable {
     }
   }
 
-  /** Call this when the stream has a leader again, before any newer request is forwarded. `lostMillis` is null after a handover. */
-  *resume(key: number, lostMillis: number | null): Gradual<void> {
+  /** Call this when the stream has a leader again, before any newer request is forwarded. `failure` is null if nothing was lost. */
+  *resume(key: number, failure: NoticedFailure | null, isFar: boolean): Gradual<void> {
     const client = this.#client;
     const send = (subject: string, { reply, body, headers }: ResumeMessage): unknown =>
       client.release({ ...client.messageOf(subject, reply, body), headers }, key, false);
-    const inboxes = lostMillis === null ? new Map<string, Inbox>() : this.#inboxes;
-    // A position must arrive before the requests that are served from it.
-    yield* this.#each(inboxes, (_, { tally, pulls }, now) => {
-      if (tally.lastAck !== "") {
-        send(
-          pulls.at(-1)?.subject ?? "",
-          lastDeliveryMessage(tally.lastAck, now - tally.deliveredMillis),
-        );
-      }
-    });
-    yield* this.#each(inboxes, (reply, inbox, now) => {
-      const open =
-        inbox.tally.messages > 0 && this.#seesDeliveriesTo(reply)
-          ? openPullsOf(reply, inbox, now)
-          : [];
-      const { lastAck, deliveredMillis } = inbox.tally;
-      const isIdle = lastAck === "" || deliveredMillis + failoverMillis < (lostMillis ?? 0);
-      for (const [at, [subject, pull]] of open.entries()) {
-        send(subject, resumeMessage(pull, "entry", at === 0, now, { isIdle }));
-      }
-    });
+    if (failure !== null) {
+      // A position must arrive before the requests that are served from it.
+      yield* this.#each(this.#inboxes, (_, { tally, pulls }, now) => {
+        if (tally.lastAck !== "") {
+          const subject = pulls.at(-1)?.subject ?? "";
+          send(subject, lastDeliveryMessage(tally.lastAck, now - tally.deliveredMillis));
+        }
+      });
+      yield* this.#each(this.#inboxes, (reply, inbox, now) => {
+        inbox.isFar ||= isFar;
+        for (const [subject, message] of this.#resumptionsOf(reply, inbox, failure, now)) {
+          send(subject, message);
+        }
+      });
+    }
     yield* this.#each(this.#refused, (reply, pull, now) => {
       const { batch, maxBytes } = pull.wanted;
       this.#refused.delete(reply);
@@ -165,13 +186,51 @@ export class ForwardedPulls implements Disposable {
     });
   }
 
+  #resumptionsOf(
+    reply: string,
+    inbox: Inbox,
+    { noticedMillis, delayMillis }: NoticedFailure,
+    now: number,
+  ): readonly (readonly [string, ResumeMessage])[] {
+    const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;
+    const isRecent = ({ sinceMillis }: Pull): boolean =>
+      sinceMillis >= noticedMillis - delayMillis - reportMillis;
+    const hasMoved = messages > 0 && !this.#seesDeliveriesTo(reply);
+    const open = openPullsOf(reply, inbox, now);
+    if (hasMoved) {
+      this.#forget(reply);
+      // The tally is wrong from now on, and the next leader has copies of all but the latest requests.
+      if (!open.some(([pull, { expiresAt }]) => isRecent(pull) && now < expiresAt)) {
+        return [];
+      }
+    }
+    const owed = sumOf(open);
+    const isIdle = lastAck === "" || deliveredMillis + failoverMillis < noticedMillis;
+    // The reply subject of a service import belongs to one request, which this server may have taken over as its former leader.
+    const tally: ResumedTally | null = this.#client.isImportedReply(reply)
+      ? null
+      : {
+          entry: inbox.isFar ? unknownEntry : this.#deps.self().id,
+          hasMoved,
+          owed,
+          spare: { messages: messages - owed.messages, bytes: bytes - owed.bytes },
+          reported: sumOf(open.filter(([pull]) => !isRecent(pull))),
+          count: inbox.count,
+          sinceAt: inbox.sinceMillis,
+        };
+    return open.map(([{ subject }, rest], at) => [
+      subject,
+      resumeMessage(rest, "entry", at === 0, now, { isIdle, tally }),
+    ]);
+  }
+
   /** Ends the requests whose reply subject will disappear with this server. Returns whether there were any. */
   endImported(): boolean {
     const now = this.#deps.clock.monotonicMillis();
     const open = [...this.#inboxes].flatMap(([reply, inbox]) =>
       this.#client.isImportedReply(reply) ? openPullsOf(reply, inbox, now) : [],
     );
-    for (const [subject, pull] of open) {
+    for (const [{ subject }, pull] of open) {
       const address = returnAddressOf(pull.reply);
       // The leader sends the status to a client that is still reconnecting, as after a crash.
       if (address === null || !isAway(this.#deps, address)) {
@@ -199,7 +258,6 @@ export class ForwardedPulls implements Disposable {
     }
   }
 
-  /** The tally of a subscriber on another server is wrong. The next leader has its own copy of those requests. */
   #seesDeliveriesTo(reply: string): boolean {
     const { fabric, account } = this.#client;
     return fabric.match(account, reply).some(({ slot }) => !this.#deps.isMeshLink(slot));
@@ -224,13 +282,18 @@ export class ForwardedPulls implements Disposable {
         if (this.#inboxes.get(earlier)?.pulls.at(-1) === itsLast) {
           this.#forget(earlier);
         }
-      } else if (tally.messages === 0 || isOver(last, now) || !this.#client.hasInterest(reply)) {
+      } else if (tally.messages === 0 || isOver(last, now) || this.#isAbandoned(reply, last, now)) {
         this.#forget(reply);
       }
       if (++checked % sweptPerPull === 0) {
         yield;
       }
     }
+  }
+
+  /** The subscriber of a recent request may be reconnecting. */
+  #isAbandoned(reply: string, { sinceMillis }: Pull, now: number): boolean {
+    return now >= sinceMillis + failoverMillis && !this.#client.hasInterest(reply);
   }
 
   #forget(reply: string): void {
@@ -248,6 +311,13 @@ export class ForwardedPulls implements Disposable {
 
 function batchOf({ wanted }: Pull): number {
   return Math.max(1, wanted.batch);
+}
+
+function sumOf(open: readonly (readonly [Pull, ResumedPull])[]): Owed {
+  return {
+    messages: open.reduce((sum, [, { batch }]) => sum + batch, 0),
+    bytes: open.reduce((sum, [, { maxBytes }]) => sum + maxBytes, 0),
+  };
 }
 
 function isOver({ wanted, sinceMillis }: Pull, now: number): boolean {
@@ -272,19 +342,20 @@ function append(inbox: Inbox, pull: Pull): void {
   tally.messages = Math.min(tally.messages, inbox.requested) + batchOf(pull);
   tally.bytes = (pulls.length === 0 ? 0 : tally.bytes) + Math.max(0, pull.wanted.maxBytes);
   inbox.requested += batchOf(pull);
+  inbox.count++;
   pulls.push(pull);
 }
 
-/** The rest of each open request with the subject that it was sent to, oldest first. */
+/** Each open request with its rest, oldest first. */
 function openPullsOf(
   reply: string,
   { tally, pulls }: Inbox,
   now: number,
-): readonly (readonly [string, ResumedPull])[] {
-  const open: [string, ResumedPull][] = [];
+): readonly (readonly [Pull, ResumedPull])[] {
+  const open: [Pull, ResumedPull][] = [];
   let { messages, bytes } = tally;
   for (const pull of pulls.toReversed()) {
-    const { subject, wanted, sinceMillis } = pull;
+    const { wanted, sinceMillis } = pull;
     const batch = Math.min(messages, batchOf(pull));
     const maxBytes = Math.min(bytes, Math.max(0, wanted.maxBytes));
     messages -= batch;
@@ -294,7 +365,7 @@ function openPullsOf(
     const expiresAt =
       sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
     if (batch > 0 && (maxBytes > 0 || wanted.maxBytes <= 0)) {
-      open.unshift([subject, { ...wanted, reply, batch, maxBytes, expiresAt }]);
+      open.unshift([pull, { ...wanted, reply, batch, maxBytes, expiresAt }]);
     }
   }
   return open;

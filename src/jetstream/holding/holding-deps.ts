@@ -28,6 +28,8 @@ export interface HoldingDeps {
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
   readonly isFedByHub: (account: string) => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
+  /** 0 for the origin of a message that this server has published or released. */
+  readonly connectionIdOf: (slot: PassingMessage["origin"]) => number;
   /** Whether the connection is a route or a gateway. */
   readonly isMeshLink: (slot: PassingMessage["origin"]) => boolean;
   /** The ID of the server at the other end of a route, or "" for another connection. */

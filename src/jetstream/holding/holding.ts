@@ -9,7 +9,7 @@ import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { Holds } from "./holds.ts";
-import { KnownStreams } from "./known-streams.ts";
+import { KnownStreams, type LossCause } from "./known-streams.ts";
 import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, type HoldOutcome, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
@@ -187,12 +187,12 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
-  onLost(server: string, scope: Scope = "mesh"): void {
+  onLost(server: string, scope: Scope = "mesh", cause: LossCause = "closed"): void {
     this.#rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
       this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
       this.#lostGets.serverLost(this.#known.loggedAccounts);
-      this.#known.lost(server);
+      this.#known.lost(server, cause);
     }
   }
 

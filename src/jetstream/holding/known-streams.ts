@@ -22,6 +22,8 @@ import { type StreamHold, tickMillis } from "./stream-hold.ts";
 const askTicks = 5;
 /** The meta state of this server may lag behind the notice of a new stream by this much. */
 const metaLagMillis = 1000;
+/** The time in which a server notices that a leader has fallen silent, or learns of its successor. */
+const maxNoticeMillis = 3000;
 /** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
 const maxLeaderlessMillis = 60_000;
 
@@ -35,9 +37,16 @@ interface Tenure {
   isSettled: boolean;
 }
 
+/** How this server noticed that a leader has failed. */
+export type LossCause = "closed" | "silent" | "replaced";
+
 interface Loss {
   readonly tenure: Tenure;
   readonly noticedMillis: number;
+  /** The leader may have stopped working this long before. */
+  readonly delayMillis: number;
+  /** The leader has lost nothing if it continues. */
+  isOnlySilent: boolean;
   /** Null once the acknowledgements are repeated. Pull requests wait for that, or they would get those messages again. */
   onRepeated: (() => void) | null;
 }
@@ -129,8 +138,9 @@ export class KnownStreams implements Disposable {
   *#resumePulls(known: Known, isCurrent: () => boolean): Gradual<void> {
     const { pulls, loss, stream } = known;
     known.loss = null;
-    const lostMillis = loss?.tenure.isSettled === false ? loss.noticedMillis : null;
-    yield* pulls?.resume(holdKeyOf(stream), lostMillis) ?? [];
+    const isLost =
+      loss?.tenure.isSettled === false && !(loss.isOnlySilent && loss.tenure === known.tenure);
+    yield* pulls?.resume(holdKeyOf(stream), isLost ? loss : null, this.#isFar(known)) ?? [];
     if (known.tenure.leader.id === this.#deps.self().id) {
       // The fabric counts only deliveries from other servers.
       this.#dropPulls(known);
@@ -138,6 +148,10 @@ export class KnownStreams implements Disposable {
     if (isCurrent()) {
       known.hold?.forward();
     }
+  }
+
+  #isFar({ tenure }: Known): boolean {
+    return tenure.leader.cluster !== this.#deps.self().cluster;
   }
 
   #dropPulls(known: Known): void {
@@ -184,10 +198,10 @@ export class KnownStreams implements Disposable {
   }
 
   /** A link to the server has closed, or the server has stopped answering. */
-  lost(server: string): void {
+  lost(server: string, cause: LossCause): void {
     for (const known of this.#known.values()) {
       if (known.tenure.leader.id === server) {
-        this.#failed(known);
+        this.#failed(known, cause);
       }
     }
   }
@@ -195,14 +209,14 @@ export class KnownStreams implements Disposable {
   deposed(leader: Sender, id: string): void {
     const known = this.#known.get(id);
     if (known?.tenure.leader.id === leader.id) {
-      this.#failed(known);
+      this.#failed(known, "replaced");
     }
   }
 
-  #failed(known: Known): void {
+  #failed(known: Known, cause: LossCause): void {
     this.#hold(known, false);
     known.hold?.leaderFailed();
-    this.#failOver(known, true);
+    this.#failOver(known, cause);
     known.tenure.logFrom = this.#logPosition(known);
   }
 
@@ -268,7 +282,7 @@ export class KnownStreams implements Disposable {
     this.#known.set(id, known);
     if (known.tenure.leader.id !== leader.id || known.tenure.number !== number) {
       // With a hold, the leader has either announced a handover or is known to have failed.
-      this.#failOver(known, known.hold === null);
+      this.#failOver(known, known.hold === null ? "replaced" : null);
       known.hold?.extend();
       known.former = known.tenure;
       known.tenure = tenure;
@@ -282,7 +296,7 @@ export class KnownStreams implements Disposable {
     return this.#deps.clientOf(stream.account)?.logPosition ?? 0;
   }
 
-  #failOver(known: Known, isLost: boolean): void {
+  #failOver(known: Known, cause: LossCause | null): void {
     const { stream, tenure } = known;
     const { clock } = this.#deps;
     if (tenure.leader.id === this.#deps.self().id) {
@@ -292,9 +306,13 @@ export class KnownStreams implements Disposable {
     const loss: Loss = {
       tenure,
       noticedMillis: clock.monotonicMillis(),
+      delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
+      isOnlySilent: cause === "silent",
       onRepeated: () => undefined,
     };
-    if (isLost && known.loss?.tenure.isSettled !== false) {
+    if (known.loss?.tenure.isSettled === false) {
+      known.loss.isOnlySilent &&= loss.isOnlySilent;
+    } else if (cause !== null) {
       known.loss = loss;
     }
     this.#failovers.add({
@@ -343,7 +361,7 @@ export class KnownStreams implements Disposable {
     const known = streams.get(subject.slice(pullPrefix.length, subject.lastIndexOf(".")));
     if (known !== undefined) {
       known.pulls ??= new ForwardedPulls(client, this.#deps);
-      known.pulls.add(pull, subject);
+      known.pulls.add(pull, subject, this.#isFar(known));
     }
   }
 

@@ -12,10 +12,12 @@ import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts
 import {
   type ContinuedReply,
   maxOrphanMillis,
+  noEntry,
   type OpenPull,
   type PassOnOptions,
   type PullCluster,
   type StreamStates,
+  unknownEntry,
 } from "../stream/receiver-state.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
@@ -62,12 +64,17 @@ export class OrphanedPulls implements PullCluster, Disposable {
     return [...this.#orphans].map(({ stream, pulls }) => ({ ...stream, states: pulls }));
   }
 
-  isForwarded({ origin }: PassingMessage): boolean {
-    return this.#deps.isMeshLink(origin);
+  get serverId(): string {
+    return this.#deps.self().id;
   }
 
-  entryOf({ origin }: PassingMessage): string {
-    return this.#deps.routePeerOf(origin);
+  entryOf({ origin }: PassingMessage, stream: StreamName): string {
+    const { routePeerOf, isMeshLink, connectionIdOf } = this.#deps;
+    if (connectionIdOf(origin) !== 0) {
+      return routePeerOf(origin) || (isMeshLink(origin) ? unknownEntry : noEntry);
+    }
+    // The gates of a reopening stream have taken the requests of all servers.
+    return this.#holds.get("mesh", idOf(stream))?.isReopening ? unknownEntry : noEntry;
   }
 
   hasRemoteListener(account: string, subject: string): boolean {
@@ -209,7 +216,7 @@ function trySend(
       isLate ? "late" : "leader",
       at === 0 && !isLate,
       now,
-      { term },
+      { term, origin: pull.origin },
     );
     client.publish(subject, body, options);
   }

@@ -4,7 +4,7 @@
 import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { Inheritance, OpenPull, ReceiverState } from "../stream/receiver-state.ts";
-import { encodeReport, type Report } from "./receiver-report.ts";
+import { type CopyPart, type CopyRequest, encodeReport, type Report } from "./receiver-report.ts";
 
 /** After a failure, entry servers get this long and two round trips to repeat acknowledgements and to resume their pull requests. */
 const minSettleMillis = 400;
@@ -17,6 +17,8 @@ export class ReceiverCopy {
   #term = 0;
   #serial = 0;
   #quality: "incomplete" | "complete" | "final" = "incomplete";
+  /** False for the copy of another replica, to which late reports cannot be applied. */
+  #hasReportIds = true;
   /** The result of `longPulls`, and the highest report id that it has seen. Ids grow within a term. */
   #longPulls: readonly OpenPull[] = [];
   #seenId = 0;
@@ -26,7 +28,11 @@ export class ReceiverCopy {
     if (term < this.#term || (term === this.#term && serial <= this.#serial)) {
       return;
     }
+    if (term === this.#term && !(this.#hasReportIds || isFirst)) {
+      return;
+    }
     const isNext = term === this.#term && serial === this.#serial + 1;
+    this.#hasReportIds = true;
     if (isFirst || !isNext) {
       // A lost report may have ended any of these.
       this.#states.clear();
@@ -38,6 +44,44 @@ export class ReceiverCopy {
     this.#serial = serial;
     for (const { id, state } of changes) {
       state === null ? this.#states.delete(id) : this.#states.set(id, state);
+    }
+  }
+
+  get request(): CopyRequest {
+    return {
+      kind: "copyRequest",
+      term: this.#term,
+      serial: this.#serial,
+      isComplete: this.#quality !== "incomplete",
+    };
+  }
+
+  /** The response to a new leader's request, in one part. */
+  responseTo(request: CopyRequest, leaderTerm: number): CopyPart {
+    const { term, serial, isComplete } = this.request;
+    const states =
+      isComplete && improves({ term, serial }, request) ? [...this.#states.values()] : null;
+    const isFinal = this.#quality === "final";
+    return {
+      kind: "copy",
+      term,
+      serial,
+      isFinal,
+      leaderTerm,
+      total: states?.length ?? null,
+      states: states ?? [],
+    };
+  }
+
+  /** Takes another replica's whole copy, unless this one has become as good meanwhile. */
+  replace({ term, serial, isFinal, states }: CopyPart): void {
+    if (improves({ term, serial }, this.request)) {
+      this.#states.clear();
+      this.restore(states);
+      this.#term = term;
+      this.#serial = serial;
+      this.#quality = isFinal ? "final" : "complete";
+      this.#hasReportIds = false;
     }
   }
 
@@ -92,9 +136,14 @@ export class ReceiverCopy {
     }
   }
 
+  /** Whether the leader of this term has all that its predecessor knew. */
+  isExactIn(term: number): boolean {
+    return this.#quality === "final" && term === this.#term + 1;
+  }
+
   /** For a replica that has become the leader. The result gives out the inheritance of each consumer once. */
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
-    const isExact = this.#quality === "final" && term === this.#term + 1;
+    const isExact = this.isExactIn(term);
     const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxDelayMillis;
     const all = this.#states
       .values()
@@ -110,4 +159,9 @@ export class ReceiverCopy {
       return { states, settleMillis };
     };
   }
+}
+
+/** Whether a complete copy that ends with this report is better than the requester's. */
+function improves({ term, serial }: Pick<Report, "term" | "serial">, own: CopyRequest): boolean {
+  return term > own.term || (term === own.term && (serial > own.serial || !own.isComplete));
 }

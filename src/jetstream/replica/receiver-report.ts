@@ -2,6 +2,7 @@
 // so the servers' clocks need not agree.
 
 import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { hasFeature } from "../../formats/peer-features.ts";
 import type { Clock } from "../../ports/clock.ts";
 import {
   bytes,
@@ -17,11 +18,13 @@ import {
   text,
   variants,
 } from "../codec.ts";
-import type {
-  FlowState,
-  PullPriority,
-  ReceiverState,
-  StreamStates,
+import {
+  type FlowState,
+  type PullOrigin,
+  type PullPriority,
+  type ReceiverState,
+  type StreamStates,
+  unknownOrigin,
 } from "../stream/receiver-state.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
@@ -45,8 +48,29 @@ export interface Report {
   readonly changes: readonly ReportedChange[];
 }
 
+/** A new leader asks a follower for a better copy than its own, which ends with the report that has this term and serial. */
+export interface CopyRequest {
+  readonly kind: "copyRequest";
+  readonly term: number;
+  readonly serial: number;
+  readonly isComplete: boolean;
+}
+
+/** A part of the response to a `CopyRequest`. */
+export interface CopyPart {
+  readonly kind: "copy";
+  readonly term: number;
+  readonly serial: number;
+  readonly isFinal: boolean;
+  /** The follower's term when the request arrived. */
+  readonly leaderTerm: number;
+  /** The states in all parts, or null if the follower's copy is no better. */
+  readonly total: number | null;
+  readonly states: readonly ReceiverState[];
+}
+
 /** With "incomplete", a follower requests a listing. */
-export type ReportMessage = Report | { readonly kind: "incomplete" };
+export type ReportMessage = Report | CopyRequest | CopyPart | { readonly kind: "incomplete" };
 
 /** The moment to which the times that are being encoded or decoded are relative. */
 let originMillis = 0;
@@ -100,31 +124,63 @@ const flow = record<FlowState>({
   unanswered: text(),
 });
 const consumer: Codec<string> = text();
-const state = variants<ReceiverState>({
-  pull: [
-    1,
-    {
-      consumer,
-      reply: text(),
-      batch: amount,
-      maxBytes: amount,
-      delivered: amount,
-      noWait: flag,
-      expiresAt: time,
-      heartbeatMillis: amount,
-      heartbeatAt: time,
-      priority: nullable(priority),
-    },
-  ],
-  pin: [2, { consumer, id: text(), group: unicode, pinnedNanos: nanos, lastSeenAt: time }],
-  push: [3, { consumer, sentAt: time, flow: nullable(flow) }],
-  delivery: [4, { consumer, streamSequence: number, consumerSequence: number, deliveredAt: time }],
-  continued: [5, { consumer, reply: text(), outdatedTerm: amount, untilMillis: time }],
+
+function stateOf(origin: Codec<PullOrigin>): Codec<ReceiverState> {
+  return variants<ReceiverState>({
+    pull: [
+      1,
+      {
+        consumer,
+        reply: text(),
+        batch: amount,
+        maxBytes: amount,
+        delivered: amount,
+        noWait: flag,
+        expiresAt: time,
+        heartbeatMillis: amount,
+        heartbeatAt: time,
+        priority: nullable(priority),
+        origin,
+      },
+    ],
+    pin: [2, { consumer, id: text(), group: unicode, pinnedNanos: nanos, lastSeenAt: time }],
+    push: [3, { consumer, sentAt: time, flow: nullable(flow) }],
+    delivery: [
+      4,
+      { consumer, streamSequence: number, consumerSequence: number, deliveredAt: time },
+    ],
+    continued: [5, { consumer, reply: text(), outdatedTerm: amount, untilMillis: time }],
+  });
+}
+
+function changesOf(codecOfState: Codec<ReceiverState>): Codec<readonly ReportedChange[]> {
+  return list(record<ReportedChange>({ id: number, state: nullable(codecOfState) }));
+}
+
+const state = stateOf(
+  record<PullOrigin>({
+    entry: text(),
+    uncounted: amount,
+    uncountedBytes: amount,
+    ordinal: amount,
+    sinceAt: time,
+  }),
+);
+/** The format of the files, and for peers without the feature `pullOrigins`. */
+const plainState = stateOf({ write: () => undefined, read: () => unknownOrigin });
+const version = { term: number, serial: number };
+const position = { ...version, isFirst: flag, isFinal: flag };
+const plainCodec = variants<Report>({
+  report: [1, { ...position, changes: changesOf(plainState) }],
 });
-const changes = list(record<ReportedChange>({ id: number, state: nullable(state) }));
 const codec = variants<ReportMessage>({
-  report: [1, { term: number, serial: number, isFirst: flag, isFinal: flag, changes }],
   incomplete: [2, {}],
+  report: [3, { ...position, changes: changesOf(state) }],
+  copyRequest: [4, { ...version, isComplete: flag }],
+  copy: [
+    5,
+    { ...version, isFinal: flag, leaderTerm: number, total: nullable(number), states: list(state) },
+  ],
 });
 
 export function encodeReport(message: ReportMessage, nowMillis: number): Uint8Array {
@@ -132,16 +188,35 @@ export function encodeReport(message: ReportMessage, nowMillis: number): Uint8Ar
   return concatBytes([prefix, encode(codec, message)]);
 }
 
+/** Leaves out what a peer of this earlier protocol level cannot decode. */
+export function encodeOlderReport(
+  report: Report,
+  level: number | null,
+  nowMillis: number,
+): Uint8Array {
+  const changes = report.changes.filter(
+    (change) => change.state?.kind !== "continued" || hasFeature(level, "continuedReplies"),
+  );
+  originMillis = nowMillis;
+  return concatBytes([prefix, encode(plainCodec, { ...report, changes })]);
+}
+
 /** Returns null for another kind of message between replicas. */
 export function decodeReport(encoded: Uint8Array, nowMillis: number): ReportMessage | null {
+  const rest = encoded.subarray(prefix.length);
   originMillis = nowMillis;
   return prefix.every((byte, at) => encoded[at] === byte)
-    ? decode(codec, encoded.subarray(prefix.length))
+    ? (decode(codec, rest) ?? decode(plainCodec, rest))
     : null;
 }
 
 const savedStreams = list(
-  record<StreamStates>({ domain: unicode, account: unicode, name: unicode, states: list(state) }),
+  record<StreamStates>({
+    domain: unicode,
+    account: unicode,
+    name: unicode,
+    states: list(plainState),
+  }),
 );
 const savedFile = record<{ readonly wallMillis: number; readonly streams: Uint8Array }>({
   wallMillis: amount,

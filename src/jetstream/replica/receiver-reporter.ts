@@ -10,7 +10,12 @@ import type { ReplicaId } from "../../replication/replica-id.ts";
 import { mayBeReplaced, type Reportable, type Reporter } from "../stream/receiver-state.ts";
 import type { LeaderPause } from "./leader-pause.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
-import { encodeReport, type Report, type ReportedChange } from "./receiver-report.ts";
+import {
+  encodeOlderReport,
+  encodeReport,
+  type Report,
+  type ReportedChange,
+} from "./receiver-report.ts";
 
 /** After a burst, a busy stream sends one report in this time. */
 const intervalMillis = 5;
@@ -219,19 +224,16 @@ export class ReceiverReporter implements Reporter {
       const queued = group.paths.hasQueuedResponses(peer) ? (this.#queuedBytes.get(peer) ?? 0) : 0;
       this.#queuedBytes.set(peer, queued + bytes.length);
       if (takesReports(group, peer) && (isOfHandover || queued < maxQueuedReportBytes)) {
-        const readable = hasFeature(group.levelOf(peer), "continuedReplies")
+        const level = group.levelOf(peer);
+        const readable = hasFeature(level, "pullOrigins")
           ? bytes
-          : encodeReport(withoutContinuedReplies(report), now);
+          : encodeOlderReport(report, level, now);
         group.sendToReplica(isOfHandover ? "request" : "response", peer, readable);
       } else {
         this.#absent.add(peer);
       }
     }
   }
-}
-
-function withoutContinuedReplies(report: Report): Report {
-  return { ...report, changes: report.changes.filter(({ state }) => state?.kind !== "continued") };
 }
 
 /** Unlike `Iterator.take`, this leaves the iterator open. */

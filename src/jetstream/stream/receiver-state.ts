@@ -18,6 +18,31 @@ export interface PullPriority {
   readonly priority: number;
 }
 
+/** No tally counts the request, because it entered the cluster at a leader or its client has moved. */
+export const noEntry = "";
+/** A tally may count the request. It came through a gateway, or an earlier release has reported it. */
+export const unknownEntry = "?";
+
+/** Says how far an entry server's tally covers a request, and the earlier ones with its reply subject. */
+export interface PullOrigin {
+  /** The ID of the server whose route carried the request, `noEntry` or `unknownEntry`. */
+  readonly entry: string;
+  /** What the reply subject is owed beyond that server's tally, because earlier requests took another way. */
+  readonly uncounted: number;
+  readonly uncountedBytes: number;
+  /** Its number among the requests since the reply subject last had none open, and when the first of them arrived. */
+  readonly ordinal: number;
+  readonly sinceAt: number;
+}
+
+export const unknownOrigin: PullOrigin = {
+  entry: unknownEntry,
+  uncounted: 0,
+  uncountedBytes: 0,
+  ordinal: 1,
+  sinceAt: Number.POSITIVE_INFINITY,
+};
+
 /** The part of a pull request that is still to be served. */
 export interface OpenPull {
   readonly kind: "pull";
@@ -35,6 +60,7 @@ export interface OpenPull {
   readonly heartbeatAt: number;
   /** Its `id` is the pin that the request carried or was assigned. */
   readonly priority: PullPriority | null;
+  readonly origin: PullOrigin;
 }
 
 /** A reply subject whose requests have continued after a leader's failure. That leader may return with outdated copies until `untilMillis`. */
@@ -133,10 +159,9 @@ export interface PassOnOptions {
 export interface PullCluster {
   /** When this server last lost another one, whose clients then reconnect. */
   readonly serverLostAt: number;
-  /** Whether the request came from another entry server, which resumes it if this one fails. */
-  isForwarded(request: PassingMessage): boolean;
-  /** The ID of the server whose route carried the request, or "". */
-  entryOf(request: PassingMessage): string;
+  readonly serverId: string;
+  /** See `PullOrigin.entry`. An entry server resumes the request if this server fails. */
+  entryOf(request: PassingMessage, stream: StreamName): string;
   /** Whether another server subscribes to exactly this subject. */
   hasRemoteListener(account: string, subject: string): boolean;
   /** Whether a status would reach no client now. */

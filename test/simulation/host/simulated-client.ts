@@ -203,6 +203,12 @@ export class SimulatedClient {
     return promise;
   }
 
+  /** Closes the connection after what it has sent, and connects to this server. */
+  moveTo(server: TestClientDeps["server"]): void {
+    this.server = server;
+    this.#socket?.end();
+  }
+
   close(): void {
     this.#isOver = true;
     this.#socket?.end();

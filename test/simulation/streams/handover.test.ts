@@ -319,19 +319,93 @@ test.each(
     }),
 );
 
-test("a request to a frozen leader is served if its subscriber moves to another server", () =>
+// The seed decides whether a leader that continues first reads the request, or that it has been replaced.
+test.each([71, 72, 73, 74].flatMap((seed) => [1500, 3000, 0].map((millis) => [millis, seed])))(
+  "a request to a leader that is frozen for %d ms (0 is a crash) is served once if its subscriber moves, with seed %d",
+  (millis, seed) =>
+    play(
+      patient,
+      async (scene) => {
+        const { cluster, leader, client } = scene;
+        cluster.machine(leader).freeze("running");
+        client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
+        await cluster.pause(100);
+        const received = listen(cluster.client((leader + 2) % 3), "in");
+        await cluster.pause(millis);
+        millis === 0 ? cluster.kill(leader) : cluster.machine(leader).thaw();
+        await cluster.pause(8000);
+        await publish(scene, ..."abcde");
+        expect(textsOf(received)).toEqual([..."ab"]);
+      },
+      seed,
+    ),
+);
+
+test("a crash does not revive a request that was finished after its subscriber had moved", () =>
   play(patient, async (scene) => {
     const { cluster, leader, client } = scene;
-    cluster.machine(leader).freeze("running");
-    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
-    await cluster.pause(100);
     const received = listen(cluster.client((leader + 2) % 3), "in");
-    await cluster.pause(3000);
-    cluster.machine(leader).thaw();
-    await cluster.pause(8000);
-    await publish(scene, ..."abcde");
+    await cluster.pause(100);
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
+    await publish(scene, "a", "b");
+    await cluster.pause(2000);
+    await change(scene, "a crash");
+    await publish(scene, ..."cde");
     expect(textsOf(received)).toEqual([..."ab"]);
   }));
+
+test.each([71, 72, 73])(
+  "a transferee that has missed all reports gets another replica's copy, with seed %d",
+  (seed) =>
+    play(
+      patient,
+      async (scene) => {
+        const { cluster, leader, client } = scene;
+        const { sendToReplica } = ReplicaGroup.prototype;
+        const received = pull(cluster.client(leader), "in", { batch: 2 });
+        using _sent = spyOn(ReplicaGroup.prototype, "sendToReplica").mockImplementation(function (
+          this: ReplicaGroup,
+          kind,
+          to,
+          bytes,
+        ) {
+          if (decodeReport(bytes, 0)?.kind !== "report") {
+            sendToReplica.call(this, kind, to, bytes);
+          }
+        });
+        const forwarded = pull(client, "forwarded", { batch: 2 });
+        await cluster.pause(100);
+        await change(scene, "a step-down");
+        await publish(scene, ..."abcdef");
+        expect([received.length, forwarded.length]).toEqual([2, 2]);
+      },
+      seed,
+    ),
+);
+
+test("a successor that restarts and is elected again does not revive a finished request", async () => {
+  let reelections = 0;
+  for (let seed = 71; seed < 77; seed++) {
+    await play(
+      patient,
+      async (scene) => {
+        const { cluster, client } = scene;
+        const { received, successor } = await finishAtSuccessor(scene);
+        cluster.kill(successor);
+        cluster.start(successor);
+        cluster.cutOff(scene.leader);
+        await cluster.pause(8000);
+        reelections += Number((await leaderOf(cluster, client)) === successor);
+        cluster.simulation.network.healAll();
+        await cluster.pause(20_000);
+        await publish(scene, ..."def");
+        expect(textsOf(received)).toEqual([..."abc"]);
+      },
+      seed,
+    );
+  }
+  expect(reelections).toBeGreaterThan(0);
+});
 
 test("a request that expires during a long freeze of the leader gets one status", () =>
   play(patient, async ({ cluster, leader, client }) => {

@@ -1,5 +1,5 @@
 // Sends pull requests with random options through random changes of leader. Each request must be served in full or end with one status
-// that has a cause in its own options. Its client never repeats it. After a freeze, a few may get an extra message or status.
+// that has a cause in its own options. Its client never repeats it.
 
 import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../src/jetstream/holding/refusals.ts";
@@ -100,22 +100,11 @@ class PullRun {
     }
     await this.cluster.pause(4000);
     expect(this.#pulls.length).toBeGreaterThan(10);
-    const inexact = this.#pulls.filter((pull) => !hasEndedWell(pull));
-    if (event === "freezes") {
-      // A leader that continues just as an entry server gives it up can answer the requests that the latter resumes.
-      expect(inexact.filter(isUnanswered)).toEqual([]);
-      expect(inexact.length).toBeLessThan(this.#pulls.length / 20);
-      return;
-    }
-    expect(inexact).toEqual([]);
+    expect(this.#pulls.filter((pull) => !hasEndedWell(pull))).toEqual([]);
     if (event !== "crashes") {
       expect(new Set(this.#jobs).size).toBe(this.#jobs.length);
     }
   }
-}
-
-function isUnanswered({ options, messages, statuses }: Pull): boolean {
-  return statuses.length === 0 && messages < options.batch;
 }
 
 function hasEndedWell({ options, messages, statuses }: Pull): boolean {

@@ -234,6 +234,11 @@ export class StreamCluster {
     return this.#clientOf(`deaf-${names[at]}`, at, {});
   }
 
+  /** A separate client, for tests that move it between servers. */
+  roamingClient(at: number): SimulatedClient {
+    return this.#clientOf(`roaming-${names[at]}`, at, {});
+  }
+
   /** A client of the system account. */
   administrator(at: number): SimulatedClient {
     return this.#clientOf(`${administrator}-${names[at]}`, at, { user: administrator });

@@ -1,6 +1,12 @@
 // Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once.
 
-import { type ContinuedReply, mayBeReplaced, type OpenPull } from "../../stream/receiver-state.ts";
+import {
+  type ContinuedReply,
+  mayBeReplaced,
+  noEntry,
+  type OpenPull,
+  unknownEntry,
+} from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { PullRequest } from "./pull-queue.ts";
 
@@ -49,19 +55,23 @@ export class DepartingPulls {
     if (reporter === undefined || fence?.isSuspended || !mayBeReplaced(reporter)) {
       return this.#orphaned;
     }
-    const { afterPause, isForwarded } = request;
-    if (afterPause?.since !== reporter.pausedSince()) {
+    const {
+      pausedSince,
+      isForwarded,
+      origin: { entry },
+    } = request;
+    if (pausedSince !== reporter.pausedSince()) {
       // The successor has sent the status of an expired request.
       return isForwarded && now >= request.expiresAt ? null : this.#orphaned;
     }
     if (!isForwarded) {
       return request.reportId === 0 && !request.isInherited ? this.#late : this.#orphaned;
     }
-    if (afterPause.entry === "" || request.isInherited) {
+    if (entry === noEntry || entry === unknownEntry || request.isInherited) {
       return null;
     }
-    const pulls = this.#forwarded.get(afterPause.entry) ?? [];
-    this.#forwarded.set(afterPause.entry, pulls);
+    const pulls = this.#forwarded.get(entry) ?? [];
+    this.#forwarded.set(entry, pulls);
     return pulls;
   }
 }

@@ -4,7 +4,8 @@ import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import { mayBeReplaced } from "../../stream/receiver-state.ts";
+import { mayBeReplaced, noEntry } from "../../stream/receiver-state.ts";
+import type { StreamName } from "../../stream/stream-name.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
@@ -29,19 +30,21 @@ export function replyOf({ bytes, replyStart, replyLength }: PassingMessage): Uin
 export class NextHandler implements Subscriber {
   readonly #core: ConsumerCore;
   readonly #pull: PullReceiver | null;
+  readonly #stream: StreamName;
 
   /** `pull` is null for a push consumer. */
   constructor(core: ConsumerCore, pull: PullReceiver | null) {
     this.#core = core;
     this.#pull = pull;
+    const { stream, settings } = core.deps;
+    this.#stream = { domain: settings.domain, account: stream.account, name: stream.name };
   }
 
   deliver(message: PassingMessage): void {
     const { deps } = this.#core;
     if (message.hasReply) {
-      const isForwarded =
-        deps.reporter !== undefined && deps.stream.pullCluster?.isForwarded(message);
-      this.take(message, message.bodyStart, message.bodyLength, isForwarded);
+      const entry = deps.stream.pullCluster?.entryOf(message, this.#stream);
+      this.take(message, message.bodyStart, message.bodyLength, entry);
       return;
     }
     const ended = endedReplyOf(message.headers);
@@ -58,8 +61,13 @@ export class NextHandler implements Subscriber {
     }
   }
 
-  /** Handles a request whose body is the given byte range of the message. */
-  take(message: PassingMessage, bodyStart: number, bodyLength: number, isForwarded = false): void {
+  /** Handles a request whose body is the given byte range of the message. See `PullOrigin.entry`. */
+  take(
+    message: PassingMessage,
+    bodyStart: number,
+    bodyLength: number,
+    entry: string = noEntry,
+  ): void {
     if (!message.hasReply) {
       return;
     }
@@ -84,17 +92,20 @@ export class NextHandler implements Subscriber {
     }
     const { deps, now } = this.#core;
     const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
-    const resumption = message.headerLength > 0 ? resumptionOf(message.headers) : null;
-    request.isForwarded = isForwarded && (resumption === null || resumption.source === "entry");
+    const resumption = message.headerLength > 0 ? resumptionOf(message.headers, now) : null;
+    request.isForwarded =
+      entry !== noEntry &&
+      deps.reporter !== undefined &&
+      (resumption === null ||
+        (resumption.source === "entry" && resumption.tally?.hasMoved !== true));
     if (mayBeReplaced(deps.reporter)) {
       const { account, name, pullCluster } = deps.stream;
-      const since = deps.reporter?.pausedSince() ?? 0;
-      request.afterPause = { since, entry: pullCluster?.entryOf(message) ?? "" };
+      request.pausedSince = deps.reporter?.pausedSince() ?? 0;
       // After a pause, this server may have routed the request to its successor too, and is then its entry server.
       request.isForwarded ||=
         pullCluster?.hasRemoteListener(account, nextSubject(name, deps.name)) === true;
     }
-    if (pull.take(request, parsed.value, resumption)) {
+    if (pull.take(request, parsed.value, resumption, entry)) {
       this.#core.owner.onRequest();
     }
   }

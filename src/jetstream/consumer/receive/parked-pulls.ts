@@ -53,6 +53,18 @@ export class ParkedPulls {
     return this.#byReply.get(reply)?.requests;
   }
 
+  remove(request: PullRequest): void {
+    const requests = this.#byReply.get(request.reply)?.requests ?? [];
+    const at = requests.lastIndexOf(request);
+    if (at !== -1) {
+      requests.splice(at, 1);
+      this.size--;
+    }
+    if (requests.length === 0) {
+      this.#byReply.delete(request.reply);
+    }
+  }
+
   take(reply: string): readonly PullRequest[] {
     const requests = this.#byReply.get(reply)?.requests ?? [];
     this.#byReply.delete(reply);

@@ -2,11 +2,20 @@
 // time.
 
 import { assert } from "../../../base/assert.ts";
-import type { OpenPull, PullPriority, Reportable } from "../../stream/receiver-state.ts";
+import {
+  noEntry,
+  type OpenPull,
+  type PullOrigin,
+  type PullPriority,
+  type Reportable,
+  unknownOrigin,
+} from "../../stream/receiver-state.ts";
 import type { PullSpec } from "./pull-request.ts";
 
 const noPriority = Number.MAX_SAFE_INTEGER;
 const never = Number.POSITIVE_INFINITY;
+/** The entry of a request that this server forwarded before it became the leader. It drops its tally, so followers see `noEntry`. */
+export const ownEntry = ".";
 
 export class PullRequest implements Reportable {
   readonly consumer: string;
@@ -31,12 +40,17 @@ export class PullRequest implements Reportable {
   unsent = 0;
   unsentBytes = 0;
   readonly #limitsBytes: boolean;
-  /** See `PullCluster.isForwarded`. */
+  origin: PullOrigin = unknownOrigin;
+  /** The previous request with this reply subject, which may have ended. See `InboxRequests`. */
+  older: PullRequest | null = null;
+  /** The tally of another server counts its deliveries exactly. */
   isForwarded = false;
-  /** Set if it arrived after a pause of this leader. See `Reporter.pausedSince` and `PullCluster.entryOf`. */
-  afterPause: { readonly since: number; readonly entry: string } | null = null;
+  /** Set if it arrived after a pause of this leader. See `Reporter.pausedSince`. */
+  pausedSince: number | null = null;
   /** It was sent to an earlier leader. */
   isInherited = false;
+  /** It is an earlier leader's view of a request, which the entry server may correct. */
+  isCopy = false;
   /** An open request is either queued or parked. */
   isOpen = true;
   isQueued = false;
@@ -68,21 +82,31 @@ export class PullRequest implements Reportable {
     return this.isOpen || this.unsent > 0;
   }
 
-  /** What the client still expects. */
+  /** The messages that the client still expects. */
+  get expected(): number {
+    return this.unsent + (this.isOpen ? Math.max(1, this.left) : 0);
+  }
+
+  /** 0 for no limit. */
+  get expectedBytes(): number {
+    return this.#limitsBytes ? this.unsentBytes + (this.isOpen ? this.bytesLeft : 0) : 0;
+  }
+
   get state(): OpenPull {
-    const { consumer, reply, noWait, expiresAt, heartbeatMillis, heartbeatAt, isOpen } = this;
+    const { consumer, reply, noWait, expiresAt, heartbeatMillis, heartbeatAt, origin } = this;
     return {
       kind: "pull",
       consumer,
       reply,
-      batch: this.unsent + (isOpen ? Math.max(1, this.left) : 0),
-      maxBytes: this.#limitsBytes ? this.unsentBytes + (isOpen ? this.bytesLeft : 0) : 0,
+      batch: this.expected,
+      maxBytes: this.expectedBytes,
       delivered: this.delivered - this.unsent,
       noWait,
       expiresAt,
       heartbeatMillis,
       heartbeatAt,
       priority: this.priority && { ...this.priority, id: this.pinId },
+      origin: origin.entry === ownEntry ? { ...origin, entry: noEntry } : origin,
     };
   }
 

@@ -26,6 +26,7 @@ import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { isShortLived } from "../state/consumer-store.ts";
 import { DepartingPulls } from "./departing-pulls.ts";
+import { InboxRequests } from "./inbox-requests.ts";
 import { OrderedPosition } from "./ordered-position.ts";
 import { maxReconnectMillis, ParkedPulls } from "./parked-pulls.ts";
 import { PinnedClient } from "./pinned-client.ts";
@@ -65,6 +66,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   /** Answers the `no_wait` requests that had to wait for a confirmation of the leadership. */
   #noWaitTimer: OneShotTimer | null = null;
   #parked: ParkedPulls | null = null;
+  #inboxes: InboxRequests | null = null;
   #takeover: PullTakeover | null = null;
   #chosen: PullRequest | null = null;
   /** The size of the chosen message without its pin header. */
@@ -125,7 +127,12 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   }
 
   /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
-  take(request: PullRequest, wanted: PullSpec, resumption: Resumption | null): boolean {
+  take(
+    request: PullRequest,
+    wanted: PullSpec,
+    resumption: Resumption | null,
+    entry: string,
+  ): boolean {
     const { to } = request;
     if (resumption !== null && !this.takeover.prepare(request, resumption)) {
       return false;
@@ -156,6 +163,9 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     }
     if (resumption === null) {
       this.#closeRepeated(request);
+      if (this.#core.deps.stream.pullCluster) {
+        this.inboxes.add(request, entry);
+      }
       this.enqueue(request, now);
       this.#changed(request);
     } else {
@@ -171,9 +181,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
   }
 
   dequeue(request: PullRequest): void {
-    if (request.isQueued) {
-      this.#queue.remove(request);
-    }
+    request.isQueued ? this.#queue.remove(request) : this.#parked?.remove(request);
   }
 
   close(request: PullRequest): void {
@@ -397,7 +405,6 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     const parked = this.#parked?.find(reply);
     const former = parked?.length === 1 ? parked[0] : undefined;
     if (left === 1 && former?.left === 1 && former.delivered === 0 && former.heartbeatMillis > 0) {
-      this.#parked?.take(reply);
       this.close(former);
     }
   }
@@ -428,14 +435,15 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     return this.#parked;
   }
 
-  get queued(): readonly PullRequest[] {
-    return this.#queue.all;
+  get inboxes(): InboxRequests {
+    this.#inboxes ??= new InboxRequests(this.#core);
+    return this.#inboxes;
   }
 
   // --- changes of leader
 
   get #open(): readonly PullRequest[] {
-    return [...this.queued, ...(this.#parked?.all ?? [])];
+    return [...this.#queue.all, ...(this.#parked?.all ?? [])];
   }
 
   get reportables(): readonly Reportable[] {

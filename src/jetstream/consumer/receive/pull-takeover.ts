@@ -7,14 +7,19 @@ import {
   anyTerm,
   type ContinuedReply,
   maxOrphanMillis,
+  noEntry,
   type OpenPull,
+  type PullOrigin,
   type Reportable,
+  unknownEntry,
+  unknownOrigin,
 } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
-import { OneShotTimer } from "../one-shot-timer.ts";
+import type { InboxRequests } from "./inbox-requests.ts";
 import type { ParkedPulls } from "./parked-pulls.ts";
-import { PullRequest } from "./pull-queue.ts";
+import { ownEntry, PullRequest } from "./pull-queue.ts";
 import type { Resumption } from "./resumed-pull.ts";
+import { applyTally } from "./tally-correction.ts";
 
 /** A new leader sends the status of an inherited pull request that expired up to this long ago. Its client has given up after that. */
 export const maxLateStatusMillis = 5000;
@@ -30,8 +35,9 @@ interface Continued extends Reportable {
 
 export interface TakeoverTarget {
   readonly parked: ParkedPulls;
-  readonly queued: Iterable<PullRequest>;
+  readonly inboxes: InboxRequests;
   enqueue(request: PullRequest): void;
+  /** Removes the request from the queue or from the parked ones. */
   dequeue(request: PullRequest): void;
   /** Ends the request without a status. */
   close(request: PullRequest): void;
@@ -43,8 +49,6 @@ export class PullTakeover {
   readonly #settleMillis: number;
   /** The reply subjects whose requests have continued on this leader, or on an earlier one. Oldest first. */
   readonly #continued: Map<string, Continued> = new Map();
-  /** The queue by reply subject, for one burst of resumed requests. */
-  #index: Map<string, PullRequest[]> | null = null;
 
   constructor(core: ConsumerCore, target: TakeoverTarget, settleMillis: number) {
     this.#core = core;
@@ -66,61 +70,78 @@ export class PullTakeover {
       request.expiresAt = pull.expiresAt;
       request.heartbeatAt = pull.heartbeatAt;
       request.delivered = pull.delivered;
+      this.#adopt(request, pull.origin);
       this.#add(request, this.#settleMillis);
     }
   }
 
   /** Removes the requests that a resumed one replaces. Returns false if that one is outdated itself. */
-  prepare(
-    request: PullRequest,
-    { source, isFirst, leftMillis, term, isIdle }: Resumption,
-  ): boolean {
+  prepare(request: PullRequest, resumption: Resumption): boolean {
+    const { source, isFirst, leftMillis, term } = resumption;
     const { reply } = request;
-    if (source === "leader" && term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
-      return false;
-    }
     request.expiresAt = Math.min(request.expiresAt, this.#core.now + leftMillis);
-    if (isFirst || isIdle) {
-      const queued = isFirst && source === "entry" ? this.#queuedFor(reply) : [];
-      // An entry server lacks the requests that its client made before it reconnected, so it replaces only its share of current copies.
-      const share = isIdle && request.bytesLeft === 0 ? request.left : Number.POSITIVE_INFINITY;
-      this.#replace([...queued, ...this.#target.parked.take(reply)], request, share, isFirst);
+    if (source === "entry") {
+      this.#correct(request, resumption);
+    } else if (source === "leader") {
+      if (term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
+        return false;
+      }
+      for (const copy of isFirst ? this.#target.parked.take(reply) : []) {
+        request.pinId ||= copy.pinId;
+        this.#target.close(copy);
+      }
     }
     return true;
   }
 
-  /** Removes `share` messages from the newest copies, and parks the rest. */
-  #replace(
-    copies: readonly PullRequest[],
-    request: PullRequest,
-    share: number,
-    isFirst: boolean,
-  ): void {
-    const kept: PullRequest[] = [];
-    let left = share;
-    for (const copy of copies.toReversed()) {
+  /** Replaces the requests that an entry server has counted, apart from what its tally lacks. */
+  #correct(request: PullRequest, { isFirst, isIdle, tally }: Resumption): void {
+    // Without a tally, each request of an idle inbox replaces its own share.
+    if (!isFirst && (tally !== null || !isIdle)) {
+      return;
+    }
+    const open = this.#target.inboxes
+      .openOf(request.reply)
+      .filter(({ isCopy }) => isFirst || isCopy);
+    const { kept, replaced } = applyTally(
+      open,
+      request,
+      tally && { ...tally, entry: this.#entryOf(tally.entry) },
+      isIdle,
+      this.#settleMillis,
+    );
+    for (const copy of [...kept, ...replaced]) {
       // The entry server does not know that the request was pinned.
       request.pinId ||= copy.pinId;
-      // The requests that it has just resumed are parked too if their client's interest has not arrived.
-      const isResumed = !isFirst && copy.isForwarded;
-      const replaced = isResumed ? 0 : Math.min(left, copy.left);
-      left -= replaced;
-      if (replaced < copy.left) {
-        copy.left -= replaced;
-        copy.isForwarded = isResumed;
-        kept.push(copy);
-      } else {
-        this.#target.close(copy);
-      }
     }
-    for (const copy of kept.reverse()) {
+    for (const copy of replaced) {
+      this.#target.close(copy);
+    }
+    for (const copy of kept) {
+      copy.isCopy = true;
+      copy.isForwarded = false;
       this.#target.dequeue(copy);
       this.#add(copy, Math.max(this.#settleMillis, burstMillis));
     }
   }
 
-  resume(request: PullRequest, { source }: Resumption): void {
+  #entryOf(entry: string): string {
+    return entry === this.#core.deps.stream.pullCluster?.serverId ? ownEntry : entry;
+  }
+
+  resume(request: PullRequest, { source, origin, tally }: Resumption): void {
+    if (source === "entry") {
+      const entry = tally?.hasMoved ? noEntry : this.#entryOf(tally?.entry ?? unknownEntry);
+      this.#target.inboxes.add(request, entry);
+    } else {
+      this.#adopt(request, origin ?? unknownOrigin);
+    }
     this.#add(request, source === "leader" ? Math.max(this.#settleMillis, burstMillis) : 0);
+  }
+
+  #adopt(request: PullRequest, origin: PullOrigin): void {
+    request.isCopy = true;
+    this.#target.inboxes.adopt(request, { ...origin, entry: this.#entryOf(origin.entry) });
   }
 
   /** The client did not return in time. It may be connected to a former leader that is still cut off. */
@@ -167,7 +188,7 @@ export class PullTakeover {
   onEndedByEntry(reply: string): void {
     // Such a subject belongs to one request, which must not get a second status.
     if (hasReturnAddress(reply)) {
-      for (const request of [...this.#target.parked.take(reply), ...this.#queuedFor(reply)]) {
+      for (const request of this.#target.inboxes.openOf(reply)) {
         this.#target.close(request);
       }
     }
@@ -208,15 +229,5 @@ export class PullTakeover {
     } else {
       this.#target.parked.add(request, waitMillis);
     }
-  }
-
-  #queuedFor(reply: string): readonly PullRequest[] {
-    if (this.#index === null) {
-      this.#index = Map.groupBy(this.#target.queued, (request) => request.reply);
-      new OneShotTimer(this.#core.deps).after(burstMillis, () => {
-        this.#index = null;
-      });
-    }
-    return this.#index.get(reply)?.filter(({ isQueued }) => isQueued) ?? [];
   }
 }

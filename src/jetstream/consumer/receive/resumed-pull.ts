@@ -8,7 +8,9 @@ import {
   anyTerm,
   type ContinuedReply,
   type LastDelivery,
+  noEntry,
   type OpenPull,
+  type PullOrigin,
 } from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
@@ -18,6 +20,10 @@ const continuedHeader = "Midge-Continued-Pull";
 const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
 const idleHeader = "Midge-Idle-Inbox";
 const termHeader = "Midge-Leader-Term";
+const originHeader = "Midge-Pull-Origin";
+const originValue = /^([-?0-9A-Z]{1,64})((?: \d{1,16}){4})$/;
+const tallyHeader = "Midge-Pull-Tally";
+const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
@@ -31,9 +37,41 @@ export interface Resumption {
   readonly term: number;
   /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
   readonly isIdle: boolean;
+  /** Only from a former leader. */
+  readonly origin: PullOrigin | null;
+  /** Only from an entry server. Without it, its requests replace all others. */
+  readonly tally: ResumedTally | null;
 }
 
-export type ResumedPull = Omit<OpenPull, "kind" | "consumer" | "delivered" | "heartbeatAt">;
+export interface Owed {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+/** Describes all the requests that an entry server resumes for one reply subject. */
+export interface ResumedTally {
+  /** The server's ID, or `unknownEntry` if the requests went through a gateway. */
+  readonly entry: string;
+  /** The subscriber has left the entry server, so the tally may lack deliveries. */
+  readonly hasMoved: boolean;
+  readonly owed: Owed;
+  /** The part of `owed` that was requested early enough for the followers to have a copy. */
+  readonly reported: Owed;
+  /** What the tally has beyond `owed`, because its messages and bytes do not fit the same requests. */
+  readonly spare: Owed;
+  /** The number of requests from the client's present connection, and the time of the first. */
+  readonly count: number;
+  readonly sinceAt: number;
+}
+
+export type ResumedPull = Omit<
+  OpenPull,
+  "kind" | "consumer" | "delivered" | "heartbeatAt" | "origin"
+>;
+
+type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "origin" | "tally">> & {
+  readonly term?: number | undefined;
+};
 
 export interface ResumeMessage {
   readonly reply: string;
@@ -46,7 +84,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
-  { term, isIdle }: { readonly term?: number | undefined; readonly isIdle?: boolean },
+  { term, isIdle, origin, tally }: ResumeOptions,
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -65,17 +103,21 @@ export function resumeMessage(
     id: priority?.id,
     priority: priority?.priority,
   });
-  const termLine = term === undefined ? "" : `${termHeader}: ${term}\r\n`;
-  const idleLine = isIdle ? `${idleHeader}: true\r\n` : "";
+  const lines = [
+    term !== undefined && `${termHeader}: ${term}\r\n`,
+    isIdle && `${idleHeader}: true\r\n`,
+    tally && `${tallyHeader}: ${tallyText(tally, now)}\r\n`,
+    origin && `${originHeader}: ${originText(origin, now)}\r\n`,
+  ];
   const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
   return {
     reply,
-    headers: headerOf(resumeHeader, value, termLine + idleLine),
+    headers: headerOf(resumeHeader, value, lines.filter(Boolean).join("")),
     body: utf8Bytes(priority === null ? String(batch) : body),
   };
 }
 
-export function resumptionOf(headers: Uint8Array): Resumption | null {
+export function resumptionOf(headers: Uint8Array, now: number): Resumption | null {
   const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
   const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
   return source === "entry" || source === "leader" || source === "late"
@@ -85,8 +127,66 @@ export function resumptionOf(headers: Uint8Array): Resumption | null {
         leftMillis,
         term: termOf(headers),
         isIdle: headerValue(headers, idleHeader) === "true",
+        tally: tallyOf(headers, now),
+        origin: originOf(headers, now),
       }
     : null;
+}
+
+function originText(
+  { entry, uncounted, uncountedBytes, ordinal, sinceAt }: PullOrigin,
+  now: number,
+): string {
+  return `${entry === noEntry ? "-" : entry}${numbersText([uncounted, uncountedBytes, ordinal, now - sinceAt])}`;
+}
+
+function originOf(headers: Uint8Array, now: number): PullOrigin | null {
+  const [, entry, numbers] = originValue.exec(headerValue(headers, originHeader) ?? "") ?? [];
+  const [uncounted = 0, uncountedBytes = 0, ordinal = 0, ageMillis = 0] = numbersOf(numbers);
+  return entry === undefined
+    ? null
+    : {
+        entry: entry === "-" ? noEntry : entry,
+        uncounted,
+        uncountedBytes,
+        ordinal,
+        sinceAt: now - ageMillis,
+      };
+}
+
+function tallyText(tally: ResumedTally, now: number): string {
+  const { entry, hasMoved, owed, reported, spare, count, sinceAt } = tally;
+  const amounts = [owed, reported, spare].flatMap(({ messages, bytes }) => [messages, bytes]);
+  return `${entry} ${hasMoved ? "moved" : "here"}${numbersText([count, now - sinceAt, ...amounts])}`;
+}
+
+function tallyOf(headers: Uint8Array, now: number): ResumedTally | null {
+  const [, entry, place, numbers] = tallyValue.exec(headerValue(headers, tallyHeader) ?? "") ?? [];
+  const [count = 0, ageMillis = 0, ...amounts] = numbersOf(numbers);
+  const amountAt = (at: number): Owed => ({
+    messages: amounts[at] ?? 0,
+    bytes: amounts[at + 1] ?? 0,
+  });
+  return entry === undefined
+    ? null
+    : {
+        entry,
+        hasMoved: place === "moved",
+        owed: amountAt(0),
+        reported: amountAt(2),
+        spare: amountAt(4),
+        count,
+        sinceAt: now - ageMillis,
+      };
+}
+
+/** A space precedes each number. */
+function numbersText(numbers: readonly number[]): string {
+  return numbers.map((value) => ` ${exact(Math.max(0, Math.ceil(value)))}`).join("");
+}
+
+function numbersOf(text = ""): readonly number[] {
+  return text.split(" ").slice(1).map(Number);
 }
 
 function termOf(headers: Uint8Array): number {

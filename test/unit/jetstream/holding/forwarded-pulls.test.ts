@@ -8,19 +8,22 @@ import { ForwardedPulls } from "../../../../src/jetstream/holding/forwarded-pull
 import type { HoldingDeps } from "../../../../src/jetstream/holding/holding-deps.ts";
 
 const bytes: Uint8Array = utf8Bytes('{"batch":10}');
-const deps = {
-  clock: { monotonicMillis: () => 0 },
-  isMeshLink: () => false,
-} as unknown as HoldingDeps;
 
-/** The first token of a reply subject says whether its request is `open`, is `served` at once, or has no subscriber. */
+/** The first token of a reply subject says whether its request is `open`, is `served` at once, or has no subscriber. Each request takes 100 ms. */
 function addAndResume(replies: readonly string[]) {
   const resumed: string[] = [];
   const tallies: Map<string, { messages: number }> = new Map();
-  let lookups = 0;
+  let [lookups, now] = [0, 0];
+  const deps = {
+    clock: { monotonicMillis: () => now },
+    connectionIdOf: () => 1,
+    isMeshLink: () => false,
+    self: () => ({ id: "SELF" }),
+  } as unknown as HoldingDeps;
   const hasInterest = (reply: string): boolean => ++lookups > 0 && !reply.startsWith("none.");
   const client = {
     hasInterest,
+    isImportedReply: () => false,
     fabric: { match: (_: number, reply: string) => (hasInterest(reply) ? [{ slot: 1 }] : []) },
     openTally: (reply: string) => {
       const tally = {
@@ -42,16 +45,18 @@ function addAndResume(replies: readonly string[]) {
     pulls.add(
       { reply, bytes, bodyStart: 0, bodyLength: bytes.length, headerLength: 0 } as PassingMessage,
       "next",
+      false,
     );
+    now += 100;
     if (reply.startsWith("served.")) {
       Object.assign(tallies.get(reply) ?? {}, { messages: 0 });
     }
     [maxLookups.add, lookups] = [Math.max(maxLookups.add, lookups), 0];
   }
-  for (const _ of pulls.resume(1, 0)) {
+  const remembered = tallies.size;
+  for (const _ of pulls.resume(1, { noticedMillis: now, delayMillis: 0 }, false)) {
     [maxLookups.step, lookups] = [Math.max(maxLookups.step, lookups), 0];
   }
-  const remembered = tallies.size;
   pulls[Symbol.dispose]();
   expect(tallies.size).toBe(0);
   return { maxLookups, resumed, remembered };
@@ -73,8 +78,9 @@ test("requests that are served or have no subscriber are forgotten while new one
     ...repliesOf("served", 5000),
     ...repliesOf("none", 5000),
   ]);
-  expect(resumed).toEqual(["open.0"]);
-  expect(remembered).toBeLessThan(100);
+  // The subscribers of the last 1.5 seconds may be reconnecting.
+  expect(resumed).toEqual(["open.0", ...repliesOf("none", 5000).slice(-15)]);
+  expect(remembered).toBeLessThan(150);
 });
 
 test("the oldest requests are forgotten beyond the limit", () => {
