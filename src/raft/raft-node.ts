@@ -379,7 +379,6 @@ export class RaftNode {
     return this.#leadership?.transferLeadership(to) ?? false;
   }
 
-  /** Whether this node last campaigned at the request of a leader. */
   get isTransferee(): boolean {
     return this.#election.isTransfer;
   }

@@ -148,6 +148,7 @@ export class ReplicaGroup {
     return this.#node.leader;
   }
 
+  /** Whether this replica last campaigned at the request of a leader. */
   get isTransferee(): boolean {
     return this.#node.isTransferee;
   }

@@ -178,8 +178,12 @@ async function play(
       const leader = await leaderOf(cluster);
       run.publisher = (leader + 1) % 3;
       await run.work(minMillis + (isCalm ? 5000 : random.pick([50, 1000, 3000])));
+      // These jobs make the workers pull during the event.
+      for (let left = 4; left > 0; left--) {
+        cluster.client(run.publisher).publish("s.job", "job");
+      }
       // The followers' copies of an absent client's requests are up to a second old.
-      await run.work(isCalm ? 1200 : 0, false);
+      await cluster.pause(isCalm ? 1200 : 0);
       await events[name]?.(run, leader);
       await untilHealthy(cluster);
       await cluster.pause(2000);

@@ -65,7 +65,7 @@ export class InboxRequests {
       ordinal: ordinal + 1,
       sinceAt,
     });
-    request.isForwarded &&= messages === 0;
+    request.isMixed = messages > 0;
     // The next leader needs a copy even of a short request, because the earlier ones will not show what it adds to.
     this.#core.deps.reporter?.changed(request, true);
   }
@@ -96,8 +96,8 @@ export class InboxRequests {
       earlier.push(one);
     }
     const others = earlier.filter((one) => !isCounted(one));
-    for (const other of others.filter(({ isForwarded }) => isForwarded)) {
-      other.isForwarded = false;
+    for (const other of others.filter(({ isMixed }) => !isMixed)) {
+      other.isMixed = true;
       this.#core.deps.reporter?.changed(other, true);
     }
     if (entry === noEntry || entry === ownEntry) {

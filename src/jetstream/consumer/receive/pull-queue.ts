@@ -43,8 +43,10 @@ export class PullRequest implements Reportable {
   origin: PullOrigin = unknownOrigin;
   /** The previous request with this reply subject, which may have ended. See `InboxRequests`. */
   older: PullRequest | null = null;
-  /** The tally of another server counts its deliveries exactly. */
+  /** It came from another entry server, which resumes it if this server fails. */
   isForwarded = false;
+  /** Its reply subject has had requests of several origins, so no tally is exact. */
+  isMixed = false;
   /** Set if it arrived after a pause of this leader. See `Reporter.pausedSince`. */
   pausedSince: number | null = null;
   /** It was sent to an earlier leader. */
@@ -75,7 +77,7 @@ export class PullRequest implements Reportable {
 
   /** Whether the followers need a change at once. An entry server counts deliveries itself, but does not report a request's end. */
   get isUrgent(): boolean {
-    return !(this.isForwarded && this.isOpen);
+    return this.isMixed || !(this.isForwarded && this.isOpen);
   }
 
   get hasState(): boolean {

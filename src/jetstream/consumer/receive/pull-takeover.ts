@@ -83,7 +83,10 @@ export class PullTakeover {
     if (source === "entry") {
       this.#correct(request, resumption);
     } else if (source === "leader") {
-      if (term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
+      const isResumed = this.#target.parked
+        .find(reply)
+        ?.some((one) => one.isInherited && !one.isCopy);
+      if (isResumed || term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
         return false;
       }
       for (const copy of isFirst ? this.#target.parked.take(reply) : []) {
