@@ -109,13 +109,15 @@ class OverlapRun {
     await this.cluster.pause(2 * quietMillis);
   }
 
-  /** Returns what each worker is still owed when there are more than enough jobs. */
+  /** Returns what each worker is still owed when there are more than enough jobs. An excess does not count after a return, or with `max_bytes`. */
   async finish(): Promise<readonly number[]> {
     for (let left = 300; left > 0; left--) {
       this.cluster.client(this.publisher).publish("s.job", "job");
     }
     await this.cluster.pause(4000);
-    return this.workers.map(({ owed, hasReturned }) => (hasReturned ? Math.max(0, owed) : owed));
+    return this.workers.map(({ owed, hasReturned, countsBytes }) =>
+      hasReturned || countsBytes ? Math.max(0, owed) : owed,
+    );
   }
 }
 
