@@ -755,3 +755,33 @@ test("the requests of a slowly reconnecting client outlast the restart of an unr
     await publish({ ...scene, client }, ..."abc");
     expect(received.flatMap(textsOf).sort()).toEqual([..."ab"]);
   }));
+
+test.each([71, 72, 73, 74])(
+  "a leader that continues does not repeat the overlapping requests of a client that had moved, with seed %d",
+  (seed) =>
+    play(
+      patient,
+      async (scene) => {
+        const { cluster, leader } = scene;
+        const worker = cluster.roamingClient((leader + 2) % 3);
+        const pullAgain = (): void => worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "in");
+        await cluster.pause(100);
+        const received = pull(worker, "in", { batch: 3 });
+        await cluster.pause(100);
+        worker.moveTo(scene.client.server);
+        await cluster.pause(6000);
+        pullAgain();
+        await cluster.pause(100);
+        cluster.machine(leader).freeze("running");
+        for (const millis of [3500, 500]) {
+          pullAgain();
+          await cluster.pause(millis);
+        }
+        cluster.machine(leader).thaw();
+        await cluster.pause(8000);
+        await publish(scene, ..."abcdefghijklmnop");
+        expect(received).toHaveLength(9);
+      },
+      seed,
+    ),
+);
