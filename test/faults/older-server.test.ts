@@ -57,7 +57,9 @@ async function moveMetaLeader(
     const response = await fetch(`http://127.0.0.1:${server.monitoringPort}/jsz`);
     const { leader } = JSON.parse(await response.text()).meta_cluster;
     if (leader && leader !== name) {
-      await ask(system, "META.LEADER.STEPDOWN", "").catch(() => undefined);
+      // The request may reach the next leader, which rejects it only because it is the preferred server.
+      const request = { placement: { preferred: name } };
+      await ask(system, "META.LEADER.STEPDOWN", request).catch(() => undefined);
     }
     return leader === name;
   };
@@ -107,7 +109,11 @@ test.skipIf(previousReleaseProblem(olderRelease) !== null)(
     await expectRejected("midge.order.key", () =>
       ask(client, "CONSUMER.CREATE.S.C", { stream_name: "S", config: ordered }),
     );
-    await expectRejected("midge.order.key", () => restore(client, "B", backup));
+    // Only the meta leader sees the consumers in a backup.
+    await expectRejected("midge.order.key", async () => {
+      await moveMetaLeader(server, system, "new");
+      return restore(client, "B", backup);
+    });
     await expect(ask(client, "STREAM.INFO.B", "")).rejects.toThrow("stream not found");
     await Promise.all([client.close(), system.close()]);
   },
