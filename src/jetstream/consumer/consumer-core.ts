@@ -68,6 +68,8 @@ export class OwnedCore implements RemovalObserver {
   hasEnded = false;
   /** The ticket of the stream's last change that removed a pending message. */
   removedTicket = 0;
+  /** The messages in the redelivery queue whose last recorded delivery was never sent. Created on first use. */
+  missed: Set<number> | null = null;
 
   constructor(deps: ConsumerDeps, owner: CoreOwner) {
     const { stream } = deps;
@@ -291,20 +293,36 @@ export class OwnedCore implements RemovalObserver {
     }
   }
 
+  /** Queues a message whose recorded delivery found no subscriber. That attempt does not count towards `max_deliver`. */
+  resend(sequence: number): void {
+    const { pending, redelivery } = this.ledger;
+    const index = pending.find(sequence);
+    if (index !== -1 && !this.hasEnded) {
+      // A message that is acknowledged or removed while it is queued stays in the set until now.
+      this.missed = (redelivery.queued > 0 ? this.missed : null) ?? new Set();
+      this.missed.add(sequence);
+      this.#enqueue(index);
+      this.owner.wantPump();
+    }
+  }
+
+  #enqueue(index: number): void {
+    const { pending, redelivery } = this.ledger;
+    const due = this.now - redelivery.waitAfter(pending.deliveries(index));
+    if (pending.time(index) > due) {
+      // The message is queued before its ack wait has expired. Record that, so that a restart or a new leader also treats it as due.
+      this.ledger.waitFrom(index, due);
+    }
+    redelivery.enqueue(index);
+  }
+
   /** Queues a message for redelivery, or gives up on it if it has reached `max_deliver`. */
   redeliver(index: number): void {
     const { maxDeliver } = this.config;
     const { ledger } = this;
-    const { pending, redelivery } = ledger;
-    const deliveries = pending.deliveries(index);
+    const deliveries = ledger.pending.deliveries(index);
     if (maxDeliver <= 0 || deliveries < maxDeliver) {
-      const due = this.now - redelivery.waitAfter(deliveries);
-      if (pending.time(index) > due) {
-        // The message is queued before its ack wait has expired. Record that, so that a restart or a new leader also treats it as
-        // due.
-        ledger.waitFrom(index, due);
-      }
-      redelivery.enqueue(index);
+      this.#enqueue(index);
       return;
     }
     const sequence = ledger.pending.sequence(index);

@@ -14,13 +14,19 @@ const maxDeferredBytes = 1024 * 1024;
 /** The most statuses that wait after the deliveries of one turn. Further ones are sent at once. */
 const maxDeferredStatuses = 4096;
 
+export interface DeferredPulls {
+  /** The subscriber of this request has left while its delivery waited. */
+  onMissed(request: PullRequest, sequence: number, size: number): void;
+}
+
 /** The messages of one turn. */
 interface Group {
   readonly messages: VarintWriter;
   /** The subjects that they are sent to, as byte text. */
   readonly destinations: Set<string>;
-  /** The pull request and the size of each delivery. */
+  /** The pull request, the stream sequence and the size of each delivery. */
   readonly requests: PullRequest[];
+  readonly sequences: number[];
   readonly sizes: number[];
   statuses: number;
 }
@@ -31,6 +37,7 @@ const outgoing: OutgoingMessage = new OutgoingMessage();
 export class DeferredDeliveries {
   readonly #accountClient: AccountClient;
   readonly #reporter: Reporter | undefined;
+  #pulls: DeferredPulls | null = null;
   /** Oldest first. */
   readonly #groups: Group[] = [];
   /** The last group, until its turn ends. */
@@ -54,7 +61,7 @@ export class DeferredDeliveries {
   }
 
   /** `destination` is the message's `to` subject. Returns false, and keeps nothing, if it has no subscription interest. */
-  add(message: OutgoingMessage, destination: string): boolean {
+  add(message: OutgoingMessage, sequence: number, destination: string): boolean {
     const isKnown = this.#open?.destinations.has(destination) === true;
     if (!(isKnown || this.#accountClient.hasInterest(destination))) {
       return false;
@@ -64,18 +71,21 @@ export class DeferredDeliveries {
         messages: new VarintWriter(),
         destinations: new Set(),
         requests: [],
+        sequences: [],
         sizes: [],
         statuses: 0,
       };
       this.#groups.push(this.#open);
     }
     this.#open.destinations.add(destination);
+    this.#open.sequences.push(sequence);
     this.#write(this.#open, message);
     return true;
   }
 
   /** The message that was just added is for this request. */
-  charge(request: PullRequest, size: number): void {
+  charge(pulls: DeferredPulls, request: PullRequest, size: number): void {
+    this.#pulls = pulls;
     request.unsent++;
     request.unsentBytes += size;
     this.#open?.requests.push(request);
@@ -124,8 +134,14 @@ export class DeferredDeliveries {
     this.#open = null;
     this.#bytes = 0;
     const groups = this.#groups.splice(0);
-    for (const group of groups.filter(({ statuses }) => statuses > 0)) {
-      this.#deliver(group, isEndOfRequest);
+    for (const { messages } of groups.filter(({ statuses }) => statuses > 0)) {
+      const reader = new VarintReader(messages.bytes);
+      while (!reader.isAtEnd) {
+        readOutgoing(reader, messages.bytes);
+        if (isEndOfRequest(outgoing)) {
+          this.#accountClient.deliver(outgoing);
+        }
+      }
     }
     return groups.flatMap(({ requests }) => requests);
   }
@@ -144,24 +160,27 @@ export class DeferredDeliveries {
     this.#isSending = true;
     for (const group of this.#groups.splice(0, groupCount)) {
       this.#bytes -= group.messages.length;
-      this.#deliver(group, null);
-      let at = 0;
-      for (const request of group.requests) {
-        request.unsent--;
-        request.unsentBytes -= group.sizes[at++] ?? 0;
-        this.#reporter?.changed(request, request.isUrgent);
-      }
+      this.#deliver(group);
     }
     this.#isSending = false;
   }
 
-  #deliver({ messages }: Group, isWanted: ((message: OutgoingMessage) => boolean) | null): void {
-    const { bytes } = messages;
+  #deliver({ messages: { bytes }, requests, sequences, sizes }: Group): void {
     const reader = new VarintReader(bytes);
-    while (!reader.isAtEnd) {
+    for (let at = 0; !reader.isAtEnd; ) {
       readOutgoing(reader, bytes);
-      if (isWanted === null || isWanted(outgoing)) {
-        this.#accountClient.deliver(outgoing);
+      // The statuses of a pull consumer have no reply subject.
+      const request = outgoing.replyLength > 0 ? requests[at] : undefined;
+      const receivers = this.#accountClient.deliver(outgoing);
+      if (request !== undefined) {
+        const size = sizes[at] ?? 0;
+        request.unsent--;
+        request.unsentBytes -= size;
+        if (receivers === 0) {
+          this.#pulls?.onMissed(request, sequences[at] ?? 0, size);
+        }
+        this.#reporter?.changed(request, request.isUrgent);
+        at++;
       }
     }
   }

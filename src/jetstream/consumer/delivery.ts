@@ -235,6 +235,7 @@ export class Delivery {
     const { ledger, cursor } = core;
     const index = ledger.redelivery.queued > 0 ? ledger.redelivery.peek() : -1;
     let deliveries = 1;
+    let consumerSequence = ledger.deliveredConsumer + 1;
     if (index !== -1) {
       const { store } = core.deps.stream;
       const sequence = ledger.pending.sequence(index);
@@ -246,7 +247,12 @@ export class Delivery {
         core.owner.onRemoved(sequence);
         return outcome.again;
       }
-      deliveries = ledger.pending.deliveries(index) + 1;
+      deliveries = ledger.pending.deliveries(index);
+      if (core.missed?.has(sequence)) {
+        consumerSequence = ledger.pending.consumerSequence(index);
+      } else {
+        deliveries++;
+      }
     } else {
       if (core.isFull) {
         return outcome.tooManyUnacknowledged;
@@ -261,7 +267,8 @@ export class Delivery {
       }
     }
     this.#stepMessages = 1;
-    const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);
+    const pending = cursor.pendingOf(stored) - (index === -1 ? 1 : 0);
+    const size = this.#send(deliveries, consumerSequence, pending, now);
     if (size >= 0) {
       this.#record(index, now);
       this.#receiver.delivered(size, now, this.#isDeferring);
@@ -280,14 +287,14 @@ export class Delivery {
   }
 
   /** Sends the message in `view`. */
-  #send(deliveries: number, pending: number, now: number): number {
+  #send(deliveries: number, consumerSequence: number, pending: number, now: number): number {
     const core = this.#core;
-    const { sender, pacing, ledger } = core;
+    const { sender, pacing } = core;
     const receiver = this.#receiver;
     let size = sender.prepare(
       view,
       deliveries,
-      ledger.deliveredConsumer + 1,
+      consumerSequence,
       Math.max(0, pending),
       core.config.headersOnly,
     );
@@ -306,7 +313,7 @@ export class Delivery {
       size = sender.addPin(receiver.pinId);
     }
     const receivers = this.#isDeferring
-      ? sender.defer(to, receiver.destination, core.deps.reporter)
+      ? sender.defer(to, view.sequence, receiver.destination, core.deps.reporter)
       : sender.send(to);
     if (receivers === 0) {
       receiver.lost();
@@ -322,15 +329,17 @@ export class Delivery {
     const { ledger } = core;
     const { sequence } = view;
     core.noteDelivered(now);
-    if (index !== -1) {
-      ledger.redeliver(index, now);
-    } else {
+    if (index === -1) {
       core.cursor.take(sequence);
       if (core.config.ackPolicy === "none") {
         core.deliverUnacknowledged(sequence, 1);
       } else {
         ledger.deliver(sequence, now);
       }
+    } else if (core.missed?.delete(sequence)) {
+      ledger.waitFrom(index, now);
+    } else {
+      ledger.redeliver(index, now);
     }
     core.owner.touch();
   }

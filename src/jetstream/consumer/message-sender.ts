@@ -71,10 +71,15 @@ export class MessageSender {
   }
 
   /** Keeps the prepared message to send it later. `destination` is `to` as byte text. Returns 0 if it has no subscriber. */
-  defer(to: Uint8Array, destination: string, reporter: Reporter | undefined): number {
+  defer(
+    to: Uint8Array,
+    sequence: number,
+    destination: string,
+    reporter: Reporter | undefined,
+  ): number {
     this.#address(to);
     this.deferred ??= new DeferredDeliveries(this.#accountClient, reporter);
-    return this.deferred.add(message, destination) ? 1 : 0;
+    return this.deferred.add(message, sequence, destination) ? 1 : 0;
   }
 
   #address(to: Uint8Array): void {

@@ -23,6 +23,7 @@ import {
 } from "../../stream/receiver-state.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import type { DeferredPulls } from "../deferred-deliveries.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { isShortLived } from "../state/consumer-store.ts";
 import { DepartingPulls } from "./departing-pulls.ts";
@@ -55,7 +56,7 @@ export type StopReason = "shutdown" | "leadership" | "none";
 
 const lowestPriority = 9;
 
-export class PullReceiver implements Receiver, TakeoverTarget {
+export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
   /** Null unless the priority policy is "pinned_client". */
   pin: PinnedClient | null = null;
   /** Null unless this is an ordered consumer of a replicated stream. */
@@ -231,7 +232,7 @@ export class PullReceiver implements Receiver, TakeoverTarget {
         }
       }
       if (isDeferred) {
-        this.#core.sender.deferred?.charge(request, this.#chosenBytes);
+        this.#core.sender.deferred?.charge(this, request, this.#chosenBytes);
       }
       this.#served(request, now);
     }
@@ -311,6 +312,18 @@ export class PullReceiver implements Receiver, TakeoverTarget {
     if (this.#chosen !== null) {
       this.#unreachable(this.#chosen);
       this.#chosen = null;
+    }
+  }
+
+  onMissed(request: PullRequest, sequence: number, size: number): void {
+    this.#core.resend(sequence);
+    if (request.isOpen) {
+      request.delivered--;
+      request.left++;
+      request.bytesLeft += request.bytesLeft > 0 ? size : 0;
+    }
+    if (request.isQueued) {
+      this.#unreachable(request);
     }
   }
 
