@@ -16,6 +16,8 @@ type Peer = ReplicaMessage["from"];
 
 /** A new leader waits this long, and two round trips, for the next part of another replica's copy of the pull requests. */
 const maxCopyWaitMillis = 300;
+/** The same for all parts together. Entry servers hold the stream's messages meanwhile, and refuse them after four seconds. */
+const maxCopyMillis = 2000;
 const partStates = 256;
 
 export interface CopyExchangeDeps {
@@ -50,6 +52,7 @@ export class CopyFetch implements Disposable {
   /** The replicas whose responses are incomplete, with the states that they have sent. */
   readonly #awaited: Map<Peer, ReceiverState[]> = new Map();
   #needed = 0;
+  #startMillis = 0;
 
   constructor(deps: CopyExchangeDeps, onDone: () => void) {
     this.#deps = deps;
@@ -71,6 +74,7 @@ export class CopyFetch implements Disposable {
       this.#awaited.set(peer, []);
       group.sendToReplica("response", peer, encodeReport(request, clock.monotonicMillis()));
     }
+    this.#startMillis = clock.monotonicMillis();
     this.#wait();
     return true;
   }
@@ -98,10 +102,10 @@ export class CopyFetch implements Disposable {
   }
 
   #wait(): void {
-    const { group, timers } = this.#deps;
-    this.#timer.start(timers, maxCopyWaitMillis + 2 * group.paths.maxDelayMillis, () =>
-      this.#finish(),
-    );
+    const { group, clock, timers } = this.#deps;
+    const leftMillis = this.#startMillis + maxCopyMillis - clock.monotonicMillis();
+    const waitMillis = Math.min(maxCopyWaitMillis, leftMillis) + 2 * group.paths.maxDelayMillis;
+    this.#timer.start(timers, Math.max(0, waitMillis), () => this.#finish());
   }
 
   #finish(): void {
