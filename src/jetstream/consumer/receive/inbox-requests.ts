@@ -18,6 +18,11 @@ export function owedTo(requests: readonly PullRequest[]): Owed {
   };
 }
 
+/** Whether this entry server's tally is taken to count the request. */
+export function mayHaveEnteredAt(entry: string, { origin }: PullRequest): boolean {
+  return origin.entry === entry || origin.entry === unknownEntry;
+}
+
 export class InboxRequests {
   readonly #core: ConsumerCore;
   /** The newest request of each reply subject, which links to the older ones. Ended requests stay until the next sweep. */
@@ -82,8 +87,7 @@ export class InboxRequests {
 
   /** The tally subtracts every delivery, but stops at zero. What it lacks is therefore never more than the earlier requests are owed. */
   #uncountedBy(entry: string, previous: PullRequest): Owed {
-    const isCounted = ({ origin }: PullRequest): boolean =>
-      origin.entry === entry || origin.entry === unknownEntry;
+    const isCounted = (request: PullRequest): boolean => mayHaveEnteredAt(entry, request);
     if (entry === unknownEntry || (isCounted(previous) && previous.origin.uncounted === 0)) {
       return { messages: 0, bytes: 0 };
     }

@@ -2,7 +2,7 @@
 // its tally lacks it. In doubt a client gets too much, because it may wait forever for too little.
 
 import { noEntry, type PullOrigin, unknownEntry } from "../../stream/receiver-state.ts";
-import { owedTo } from "./inbox-requests.ts";
+import { mayHaveEnteredAt, owedTo } from "./inbox-requests.ts";
 import type { PullRequest } from "./pull-queue.ts";
 import type { Owed, ResumedTally } from "./resumed-pull.ts";
 
@@ -64,15 +64,12 @@ export function applyTally(
   return { kept, replaced: counted.slice(count) };
 }
 
-function isCounted(
-  { origin: { entry }, isCopy }: PullRequest,
-  tally: ResumedTally | null,
-): boolean {
+function isCounted(request: PullRequest, tally: ResumedTally | null): boolean {
   if (tally?.entry === unknownEntry) {
     // A newer request of a client that has moved came from its new server.
-    return entry !== noEntry && (isCopy || !tally.hasMoved);
+    return request.origin.entry !== noEntry && (request.isCopy || !tally.hasMoved);
   }
-  return tally === null || entry === tally.entry || entry === unknownEntry;
+  return tally === null || mayHaveEnteredAt(tally.entry, request);
 }
 
 /** A gateway hides the entry server, but a tally that is younger than the copies cannot cover them all. */
