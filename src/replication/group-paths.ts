@@ -7,6 +7,9 @@ import { type PeerPath, responseLaneOf } from "./peer-channel.ts";
 import { peerOf } from "./replica-id.ts";
 import { raftTickMillis } from "./ticker.ts";
 
+/** The longest queue on a path that a new leader allows for while its clients wait. */
+const maxAwaitedQueueMillis = 500;
+
 export interface MemberPaths {
   readonly fitness: ServerFitness;
   pathTo(id: MemberId): PeerPath;
@@ -37,6 +40,11 @@ export class GroupPaths implements Paths {
   /** The current round trip to the slowest member. */
   get maxDelayMillis(): number {
     return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).delayMillis), 0);
+  }
+
+  /** Like `maxDelayMillis`, but limited, because the first round trip after a freeze includes that freeze. */
+  get maxAwaitedDelayMillis(): number {
+    return Math.min(this.maxDelayMillis, this.maxRoundTripMillis + maxAwaitedQueueMillis);
   }
 
   /** The round trip to the most distant member, without queues. */

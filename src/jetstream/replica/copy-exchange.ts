@@ -104,7 +104,8 @@ export class CopyFetch implements Disposable {
   #wait(): void {
     const { group, clock, timers } = this.#deps;
     const leftMillis = this.#startMillis + maxCopyMillis - clock.monotonicMillis();
-    const waitMillis = Math.min(maxCopyWaitMillis, leftMillis) + 2 * group.paths.maxDelayMillis;
+    const waitMillis =
+      Math.min(maxCopyWaitMillis, leftMillis) + 2 * group.paths.maxAwaitedDelayMillis;
     this.#timer.start(timers, Math.max(0, waitMillis), () => this.#finish());
   }
 

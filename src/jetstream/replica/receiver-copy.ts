@@ -144,7 +144,7 @@ export class ReceiverCopy {
   /** For a replica that has become the leader. The result gives out the inheritance of each consumer once. */
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.isExactIn(term);
-    const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxDelayMillis;
+    const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxAwaitedDelayMillis;
     const all = this.#states
       .values()
       .map((state) =>

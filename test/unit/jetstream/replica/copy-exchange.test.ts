@@ -15,7 +15,7 @@ const group = {
   quorum: 2,
   term: 2,
   isTransferee: false,
-  paths: { maxDelayMillis: 50 },
+  paths: { maxAwaitedDelayMillis: 50 },
   levelOf: () => protocolLevel,
   sendToReplica: () => undefined,
 } as unknown as ReplicaGroup;
