@@ -3,6 +3,7 @@
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import type { UnsentDelivery } from "../stream/receiver-state.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -68,8 +69,6 @@ export class OwnedCore implements RemovalObserver {
   hasEnded = false;
   /** The ticket of the stream's last change that removed a pending message. */
   removedTicket = 0;
-  /** The messages in the redelivery queue whose last recorded delivery was never sent. Created on first use. */
-  missed: Set<number> | null = null;
 
   constructor(deps: ConsumerDeps, owner: CoreOwner) {
     const { stream } = deps;
@@ -293,14 +292,22 @@ export class OwnedCore implements RemovalObserver {
     }
   }
 
-  /** Queues a message whose recorded delivery found no subscriber. That attempt does not count towards `max_deliver`. */
-  resend(sequence: number): void {
-    const { pending, redelivery } = this.ledger;
-    const index = pending.find(sequence);
-    if (index !== -1 && !this.hasEnded) {
-      // A message that is acknowledged or removed while it is queued stays in the set until now.
-      this.missed = (redelivery.queued > 0 ? this.missed : null) ?? new Set();
-      this.missed.add(sequence);
+  /**
+   * Queues a message whose delivery was recorded but not sent. That delivery does not count towards `max_deliver`.
+   * It does nothing if the message has been delivered again, or if its ack wait began at `beforeMillis` or later.
+   */
+  resend(
+    { sequence, deliveries }: UnsentDelivery,
+    beforeMillis: number = Number.POSITIVE_INFINITY,
+  ): void {
+    const { pending } = this.ledger;
+    const index = this.hasEnded ? -1 : pending.find(sequence);
+    if (
+      index !== -1 &&
+      pending.deliveries(index) === deliveries &&
+      pending.time(index) < beforeMillis
+    ) {
+      pending.setUnsent(index, true);
       this.#enqueue(index);
       this.owner.wantPump();
     }
@@ -321,7 +328,7 @@ export class OwnedCore implements RemovalObserver {
     const { maxDeliver } = this.config;
     const { ledger } = this;
     const deliveries = ledger.pending.deliveries(index);
-    if (maxDeliver <= 0 || deliveries < maxDeliver) {
+    if (maxDeliver <= 0 || deliveries < maxDeliver || ledger.pending.isUnsent(index)) {
       this.#enqueue(index);
       return;
     }

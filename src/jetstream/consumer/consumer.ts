@@ -34,6 +34,7 @@ import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
 import { Pacing } from "./pacing.ts";
+import { passOnUnsent } from "./receive/departing-pulls.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
@@ -246,6 +247,9 @@ export class Consumer implements StreamListener, CoreOwner {
     const { sender, stateStore } = this.#core;
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
+    if (!mayCommit && reason === "leadership") {
+      passOnUnsent(this.#core);
+    }
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
     this.#pull?.endAll(reason, unserved);
     return this.#end();

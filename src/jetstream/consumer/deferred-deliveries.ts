@@ -6,7 +6,7 @@ import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { Reporter } from "../stream/receiver-state.ts";
+import type { Reporter, UnsentDelivery } from "../stream/receiver-state.ts";
 import type { PullRequest } from "./receive/pull-queue.ts";
 
 /** While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more. */
@@ -16,7 +16,7 @@ const maxDeferredStatuses = 4096;
 
 export interface DeferredPulls {
   /** The subscriber of this request has left while its delivery waited. */
-  onMissed(request: PullRequest, sequence: number, size: number): void;
+  onMissed(request: PullRequest, size: number, delivery: UnsentDelivery): void;
 }
 
 /** The messages of one turn. */
@@ -24,9 +24,11 @@ interface Group {
   readonly messages: VarintWriter;
   /** The subjects that they are sent to, as byte text. */
   readonly destinations: Set<string>;
-  /** The pull request, the stream sequence and the size of each delivery. */
-  readonly requests: PullRequest[];
+  /** The stream sequence and the delivery count of each delivery. */
   readonly sequences: number[];
+  readonly counts: number[];
+  /** For a pull consumer, also its request and its size. */
+  readonly requests: PullRequest[];
   readonly sizes: number[];
   statuses: number;
 }
@@ -55,13 +57,22 @@ export class DeferredDeliveries {
     return this.#groups.length === 0;
   }
 
+  get all(): readonly UnsentDelivery[] {
+    return this.#groups.flatMap((group) => group.sequences.map((_, at) => deliveryAt(group, at)));
+  }
+
   /** Whether further deliveries must wait until earlier ones are sent. */
   get isBlocking(): boolean {
     return this.#isSending || this.#bytes >= maxDeferredBytes;
   }
 
   /** `destination` is the message's `to` subject. Returns false, and keeps nothing, if it has no subscription interest. */
-  add(message: OutgoingMessage, sequence: number, destination: string): boolean {
+  add(
+    message: OutgoingMessage,
+    destination: string,
+    sequence: number,
+    deliveries: number,
+  ): boolean {
     const isKnown = this.#open?.destinations.has(destination) === true;
     if (!(isKnown || this.#accountClient.hasInterest(destination))) {
       return false;
@@ -70,8 +81,9 @@ export class DeferredDeliveries {
       this.#open = {
         messages: new VarintWriter(),
         destinations: new Set(),
-        requests: [],
         sequences: [],
+        counts: [],
+        requests: [],
         sizes: [],
         statuses: 0,
       };
@@ -79,6 +91,7 @@ export class DeferredDeliveries {
     }
     this.#open.destinations.add(destination);
     this.#open.sequences.push(sequence);
+    this.#open.counts.push(deliveries);
     this.#write(this.#open, message);
     return true;
   }
@@ -165,7 +178,9 @@ export class DeferredDeliveries {
     this.#isSending = false;
   }
 
-  #deliver({ messages: { bytes }, requests, sequences, sizes }: Group): void {
+  #deliver(group: Group): void {
+    const { messages, requests, sizes } = group;
+    const { bytes } = messages;
     const reader = new VarintReader(bytes);
     for (let at = 0; !reader.isAtEnd; ) {
       readOutgoing(reader, bytes);
@@ -177,13 +192,17 @@ export class DeferredDeliveries {
         request.unsent--;
         request.unsentBytes -= size;
         if (receivers === 0) {
-          this.#pulls?.onMissed(request, sequences[at] ?? 0, size);
+          this.#pulls?.onMissed(request, size, deliveryAt(group, at));
         }
         this.#reporter?.changed(request, request.isUrgent);
         at++;
       }
     }
   }
+}
+
+function deliveryAt({ sequences, counts }: Group, at: number): UnsentDelivery {
+  return { sequence: sequences[at] ?? 0, deliveries: counts[at] ?? 0 };
 }
 
 /** A stored message has no status line. */

@@ -248,7 +248,7 @@ export class Delivery {
         return outcome.again;
       }
       deliveries = ledger.pending.deliveries(index);
-      if (core.missed?.has(sequence)) {
+      if (ledger.pending.isUnsent(index)) {
         consumerSequence = ledger.pending.consumerSequence(index);
       } else {
         deliveries++;
@@ -313,7 +313,7 @@ export class Delivery {
       size = sender.addPin(receiver.pinId);
     }
     const receivers = this.#isDeferring
-      ? sender.defer(to, view.sequence, receiver.destination, core.deps.reporter)
+      ? sender.defer(to, receiver.destination, core.deps.reporter, view.sequence, deliveries)
       : sender.send(to);
     if (receivers === 0) {
       receiver.lost();
@@ -336,7 +336,8 @@ export class Delivery {
       } else {
         ledger.deliver(sequence, now);
       }
-    } else if (core.missed?.delete(sequence)) {
+    } else if (ledger.pending.isUnsent(index)) {
+      ledger.pending.setUnsent(index, false);
       ledger.waitFrom(index, now);
     } else {
       ledger.redeliver(index, now);

@@ -73,13 +73,14 @@ export class MessageSender {
   /** Keeps the prepared message to send it later. `destination` is `to` as byte text. Returns 0 if it has no subscriber. */
   defer(
     to: Uint8Array,
-    sequence: number,
     destination: string,
     reporter: Reporter | undefined,
+    sequence: number,
+    deliveries: number,
   ): number {
     this.#address(to);
     this.deferred ??= new DeferredDeliveries(this.#accountClient, reporter);
-    return this.deferred.add(message, sequence, destination) ? 1 : 0;
+    return this.deferred.add(message, destination, sequence, deliveries) ? 1 : 0;
   }
 
   #address(to: Uint8Array): void {

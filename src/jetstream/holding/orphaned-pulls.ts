@@ -7,10 +7,10 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { maxLateStatusMillis } from "../consumer/receive/pull-takeover.ts";
-import { continuedMessage, resumeMessage } from "../consumer/receive/resumed-pull.ts";
+import { resumeMessage } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
 import {
-  type ContinuedReply,
+  type LeaderNotices,
   maxOrphanMillis,
   noEntry,
   type OpenPull,
@@ -23,8 +23,6 @@ import { idOf, type StreamName } from "../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
-/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
-const maxContinuedWaitMillis = 1000;
 /** The time in which a server that was frozen restores its routes, and learns where the subscribers are. */
 const interestMillis = 2000;
 const minPollMillis = 20;
@@ -32,12 +30,12 @@ const minPollMillis = 20;
 const maxPollMillis = 640;
 const stepPulls = 256;
 
-/** The requests of one consumer with one reply subject, or its continued reply subjects. */
+/** The requests of one consumer with one reply subject, or its other messages for the next leader. */
 interface Orphans extends PassOnOptions {
   readonly stream: StreamName;
   readonly subject: string;
   readonly pulls: readonly OpenPull[];
-  readonly continued?: readonly ContinuedReply[];
+  readonly notices?: LeaderNotices;
   readonly untilMillis: number;
 }
 
@@ -126,17 +124,16 @@ export class OrphanedPulls implements PullCluster, Disposable {
     }
   }
 
-  passOnContinued(
+  passOnNotices(
     stream: StreamName,
     consumer: string,
-    continued: readonly ContinuedReply[],
+    waitMillis: number,
+    notices: LeaderNotices,
   ): void {
-    if (continued.length > 0) {
-      const subject = nextSubject(stream.name, consumer);
-      const untilMillis = this.#deps.clock.monotonicMillis() + maxContinuedWaitMillis;
-      this.#orphans.add({ stream, subject, pulls: [], continued, untilMillis });
-      this.#pollAfter(minPollMillis);
-    }
+    const subject = nextSubject(stream.name, consumer);
+    const untilMillis = this.#deps.clock.monotonicMillis() + waitMillis;
+    this.#orphans.add({ stream, subject, pulls: [], notices, untilMillis });
+    this.#pollAfter(minPollMillis);
   }
 
   #pollAfter(millis: number): void {
@@ -194,7 +191,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 /** Returns false if the requests must wait. */
 function trySend(
   client: InternalClient,
-  { subject, pulls, untilMillis, isLate, term, continued = [] }: Orphans,
+  { subject, pulls, untilMillis, isLate, term, notices }: Orphans,
   now: number,
 ): boolean {
   if (now >= untilMillis) {
@@ -207,8 +204,8 @@ function trySend(
   if (!client.hasListener(subject)) {
     return false;
   }
-  for (const one of continued) {
-    client.publish(subject, "", continuedMessage(one, now));
+  for (const notice of notices?.(now) ?? []) {
+    client.publish(subject, "", notice);
   }
   for (const [at, pull] of pulls.entries()) {
     const { body, ...options } = resumeMessage(

@@ -51,8 +51,18 @@ function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
   return hasFeature(group.levelOf(peer), "handover");
 }
 
+function termBefore({ log, term }: ReplicaGroup): number {
+  for (let index = log.lastIndex; index >= log.snapshotPoint.index; index--) {
+    if (log.termAt(index) < term) {
+      return log.termAt(index);
+    }
+  }
+  return 0;
+}
+
 export class ReceiverReporter implements Reporter {
   readonly term: number;
+  readonly previousTerm: number;
   readonly #deps: ReceiverReporterDeps;
   readonly #urgent: Set<Reportable> = new Set();
   readonly #later: Set<Reportable> = new Set();
@@ -70,6 +80,7 @@ export class ReceiverReporter implements Reporter {
   constructor(deps: ReceiverReporterDeps) {
     this.#deps = deps;
     this.term = deps.group.term;
+    this.previousTerm = termBefore(deps.group);
   }
 
   get hasHandedOver(): boolean {

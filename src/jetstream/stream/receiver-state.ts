@@ -125,8 +125,16 @@ export function statesOf(items: readonly Reportable[]): readonly ReceiverState[]
   return items.filter(({ hasState }) => hasState).map(({ state }) => state);
 }
 
+/** A delivery that was recorded, but reached no client. */
+export interface UnsentDelivery {
+  readonly sequence: number;
+  readonly deliveries: number;
+}
+
 export interface Reporter {
   readonly term: number;
+  /** The term of the last log entry of an earlier leader, or 0 if that is unknown. */
+  readonly previousTerm: number;
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
   readonly omitsContinuedReplies: boolean;
@@ -155,6 +163,9 @@ export interface PassOnOptions {
   readonly entry?: string;
 }
 
+/** Encodes messages without a reply subject at the time when they are sent. */
+export type LeaderNotices = (nowMillis: number) => readonly { readonly headers: Uint8Array }[];
+
 /** What the pull consumers of a clustered stream need from the cluster. */
 export interface PullCluster {
   /** When this server last lost another one, whose clients then reconnect. */
@@ -170,8 +181,13 @@ export interface PullCluster {
   endAtReturnAddress(account: string, pull: OpenPull): boolean;
   /** Reports requests that the next leader continues. This server may be their entry server from now on. */
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
-  /** Sends these to the leader to which the consumer was handed over, if the reports lacked them. */
-  passOnContinued(stream: StreamName, consumer: string, replies: readonly ContinuedReply[]): void;
+  /** Sends these messages to the consumer's next leader, unless there is none within `waitMillis`. */
+  passOnNotices(
+    stream: StreamName,
+    consumer: string,
+    waitMillis: number,
+    notices: LeaderNotices,
+  ): void;
   /** Sends requests that were not handed over to the stream's next leader. */
   passOn(stream: StreamName, pulls: readonly OpenPull[], options: PassOnOptions): void;
 }

@@ -5,9 +5,6 @@ import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import { isStatus, type SimulatedClient } from "../host/simulated-client.ts";
 import { orderedByKey } from "./consumer-story.ts";
-import { clientsAt, leaderOf, prepare } from "./maintained-stream.ts";
-import { succeeded } from "./stored-files.ts";
-import { StreamCluster } from "./stream-cluster.ts";
 
 const next = "$JS.API.CONSUMER.MSG.NEXT.S.pull";
 const accounts = `
@@ -83,49 +80,3 @@ test("deferred deliveries cross routes, gateways, leaf nodes and imports", async
   };
   await servers.finish(story());
 });
-
-const abandonments = [{}, orderedByKey].flatMap((config) =>
-  [0, 1].map((distance) => [config, distance] as const),
-);
-
-// Without ordering per key, deliveries are deferred because a commit takes longer than the lease.
-test.each(abandonments)(
-  "a message whose worker unsubscribes before the commit goes to the next request as a first delivery: %j, %d routes away",
-  async (config, distance) => {
-    const cluster = new StreamCluster(1, [0, 1, 2]);
-    await cluster.play(async () => {
-      clientsAt(cluster, cluster.alive);
-      await prepare(cluster, {}, { ack_wait: 30e9, max_deliver: 1, ...config });
-      const worker = cluster.client(((await leaderOf(cluster)) + distance) % 3);
-      const subject = "$JS.API.CONSUMER.MSG.NEXT.S.w";
-      const received: string[] = [];
-      const pull = (inbox: string): Disposable => {
-        const subscription = worker.subscribe(inbox, ({ body, reply }) => {
-          const [deliveries, , consumerSequence] = reply.split(".").slice(-5);
-          received.push(`${inbox} ${body} ${deliveries} ${consumerSequence}`);
-          worker.publish(reply, "+ACK");
-        });
-        worker.publish(subject, "10", inbox);
-        return subscription;
-      };
-      for (const job of ["a", "b"]) {
-        await cluster.ask(0, `s.${job}`, job, succeeded);
-      }
-      cluster.delayAll(30);
-      await cluster.pause(1000);
-      const abandoned = pull("abandoned");
-      await cluster.pause(10);
-      abandoned[Symbol.dispose]();
-      await cluster.pause(1000);
-      pull("next");
-      await cluster.pause(1000);
-      expect(received).toEqual(["next a 1 1", "next b 1 2"]);
-      const info = await cluster.ask(0, "$JS.API.CONSUMER.INFO.S.w", "", ({ body }) => body);
-      expect(JSON.parse(info)).toMatchObject({
-        num_ack_pending: 0,
-        num_redelivered: 0,
-        ack_floor: { consumer_seq: 2 },
-      });
-    });
-  },
-);

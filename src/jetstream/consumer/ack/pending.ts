@@ -10,6 +10,7 @@ const keptCapacity = 4096;
 const bytesPerEntry = 33;
 const isRemoved = 1;
 const hasOwnDue = 2;
+const isUnsent = 4;
 
 type Column = Float64Array | Uint32Array | Uint8Array;
 
@@ -340,6 +341,16 @@ export class Pending {
   setOwnDue(index: number, is: boolean): void {
     const flags = this.#flags[index] ?? 0;
     this.#flags[index] = is ? flags | hasOwnDue : flags & ~hasOwnDue;
+  }
+
+  /** Whether the last delivery was recorded, but reached no client. This is not stored or replicated. */
+  isUnsent(index: number): boolean {
+    return ((this.#flags[index] ?? 0) & isUnsent) !== 0;
+  }
+
+  setUnsent(index: number, is: boolean): void {
+    const flags = this.#flags[index] ?? 0;
+    this.#flags[index] = is ? flags | isUnsent : flags & ~isUnsent;
   }
 
   #liveFrom(from: number): number {

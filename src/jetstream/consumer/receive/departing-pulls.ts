@@ -1,14 +1,37 @@
-// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once.
+// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once. It also
+// tells that leader which deliveries were never sent.
 
 import {
   type ContinuedReply,
+  maxOrphanMillis,
   mayBeReplaced,
   noEntry,
   type OpenPull,
   unknownEntry,
 } from "../../stream/receiver-state.ts";
+import type { StreamName } from "../../stream/stream-name.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { PullRequest } from "./pull-queue.ts";
+import { continuedMessage, unsentMessages } from "./resumed-pull.ts";
+
+/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
+const maxContinuedWaitMillis = 1000;
+
+export function streamNameOf({ deps: { settings, stream } }: ConsumerCore): StreamName {
+  return { domain: settings.domain, account: stream.account, name: stream.name };
+}
+
+/** Call this before the deferred deliveries are discarded. The next leader may commit their records, and would wait for the ack wait. */
+export function passOnUnsent(core: ConsumerCore): void {
+  const { name, stream, reporter } = core.deps;
+  const unsent = core.sender.deferred?.all ?? [];
+  if (reporter !== undefined && unsent.length > 0) {
+    const { term } = reporter;
+    stream.pullCluster?.passOnNotices(streamNameOf(core), name, maxOrphanMillis, () =>
+      unsentMessages(term, unsent),
+    );
+  }
+}
 
 export class DepartingPulls {
   readonly #core: ConsumerCore;
@@ -31,8 +54,8 @@ export class DepartingPulls {
 
   passOn(continued: readonly ContinuedReply[]): void {
     const { deps } = this.#core;
-    const { account, name, pullCluster } = deps.stream;
-    const stream = { domain: deps.settings.domain, account, name };
+    const { pullCluster } = deps.stream;
+    const stream = streamNameOf(this.#core);
     const term = deps.reporter?.term;
     pullCluster?.passOn(stream, this.#orphaned, { term });
     pullCluster?.passOn(stream, this.#late, { isLate: true });
@@ -40,8 +63,14 @@ export class DepartingPulls {
       pullCluster?.passOn(stream, pulls, { term, entry });
     }
     pullCluster?.onHandedOver(stream, this.#handedOver);
-    if (deps.reporter?.hasHandedOver && deps.reporter.omitsContinuedReplies) {
-      pullCluster?.passOnContinued(stream, deps.name, continued);
+    if (
+      deps.reporter?.hasHandedOver &&
+      deps.reporter.omitsContinuedReplies &&
+      continued.length > 0
+    ) {
+      pullCluster?.passOnNotices(stream, deps.name, maxContinuedWaitMillis, (now) =>
+        continued.map((one) => continuedMessage(one, now)),
+      );
     }
   }
 

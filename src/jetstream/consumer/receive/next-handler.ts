@@ -7,10 +7,17 @@ import { headerValue } from "../../../protocol/headers.ts";
 import { mayBeReplaced, noEntry } from "../../stream/receiver-state.ts";
 import type { StreamName } from "../../stream/stream-name.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import { streamNameOf } from "./departing-pulls.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
 import { PullRequestReader } from "./pull-request.ts";
-import { continuedReplyOf, endedReplyOf, lastDeliveryOf, resumptionOf } from "./resumed-pull.ts";
+import {
+  continuedReplyOf,
+  endedReplyOf,
+  lastDeliveryOf,
+  resumptionOf,
+  unsentOf,
+} from "./resumed-pull.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
@@ -31,13 +38,15 @@ export class NextHandler implements Subscriber {
   readonly #core: ConsumerCore;
   readonly #pull: PullReceiver | null;
   readonly #stream: StreamName;
+  /** Earlier deliveries were made by other leaders. */
+  readonly #startedAt: number;
 
   /** `pull` is null for a push consumer. */
   constructor(core: ConsumerCore, pull: PullReceiver | null) {
     this.#core = core;
     this.#pull = pull;
-    const { stream, settings } = core.deps;
-    this.#stream = { domain: settings.domain, account: stream.account, name: stream.name };
+    this.#stream = streamNameOf(core);
+    this.#startedAt = core.now;
   }
 
   deliver(message: PassingMessage): void {
@@ -58,6 +67,12 @@ export class NextHandler implements Subscriber {
     const delivery = lastDeliveryOf(message.headers, deps.name, this.#core.now);
     if (delivery !== null) {
       this.#pull?.position?.advanceTo(delivery);
+    }
+    // If a record was not committed, this leader or one in between may really have made the same delivery.
+    for (const unsent of deps.reporter
+      ? unsentOf(message.headers, deps.reporter.previousTerm)
+      : []) {
+      this.#core.resend(unsent, this.#startedAt);
     }
   }
 

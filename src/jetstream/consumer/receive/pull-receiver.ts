@@ -20,6 +20,7 @@ import {
   type ReceiverState,
   type Reportable,
   statesOf,
+  type UnsentDelivery,
 } from "../../stream/receiver-state.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
@@ -315,8 +316,8 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
     }
   }
 
-  onMissed(request: PullRequest, sequence: number, size: number): void {
-    this.#core.resend(sequence);
+  onMissed(request: PullRequest, size: number, delivery: UnsentDelivery): void {
+    this.#core.resend(delivery);
     if (request.isOpen) {
       request.delivered--;
       request.left++;

@@ -11,6 +11,7 @@ import {
   noEntry,
   type OpenPull,
   type PullOrigin,
+  type UnsentDelivery,
 } from "../../stream/receiver-state.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
@@ -18,6 +19,9 @@ const deliveryHeader = "Midge-Last-Delivery";
 const endedHeader = "Midge-Ended-Pull";
 const continuedHeader = "Midge-Continued-Pull";
 const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const unsentHeader = "Midge-Unsent-Deliveries";
+const unsentItem = /(\d{1,16}):(\d{1,10})/g;
+const unsentPerMessage = 128;
 const idleHeader = "Midge-Idle-Inbox";
 const termHeader = "Midge-Leader-Term";
 const originHeader = "Midge-Pull-Origin";
@@ -225,6 +229,29 @@ export function endedMessage(reply: string): ResumeMessage {
 
 export function endedReplyOf(headers: Uint8Array): string | null {
   return headerValue(headers, endedHeader);
+}
+
+/** The leader of this term has recorded these deliveries, and stepped down before it could send them. */
+export function unsentMessages(
+  term: number,
+  unsent: readonly UnsentDelivery[],
+): readonly ResumeMessage[] {
+  return Array.from({ length: Math.ceil(unsent.length / unsentPerMessage) }, (_, at) => {
+    const items = unsent
+      .slice(at * unsentPerMessage, (at + 1) * unsentPerMessage)
+      .map(({ sequence, deliveries }) => `${sequence}:${deliveries}`);
+    const headers = headerOf(unsentHeader, items.join(" "), `${termHeader}: ${term}\r\n`);
+    return { reply: "", headers, body: new Uint8Array(0) };
+  });
+}
+
+/** Returns none unless they are from the leader of this term. */
+export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDelivery[] {
+  const value = termOf(headers) === term ? (headerValue(headers, unsentHeader) ?? "") : "";
+  return [...value.matchAll(unsentItem).take(unsentPerMessage)].map(([, sequence, deliveries]) => ({
+    sequence: Number(sequence),
+    deliveries: Number(deliveries),
+  }));
 }
 
 /** Only for a peer without the feature `continuedReplies`. */

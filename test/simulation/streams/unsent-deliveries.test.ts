@@ -1,0 +1,204 @@
+// Tests deliveries that are recorded but never sent, because their worker leaves or their leader steps down before the commit. Their
+// messages must arrive promptly and once, without using up an attempt.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { isStatus, type SimulatedClient } from "../host/simulated-client.ts";
+import { orderedByKey } from "./consumer-story.ts";
+import { clientsAt, leaderOf, prepare } from "./maintained-stream.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+class Run {
+  readonly cluster: StreamCluster;
+  readonly leader: number;
+  /** Each has the inbox, the job, the delivery count and the consumer sequence. */
+  readonly received: string[] = [];
+  lastAckSubject = "";
+
+  constructor(cluster: StreamCluster, leader: number) {
+    this.cluster = cluster;
+    this.leader = leader;
+  }
+
+  get followers(): readonly number[] {
+    return [1, 2].map((distance) => (this.leader + distance) % 3);
+  }
+
+  /** The worker is so many routes away from the first leader. With "" as `response`, it does not acknowledge. */
+  subscribe(inbox: string, response: string, distance = 0): Disposable {
+    const worker = this.#worker(distance);
+    return worker.subscribe(inbox, (message) => {
+      if (!isStatus(message)) {
+        const [deliveries, , consumerSequence] = message.reply.split(".").slice(-5);
+        this.received.push(`${inbox} ${message.body} ${deliveries} ${consumerSequence}`);
+        this.lastAckSubject = message.reply;
+        response === "" || worker.publish(message.reply, response);
+      }
+    });
+  }
+
+  pull(inbox: string, response: string, distance = 0, batch = 1000): Disposable {
+    const subscription = this.subscribe(inbox, response, distance);
+    this.#worker(distance).publish("$JS.API.CONSUMER.MSG.NEXT.S.w", String(batch), inbox);
+    return subscription;
+  }
+
+  /** Without ordering per key, the deliveries are deferred because a commit takes longer than the lease. */
+  async pullAndLeave(distance = 0): Promise<void> {
+    this.cluster.delayAll(30);
+    await this.cluster.pause(1000);
+    using _subscription = this.pull("abandoned", "", distance);
+    await this.cluster.pause(10);
+  }
+
+  async publish(...jobs: readonly string[]): Promise<void> {
+    for (const job of jobs) {
+      await this.cluster.ask(0, `s.${job}`, job, succeeded);
+    }
+  }
+
+  async withFrozenFollowers(millis: number, act: () => unknown): Promise<void> {
+    const machines = this.followers.map((at) => this.cluster.machine(at));
+    for (const machine of machines) {
+      machine.freeze("running");
+    }
+    await this.cluster.pause(100);
+    await act();
+    await this.cluster.pause(millis);
+    for (const machine of machines) {
+      machine.thaw();
+    }
+  }
+
+  #worker(distance: number): SimulatedClient {
+    return this.cluster.client((this.leader + distance) % 3);
+  }
+}
+
+async function play(
+  seed: number,
+  config: object,
+  story: (run: Run) => Promise<void>,
+): Promise<readonly string[]> {
+  const cluster = new StreamCluster(seed, [0, 1, 2]);
+  let received: readonly string[] = [];
+  await cluster.play(async () => {
+    clientsAt(cluster, cluster.alive);
+    await prepare(cluster, {}, { ack_wait: 60e9, ...config });
+    const run = new Run(cluster, await leaderOf(cluster));
+    await story(run);
+    await cluster.pause(5000);
+    received = run.received;
+  });
+  return received;
+}
+
+test.each([{}, orderedByKey].flatMap((config) => [0, 1].map((away) => [config, away] as const)))(
+  "the jobs of a worker that leaves go to the next request as first deliveries: %j, %d routes away",
+  async (config, distance) => {
+    const received = await play(1, { max_deliver: 1, ...config }, async (run) => {
+      await run.publish("a", "b");
+      await run.pullAndLeave(distance);
+      await run.cluster.pause(1000);
+      run.pull("next", "+ACK", distance);
+      await run.cluster.pause(1000);
+      const info = await run.cluster.ask(0, "$JS.API.CONSUMER.INFO.S.w", "", ({ body }) => body);
+      expect(JSON.parse(info)).toMatchObject({
+        num_ack_pending: 0,
+        num_redelivered: 0,
+        ack_floor: { consumer_seq: 2 },
+      });
+    });
+    expect(received).toEqual(["next a 1 1", "next b 1 2"]);
+  },
+);
+
+test("an unsent delivery that another one has replaced is not repeated", async () => {
+  const received = await play(1, { backoff: [0.3e9, 60e9], max_deliver: 5 }, async (run) => {
+    await run.publish("a");
+    await run.withFrozenFollowers(500, async () => {
+      using _subscription = run.pull("abandoned", "", 0, 1);
+      await run.cluster.pause(10);
+      run.pull("next", "");
+    });
+  });
+  expect(received).toEqual(["next a 2 2"]);
+});
+
+test("a reset of the consumer forgets an unsent delivery", async () => {
+  const received = await play(1, { max_deliver: 2 }, async (run) => {
+    await run.publish("a");
+    await run.pullAndLeave();
+    await run.cluster.pause(1000);
+    await run.cluster.ask(0, "$JS.API.CONSUMER.RESET.S.w", "", succeeded);
+    run.pull("next", "-NAK");
+  });
+  expect(received).toEqual(["next a 1 1", "next a 2 2"]);
+});
+
+test.each(["-NAK", "+WPI"])(
+  "a late %s does not make an unsent last attempt count",
+  async (late) => {
+    const received = await play(1, { max_deliver: 2, ack_wait: 0.8e9 }, async (run) => {
+      await run.publish("a");
+      run.pull("slow", "", 0, 1);
+      await run.pullAndLeave();
+      await run.cluster.pause(200);
+      run.cluster.client(run.leader).publish(run.lastAckSubject, late);
+      await run.cluster.pause(200);
+      run.pull("next", "+ACK");
+    });
+    expect(received).toEqual(["slow a 1 1", "next a 2 1"]);
+  },
+);
+
+const backlog: readonly string[] = Array.from({ length: 150 }, (_, at) => `job${at}`);
+const outages = [1500, 4000].flatMap((millis) => seeds(3).map((seed) => [millis, seed] as const));
+
+test.each(outages)(
+  "a worker gets the jobs that it pulls while there is no quorum for %d ms: seed %d",
+  async (millis, seed) => {
+    const received = await play(seed, { max_deliver: 1 }, async (run) => {
+      await run.publish(...backlog);
+      await run.withFrozenFollowers(millis, () => run.pull("worker", "+ACK"));
+    });
+    expect(received).toEqual(backlog.map((job, at) => `worker ${job} 1 ${at + 1}`));
+  },
+);
+
+test.each(outages)(
+  "so does the subscriber of a push consumer, without a quorum for %d ms: seed %d",
+  async (millis, seed) => {
+    const received = await play(seed, { max_deliver: 1, deliver_subject: "push" }, async (run) => {
+      await run.publish("a", "b");
+      await run.withFrozenFollowers(millis, () => run.subscribe("push", "+ACK"));
+    });
+    expect(received).toEqual(["push a 1 1", "push b 1 2"]);
+  },
+);
+
+test.each([0, 1].flatMap((stepDowns) => seeds(2).map((seed) => [stepDowns, seed] as const)))(
+  "a job that a successor has delivered is not repeated when the cut-off leader returns after %d step-downs: seed %d",
+  async (stepDowns, seed) => {
+    const received = await play(seed, {}, async (run) => {
+      const { cluster, leader, followers } = run;
+      await run.publish("a");
+      cluster.cutOff(leader);
+      await cluster.pause(100);
+      run.pull("isolated", "");
+      await cluster.pause(5000);
+      run.pull("other", "", 1);
+      await cluster.pause(1000);
+      for (const at of followers.slice(0, stepDowns)) {
+        await cluster.ask(at, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+      }
+      await cluster.pause(3000);
+      cluster.simulation.network.healAll();
+      await cluster.pause(5000);
+      await run.publish("b", "c");
+    });
+    expect(received.filter((one) => one.includes(" a "))).toEqual(["other a 1 1"]);
+    expect(received.filter((one) => one.startsWith("isolated"))).toHaveLength(1);
+  },
+);
