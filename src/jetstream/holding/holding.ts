@@ -222,10 +222,7 @@ export class Holding implements NoticeListener, Disposable {
         this.#notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
     switch (notice.kind) {
       case "leading":
-        // The stream's own notice is early if it only resumes in order to be reopened.
-        return this.#reopening.has(idOf(notice.stream)) && from.id === this.#deps.self().id
-          ? null
-          : this.#known.leading(from, notice.stream, notice.tenure);
+        return this.#onLeading(from, notice.stream, notice.tenure);
       case "leaving":
         return response(this.#hold(scope, from, notice), notice.round);
       case "deposed":
@@ -261,6 +258,19 @@ export class Holding implements NoticeListener, Disposable {
       default:
         return unreachable(notice);
     }
+  }
+
+  #onLeading(from: Sender, stream: HeldStream, tenure: number): (() => void) | null {
+    // The stream's own notice is early if it only resumes in order to be reopened.
+    const isEarly = this.#reopening.has(idOf(stream)) && from.id === this.#deps.self().id;
+    const proceed = isEarly ? null : this.#known.leading(from, stream, tenure);
+    return (
+      proceed &&
+      (() => {
+        this.orphanedPulls.onLeading(stream);
+        proceed();
+      })
+    );
   }
 
   /** Returns the stream's id in the scope. */

@@ -19,7 +19,7 @@ import {
   type StreamStates,
   unknownEntry,
 } from "../stream/receiver-state.ts";
-import { idOf, type StreamName } from "../stream/stream-name.ts";
+import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 
@@ -45,6 +45,8 @@ export class OrphanedPulls implements PullCluster, Disposable {
   readonly #deps: HoldingDeps;
   readonly #holds: Holds;
   readonly #orphans: Set<Orphans> = new Set();
+  /** Those with `notices`, by stream ID. They may have been sent already. */
+  readonly #notices: Map<string, Orphans[]> = new Map();
   #timer: Disposable | null = null;
   #isDisposed = false;
 
@@ -132,8 +134,27 @@ export class OrphanedPulls implements PullCluster, Disposable {
   ): void {
     const subject = nextSubject(stream.name, consumer);
     const untilMillis = this.#deps.clock.monotonicMillis() + waitMillis;
-    this.#orphans.add({ stream, subject, pulls: [], notices, untilMillis });
+    const orphans = { stream, subject, pulls: [], notices, untilMillis };
+    const ofStream = this.#notices.get(idOf(stream)) ?? [];
+    ofStream.push(orphans);
+    this.#notices.set(idOf(stream), ofStream);
+    this.#orphans.add(orphans);
     this.#pollAfter(minPollMillis);
+  }
+
+  /** Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery would be acknowledged with the unsent ones. */
+  onLeading(stream: StreamName): void {
+    const client = this.#deps.clientOf(stream.account);
+    for (const orphans of this.#notices.get(idOf(stream)) ?? []) {
+      const { subject, notices } = orphans;
+      if (client?.hasListener(subject) && this.#orphans.delete(orphans)) {
+        for (const { headers } of notices?.(this.#deps.clock.monotonicMillis()) ?? []) {
+          const message = client.messageOf(subject, "", new Uint8Array(0));
+          client.release({ ...message, headers }, holdKeyOf(stream), false);
+        }
+      }
+    }
+    this.#notices.delete(idOf(stream));
   }
 
   #pollAfter(millis: number): void {
@@ -144,6 +165,9 @@ export class OrphanedPulls implements PullCluster, Disposable {
     const timer = this.isEmpty || this.#isDisposed ? null : timers.after(millis, poll);
     this.#timer?.[Symbol.dispose]();
     this.#timer = timer;
+    if (this.isEmpty) {
+      this.#notices.clear();
+    }
   }
 
   *#poll(waitedMillis: number): Gradual<void> {

@@ -26,13 +26,19 @@ class Run {
   }
 
   /** The worker is so many routes away from the first leader. With "" as `response`, it does not acknowledge. */
-  subscribe(inbox: string, response: string, distance = 0): Disposable {
+  subscribe(
+    inbox: string,
+    response: string,
+    distance = 0,
+    onJob?: (reply: string) => void,
+  ): Disposable {
     const worker = this.#worker(distance);
     return worker.subscribe(inbox, (message) => {
       if (!isStatus(message)) {
         const [deliveries, , consumerSequence] = message.reply.split(".").slice(-5);
         this.received.push(`${inbox} ${message.body} ${deliveries} ${consumerSequence}`);
         this.lastAckSubject = message.reply;
+        onJob?.(message.reply);
         response === "" || worker.publish(message.reply, response);
       }
     });
@@ -153,6 +159,20 @@ test.each(["-NAK", "+WPI"])(
   },
 );
 
+test("with ack policy all, a later acknowledgement does not cover an unsent delivery", async () => {
+  const received = await play(1, { ack_policy: "all" }, async (run) => {
+    await run.publish("a", "b");
+    await run.withFrozenFollowers(300, async () => {
+      using _subscription = run.pull("abandoned", "", 0, 1);
+      run.pull("other", "+ACK", 0, 1);
+      await run.cluster.pause(10);
+    });
+    await run.cluster.pause(1000);
+    run.pull("next", "+ACK");
+  });
+  expect(received).toEqual(["other b 1 2", "next a 1 1"]);
+});
+
 const backlog: readonly string[] = Array.from({ length: 150 }, (_, at) => `job${at}`);
 const outages = [1500, 4000].flatMap((millis) => seeds(3).map((seed) => [millis, seed] as const));
 
@@ -200,5 +220,38 @@ test.each([0, 1].flatMap((stepDowns) => seeds(2).map((seed) => [stepDowns, seed]
     });
     expect(received.filter((one) => one.includes(" a "))).toEqual(["other a 1 1"]);
     expect(received.filter((one) => one.startsWith("isolated"))).toHaveLength(1);
+  },
+);
+
+const busyRuns = ["explicit", "all"].flatMap((policy) =>
+  [0, 1].flatMap((away) => outages.map((outage) => [policy, away, ...outage] as const)),
+);
+
+test.each(busyRuns)(
+  "a busy worker with ack policy %s, %d routes away, gets each job once around %d ms without a quorum: seed %d",
+  async (policy, distance, millis, seed) => {
+    const config = { ack_policy: policy, max_ack_pending: 20 };
+    const received = await play(seed, config, async (run) => {
+      const { cluster, leader } = run;
+      await run.publish(...backlog);
+      cluster.delayAll(5);
+      const worker = cluster.client((leader + distance) % 3);
+      const pull = (): void => worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "worker");
+      const waiting: string[] = [];
+      run.subscribe("worker", "", distance, (reply) => waiting.push(reply));
+      using _work = cluster.simulation.time.every(15, () => {
+        for (const reply of waiting.splice(0, 1)) {
+          worker.publish(reply, "+ACK");
+          pull();
+        }
+      });
+      Array.from({ length: 10 }, pull);
+      await cluster.pause(300 + cluster.simulation.random.below(300));
+      await run.withFrozenFollowers(millis, () => undefined);
+      await cluster.pause(8000);
+      const info = await cluster.ask(0, "$JS.API.CONSUMER.INFO.S.w", "", ({ body }) => body);
+      expect(JSON.parse(info)).toMatchObject({ num_ack_pending: 0, num_pending: 0 });
+    });
+    expect(received.map((one) => one.split(" ")[1]).sort()).toEqual(backlog.toSorted());
   },
 );

@@ -198,7 +198,7 @@ export class AckHandler {
       return this.#isUnknown(sequence);
     }
     if (config.ackPolicy !== "explicit") {
-      this.#acknowledgeAll(sequence, consumerSequence);
+      this.#acknowledgeSent(sequence, consumerSequence);
       return isDelivered;
     }
     if (isSampled && this.#samplePercent > 0) {
@@ -206,6 +206,22 @@ export class AckHandler {
     }
     core.acknowledge(sequence);
     return true;
+  }
+
+  /** Stops before a message that no client has got yet. A later acknowledgement covers the rest. */
+  #acknowledgeSent(sequence: number, consumerSequence: number): void {
+    const { pending, redelivery } = this.#core.ledger;
+    let previous = -1;
+    let index = redelivery.queued > 0 ? pending.first() : -1;
+    while (index !== -1 && pending.sequence(index) < sequence && !pending.isUnsent(index)) {
+      previous = index;
+      index = pending.after(index);
+    }
+    if (index === -1 || pending.sequence(index) >= sequence) {
+      this.#acknowledgeAll(sequence, consumerSequence);
+    } else if (previous !== -1) {
+      this.#acknowledgeAll(pending.sequence(previous), pending.consumerSequence(previous));
+    }
   }
 
   #acknowledgeAll(sequence: number, consumerSequence: number): void {
