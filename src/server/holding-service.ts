@@ -85,7 +85,11 @@ export class HoldingService implements Service {
           ...deps.leafnodes.leafnodes.toHubs,
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
       routedServers: () => [...deps.cluster.mesh.servers].map(({ id }) => id),
-      isSilent: (server) => this.#silentIds().includes(server),
+      isSilent: (server) =>
+        deps.cluster.mesh.routes.some(
+          ({ info, connection }) =>
+            info.serverId === server && deps.broker.silentPeers.has(connection),
+        ),
       flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
       flushSharedLinks: (onFlushed) => this.#flushSharedLinks(onFlushed),
       isPlacedBeyond: ({ account, name }, clusters = this.#meshClusters()) =>
@@ -129,19 +133,16 @@ export class HoldingService implements Service {
       const streams = [...account.streams()].flatMap(({ stream }) =>
         stream?.ingest.isListening ? heldStreamOf(stream) : [],
       );
-      this.holding.onLinkMove(link, hasArrived, streams);
+      this.holding.led.onLinkMove(link, hasArrived, streams);
     }
   }
 
   /** After a planned move, the responses to direct gets arrive on the next link. */
   #onLinkLeft(link: LeafnodeSession): void {
-    const { account, connection, isMoving } = link;
+    const { connection, isMoving } = link;
     const { holds } = this.#deps.broker.fabric;
     const from = isMoving ? null : holds.firstGetOn(connection.slot, connection.startMillis);
-    this.holding.onLinkLeft(link);
-    if (account !== null && from !== null) {
-      this.holding.onGetsLost(account.name, connection.slot, from);
-    }
+    this.holding.onLinkLeft(link, { slot: connection.slot, from });
   }
 
   #clientOf(name: string): InternalClient | null {
@@ -152,13 +153,6 @@ export class HoldingService implements Service {
       this.#names.set(client, name);
     }
     return client;
-  }
-
-  #silentIds(): readonly string[] {
-    const { cluster, broker } = this.#deps;
-    return cluster.mesh.routes
-      .filter(({ connection }) => broker.silentPeers.has(connection))
-      .map(({ info }) => info.serverId);
   }
 
   #flushLinks(server: Sender | null, onFlushed: () => void): void {

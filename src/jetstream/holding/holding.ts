@@ -11,7 +11,7 @@ import type { HoldingDeps } from "./holding-deps.ts";
 import { Holds } from "./holds.ts";
 import { KnownStreams, type LossCause } from "./known-streams.ts";
 import { LeafHolds } from "./leaf-holds.ts";
-import { flushing, type HoldOutcome, LedStreams } from "./led-streams.ts";
+import { flushing, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
 import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
 import { linkFormat } from "./notice-formats.ts";
@@ -24,13 +24,13 @@ const reviewMillis = 1000;
 const maxReopenMillis = 30_000;
 
 export class Holding implements NoticeListener, Disposable {
+  readonly led: LedStreams;
+  readonly known: KnownStreams;
   readonly orphanedPulls: OrphanedPulls;
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
   readonly #holds: Holds;
-  readonly #led: LedStreams;
-  readonly #known: KnownStreams;
   readonly #lostGets: LostGets;
   readonly #leaves: LeafHolds;
   /** The ids of the streams that this server is reopening, with the timer of each. */
@@ -42,30 +42,23 @@ export class Holding implements NoticeListener, Disposable {
     this.#notices = this.#resources.use(new Notices(deps, this));
     this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
     this.#holds = this.#resources.use(new Holds(deps));
-    this.#led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
+    this.led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
     this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
-    this.#known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
+    this.known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
     this.#lostGets = this.#resources.use(new LostGets(deps));
     this.orphanedPulls = this.#resources.use(
-      new OrphanedPulls(deps, this.#holds, (stream, pulls) =>
-        this.#known.handedOver(stream, pulls),
-      ),
+      new OrphanedPulls(deps, this.#holds, this.known.handedOver.bind(this.known)),
     );
   }
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
     this.#notices.listen(systemClient);
-    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.#led.review()));
+    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.led.review()));
   }
 
   get heldBytes(): number {
     return this.#holds.bytes;
-  }
-
-  /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
-  acknowledges(account: string, subject: string): boolean {
-    return this.#known.acknowledges(account, subject);
   }
 
   // --- for the streams of this server
@@ -77,26 +70,17 @@ export class Holding implements NoticeListener, Disposable {
 
   /** See `LedStreams.serving`. */
   serving(stream: HeldStream): void {
-    this.#led.serving(stream);
+    this.led.serving(stream);
     if (this.#reopening.delete(idOf(stream))) {
-      this.#known.reopened(idOf(stream), true);
+      this.known.reopened(idOf(stream), true);
     }
   }
 
   /** See `LedStreams.stopped`. */
   stopped(stream: StreamName, hasSuccessor: boolean): void {
     if (!this.#reopening.has(idOf(stream))) {
-      this.#led.stopped(stream, hasSuccessor);
+      this.led.stopped(stream, hasSuccessor);
     }
-  }
-
-  /** See `LedStreams.handOver`. */
-  handOver(stream: StreamName, onDone: (outcome: HoldOutcome) => void): void {
-    this.#led.handOver(stream, onDone);
-  }
-
-  resume(stream: StreamName): void {
-    this.#led.resume(stream);
   }
 
   /**
@@ -110,13 +94,13 @@ export class Holding implements NoticeListener, Disposable {
       this.#deps.timers.after(maxReopenMillis, () => resources.dispose()),
     );
     this.#reopening.set(id, timer);
-    this.#known.reopening(stream);
-    this.#led.resume(stream, "reopening");
+    this.known.reopening(stream);
+    this.led.resume(stream, "reopening");
     resources.defer(() => {
       if (this.#reopening.get(id) === timer) {
         this.#reopening.delete(id);
-        this.#known.reopened(id, false);
-        this.#led.stopped(stream, false);
+        this.known.reopened(id, false);
+        this.led.stopped(stream, false);
       }
     });
     return resources;
@@ -124,14 +108,9 @@ export class Holding implements NoticeListener, Disposable {
 
   // --- events of the server
 
-  /** For a stopping server whose clients have left. Returns whether it has sent a status. */
-  endImportedPulls(): boolean {
-    return this.#known.endImportedPulls();
-  }
-
   /** Call before the account is closed. */
   dropAccount(name: string, client: InternalClient): void {
-    this.#known.dropAccount(name, client);
+    this.known.dropAccount(name, client);
     this.#holds.dropAccount(name, client);
   }
 
@@ -150,13 +129,8 @@ export class Holding implements NoticeListener, Disposable {
       this.#notices.join("domain");
     }
     if (link.isSpoke) {
-      this.#led.onLinked(link);
+      this.led.onLinked(link);
     }
-  }
-
-  /** See `LedStreams.onLinkMove`. */
-  onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
-    this.#led.onLinkMove(link, hasArrived, streams);
   }
 
   /**
@@ -167,23 +141,22 @@ export class Holding implements NoticeListener, Disposable {
     return link.movesStreams ? !this.#leaves.unconfirmed.get(link)?.size : this.heldBytes === 0;
   }
 
-  /** Call in the turn in which the link's subscription interest ends. */
-  onLinkLeft(link: NoticeLink): void {
+  /** Call in the turn in which the link's subscription interest ends. See `LostGets.linkLost` for `gets`. */
+  onLinkLeft(
+    link: NoticeLink,
+    gets: { readonly slot: number; readonly from: number | null },
+  ): void {
     if (!this.#resources.disposed) {
       this.#leaves.onUnlinked(link);
-    }
-  }
-
-  /** See `LostGets.linkLost`. */
-  onGetsLost(account: string, link: number, from: number): void {
-    if (!this.#resources.disposed) {
-      this.#lostGets.linkLost(account, link, from);
+      if (link.account !== null && gets.from !== null) {
+        this.#lostGets.linkLost(link.account.name, gets.slot, gets.from);
+      }
     }
   }
 
   onJoined(server: string): void {
-    this.#led.onJoined(server);
-    this.#known.serverJoined();
+    this.led.onJoined(server);
+    this.known.serverJoined();
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
@@ -191,8 +164,8 @@ export class Holding implements NoticeListener, Disposable {
     this.#rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
       this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
-      this.#lostGets.serverLost(this.#known.loggedAccounts);
-      this.#known.lost(server, cause);
+      this.#lostGets.serverLost(this.known.loggedAccounts);
+      this.known.lost(server, cause);
     }
   }
 
@@ -226,7 +199,7 @@ export class Holding implements NoticeListener, Disposable {
       case "leaving":
         return response(this.#hold(scope, from, notice), notice.round);
       case "deposed":
-        this.#known.deposed(from, notice.id);
+        this.known.deposed(from, notice.id);
         return response(notice.id, notice.round);
       case "asking": {
         const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);
@@ -242,18 +215,18 @@ export class Holding implements NoticeListener, Disposable {
       }
       case "release":
         // Another server of a hub may still have the former leader's link.
-        this.#leaves.leaders.delete(notice.id);
+        this.#leaves.forgetLeader(notice.id);
         return this.#release(scope, notice.id);
       case "cancel":
         return this.#release(scope, notice.id);
       case "left":
-        this.#known.left(from, notice.id, notice.tenure);
+        this.known.left(from, notice.id, notice.tenure);
         return null;
       case "gone":
-        this.#known.gone(from, notice.id);
+        this.known.gone(from, notice.id);
         return null;
       case "wanted":
-        this.#led.onWanted(from.id, notice.id);
+        this.led.onWanted(from.id, notice.id);
         return null;
       default:
         return unreachable(notice);
@@ -263,7 +236,7 @@ export class Holding implements NoticeListener, Disposable {
   #onLeading(from: Sender, stream: HeldStream, tenure: number): (() => void) | null {
     // The stream's own notice is early if it only resumes in order to be reopened.
     const isEarly = this.#reopening.has(idOf(stream)) && from.id === this.#deps.self().id;
-    const proceed = isEarly ? null : this.#known.leading(from, stream, tenure);
+    const proceed = isEarly ? null : this.known.leading(from, stream, tenure);
     return (
       proceed &&
       (() => {
@@ -281,7 +254,7 @@ export class Holding implements NoticeListener, Disposable {
     }
     const [id, key] = [idOf(stream), moveHoldKey(holdKeyOf(stream))];
     scope === "mesh"
-      ? this.#known.leaving(from, stream, tenure)
+      ? this.known.leaving(from, stream, tenure)
       : this.#holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
     return id;
   }

@@ -92,6 +92,7 @@ export class KnownStreams implements Disposable {
     return [...this.#watches.keys()];
   }
 
+  /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
   acknowledges(account: string, subject: string): boolean {
     const text = readableText(subject);
     return this.#known
@@ -248,6 +249,7 @@ export class KnownStreams implements Disposable {
     }
   }
 
+  /** For a stopping server whose clients have left. Returns whether it has sent a status. */
   endImportedPulls(): boolean {
     return [...this.#known.values()].filter(({ pulls }) => pulls?.endImported()).length > 0;
   }

@@ -9,7 +9,6 @@ import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { allPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
-import { LeafLeaders } from "./leaf-leaders.ts";
 import { failureRound, type LeafSite, type Notice, type NoticeLink } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
 import { failPublish } from "./refusals.ts";
@@ -17,11 +16,21 @@ import type { Rounds } from "./rounds.ts";
 
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
+/** The memory for the streams that one leaf node announces to its hub. The hub does not hide a crash for further ones. */
+const maxAnnouncedBytes = 2 * 1024 * 1024;
+const overheadBytes = 64;
+
+/** The streams that are led at the other end of one link, by their ids at the hub. */
+interface Announced {
+  readonly streams: Map<string, HeldStream>;
+  bytes: number;
+}
 
 export class LeafHolds {
-  readonly leaders: LeafLeaders = new LeafLeaders();
   /** The open rounds of each link. Until they end, other servers may still send messages for its streams. */
   readonly unconfirmed: WeakMap<object, Set<LeafSite>> = new WeakMap();
+  readonly #byLink: WeakMap<NoticeLink, Announced> = new WeakMap();
+  readonly #byId: Map<string, Announced> = new Map();
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
@@ -41,9 +50,33 @@ export class LeafHolds {
     } else if (notice.kind === "release") {
       this.#notices.send("hub", { kind: "release", id: idAtHub(site, notice.id) });
     } else if (notice.kind === "leading") {
-      this.leaders.add(link, idAtHub(site, idOf(notice.stream)), notice.stream);
-    } else if (notice.kind === "gone") {
-      this.leaders.delete(idAtHub(site, notice.id), link);
+      this.#noteLeader(link, idAtHub(site, idOf(notice.stream)), notice.stream);
+    } else if (
+      notice.kind === "gone" &&
+      this.#byLink.get(link)?.streams.has(idAtHub(site, notice.id))
+    ) {
+      this.forgetLeader(idAtHub(site, notice.id));
+    }
+  }
+
+  #noteLeader(link: NoticeLink, id: string, stream: HeldStream): void {
+    this.forgetLeader(id);
+    const announced = this.#byLink.get(link) ?? { streams: new Map(), bytes: 0 };
+    if (announced.bytes + bytesOf(id, stream) <= maxAnnouncedBytes) {
+      announced.streams.set(id, stream);
+      announced.bytes += bytesOf(id, stream);
+      this.#byLink.set(link, announced);
+      this.#byId.set(id, announced);
+    }
+  }
+
+  forgetLeader(id: string): void {
+    const announced = this.#byId.get(id);
+    const stream = announced?.streams.get(id);
+    if (announced !== undefined && stream !== undefined) {
+      announced.streams.delete(id);
+      announced.bytes -= bytesOf(id, stream);
+      this.#byId.delete(id);
     }
   }
 
@@ -76,7 +109,8 @@ export class LeafHolds {
 
   /** The servers of a hub make up for nothing, so the placeholder fails the publishes that no gate has taken. */
   onUnlinked(link: NoticeLink): void {
-    for (const [name, stream] of this.leaders.take(link)) {
+    for (const [name, stream] of [...(this.#byLink.get(link)?.streams ?? [])]) {
+      this.forgetLeader(name);
       const site =
         link.isMoving && this.#holds.get("hub", name) ? null : this.#siteOf(link, stream);
       const client = site && this.#deps.clientOf(site.account);
@@ -134,4 +168,8 @@ function keyAtHub({ cluster }: LeafSite, stream: HeldStream): number {
 
 function idAtHub({ account, cluster }: Pick<LeafSite, "account" | "cluster">, id: string): string {
   return JSON.stringify([account, cluster, id]);
+}
+
+function bytesOf(id: string, { subjects }: HeldStream): number {
+  return [id, ...subjects].reduce((sum, one) => sum + overheadBytes + 2 * one.length, 0);
 }

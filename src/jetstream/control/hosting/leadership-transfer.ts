@@ -52,23 +52,14 @@ export interface LeadershipTransferDeps {
 }
 
 export class LeadershipTransfer {
-  readonly #clock: Clock;
-  readonly #timers: Timers;
-  readonly #holding: Holding;
-  readonly #pauses: RequestPauses;
-  readonly #batches: CarriedBatches;
+  readonly #deps: LeadershipTransferDeps;
   readonly #keptUntil: WeakMap<object, number> = new WeakMap();
   readonly #handovers: WeakMap<AccountStream, Handover> = new WeakMap();
-
   /** This server is about to stop, so it abandons no handover. */
   #isLeaving = false;
 
-  constructor({ clock, timers, holding, pauses, batches }: LeadershipTransferDeps) {
-    this.#clock = clock;
-    this.#timers = timers;
-    this.#holding = holding;
-    this.#pauses = pauses;
-    this.#batches = batches;
+  constructor(deps: LeadershipTransferDeps) {
+    this.#deps = deps;
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
@@ -92,7 +83,7 @@ export class LeadershipTransfer {
 
   /** Like `begin`, for a transfer that no operator expects. It is left out if a client could notice it. */
   beginBalancing(replica: LocalReplica, to: ReplicaId): boolean {
-    const isHidden = this.#holding.hidesHandovers(replica.local.access.account);
+    const isHidden = this.#deps.holding.hidesHandovers(replica.local.access.account);
     return (
       isHidden &&
       replica.replicated.group?.canTransferLeadership(to) === true &&
@@ -104,7 +95,7 @@ export class LeadershipTransfer {
   /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
   beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
-    const now = this.#clock.monotonicMillis();
+    const now = this.#deps.clock.monotonicMillis();
     if (
       replicated.isLeading &&
       now >= (this.#keptUntil.get(replicated) ?? 0) &&
@@ -141,7 +132,7 @@ export class LeadershipTransfer {
     const isCurrent = (): boolean => this.#isCurrent(replica, handover);
     const hold = (): void => {
       const millis = maxQuietMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
-      this.#timers.after(millis, () => this.#abandon(replica, handover));
+      this.#deps.timers.after(millis, () => this.#abandon(replica, handover));
       const onLate = (): void => this.#abandon(replica, handover);
       const handOver = (): unknown =>
         isCurrent() &&
@@ -153,9 +144,9 @@ export class LeadershipTransfer {
     }
     if (stream.ingest.isListening) {
       const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
-      this.#pauses.pause({ account: stream.account, stream: stream.name }, isWanted, hold);
+      this.#deps.pauses.pause({ account: stream.account, stream: stream.name }, isWanted, hold);
     } else if (group?.isLeading && waitedMillis < maxStartMillis) {
-      this.#timers.after(pollMillis, () =>
+      this.#deps.timers.after(pollMillis, () =>
         this.#prepare(replica, handover, waitedMillis + pollMillis),
       );
     } else {
@@ -174,10 +165,10 @@ export class LeadershipTransfer {
       onQuiet();
       return;
     }
-    this.#holding.handOver(nameOf(stream), (outcome) => {
+    this.#deps.holding.led.handOver(nameOf(stream), (outcome) => {
       if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
-        this.#timers.after(drainMillis, onQuiet);
+        this.#deps.timers.after(drainMillis, onQuiet);
         return;
       }
       if (outcome === "late") {
@@ -194,16 +185,16 @@ export class LeadershipTransfer {
       handover.stage = "failed";
       if (this.#isCurrent(replica, handover)) {
         replica.replicated.group?.refusal === "transferring" && stream.ingest.isListening
-          ? this.#timers.after(pollMillis, fail)
+          ? this.#deps.timers.after(pollMillis, fail)
           : this.#resume(replica.local);
       }
     };
     if (this.#isCurrent(replica, handover)) {
       assert(handover.stage === "preparing", "a stream becomes quiet once in a handover");
       handover.stage = "quiet";
-      this.#batches.send(stream, group?.peers ?? []);
+      this.#deps.batches.send(stream, group?.peers ?? []);
       handover.onQuiet();
-      this.#timers.after(transferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
+      this.#deps.timers.after(transferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
     }
   }
 
@@ -217,7 +208,7 @@ export class LeadershipTransfer {
     if (!handover.isOptional) {
       const next = { ...handover, attempt: handover.attempt + 1 };
       this.#handovers.set(replica.local, next);
-      this.#timers.after(retryMillis, () => this.#prepare(replica, next));
+      this.#deps.timers.after(retryMillis, () => this.#prepare(replica, next));
     }
   }
 
@@ -227,7 +218,7 @@ export class LeadershipTransfer {
     local.leaderConsumers?.resume();
     if (stream?.ingest.isListening) {
       stream.ingest.advertise(stream.accountClient);
-      this.#holding.resume(nameOf(stream));
+      this.#deps.holding.led.resume(nameOf(stream));
     }
   }
 
@@ -263,7 +254,7 @@ export class LeadershipTransfer {
         [...replicas()].filter(isLeaving).length > 0 ||
         leavingMeta?.isLeading === true ||
         (attempts.size > 0 &&
-          (this.#holding.heldBytes > 0 || !this.#holding.orphanedPulls.isEmpty)) ||
+          (this.#deps.holding.heldBytes > 0 || !this.#deps.holding.orphanedPulls.isEmpty)) ||
         isBusy(),
     );
   }
@@ -272,7 +263,10 @@ export class LeadershipTransfer {
   holdAll(streams: Iterable<AccountStream>): Promise<void> {
     const running: Set<AccountStream> = new Set();
     for (const local of streams) {
-      if (local.stream?.ingest.isListening && this.#holding.hidesHandovers(local.stream.account)) {
+      if (
+        local.stream?.ingest.isListening &&
+        this.#deps.holding.hidesHandovers(local.stream.account)
+      ) {
         running.add(local);
         const onDone = (): unknown => running.delete(local);
         this.#quieten(local, () =>
@@ -285,11 +279,7 @@ export class LeadershipTransfer {
 
   async #while(isWaiting: () => boolean): Promise<void> {
     for (let waited = 0; isWaiting() && waited < maxStopMillis; waited += pollMillis) {
-      await this.#pause(pollMillis);
+      await new Promise<void>((resolve) => this.#deps.timers.after(pollMillis, resolve));
     }
-  }
-
-  #pause(millis: number): Promise<void> {
-    return new Promise((resolve) => this.#timers.after(millis, resolve));
   }
 }
