@@ -722,8 +722,10 @@ function mayTake(wanted: PullPriority | null, core: ConsumerCore): boolean {
   if (wanted === null || (wanted.minPending <= 0 && wanted.minAckPending <= 0)) {
     return true;
   }
+  // As in nats-server, the message that is being redelivered counts too.
+  const pending = core.cursor.pending + Math.min(1, core.ledger.redelivery.queued);
   return (
-    (wanted.minPending > 0 && wanted.minPending <= core.cursor.pending) ||
+    (wanted.minPending > 0 && wanted.minPending <= pending) ||
     (wanted.minAckPending > 0 && wanted.minAckPending <= core.ledger.pending.size)
   );
 }

@@ -18,6 +18,17 @@ test("overflow: a request gets messages only when enough are pending", () => {
   expect(helper.brief()).toEqual([2]);
 });
 
+test("overflow: a redelivery counts as a pending message", () => {
+  const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "overflow" }).start();
+  const [helper, main] = [rig.inbox("helper"), rig.inbox("main")];
+  rig.pull(main, { batch: 1, expires, group: "g" });
+  rig.store(1);
+  rig.pull(helper, { batch: 1, expires, group: "g", min_pending: 1 });
+  expect(helper.brief()).toEqual([]);
+  rig.time.advance(31_000);
+  expect(helper.brief()).toEqual([1]);
+});
+
 test("overflow: a request also gets messages when enough are unacknowledged", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "overflow" }).start();
   const [helper, main] = [rig.inbox("helper"), rig.inbox("main")];
