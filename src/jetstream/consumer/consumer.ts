@@ -490,7 +490,7 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   needs(sequence: number): boolean {
-    return this.#core.ledger.needs(sequence, this.#core.config.ackPolicy === "explicit");
+    return this.#core.ledger.needs(sequence, this.#core.awaitsAcks);
   }
 
   // --- events from the consumer's components

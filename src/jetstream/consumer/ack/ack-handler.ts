@@ -208,20 +208,30 @@ export class AckHandler {
     return true;
   }
 
-  /** Stops before a message that no client has got yet. A later acknowledgement covers the rest. */
+  /** Leaves out the messages that no client has got yet. */
   #acknowledgeSent(sequence: number, consumerSequence: number): void {
-    const { pending, redelivery } = this.#core.ledger;
-    let previous = -1;
-    let index = redelivery.queued > 0 ? pending.first() : -1;
-    while (index !== -1 && pending.sequence(index) < sequence && !pending.isUnsent(index)) {
-      previous = index;
-      index = pending.after(index);
+    const core = this.#core;
+    const { pending, redelivery, deliveredStream } = core.ledger;
+    const sent: number[] = [];
+    let hasUnsent = false;
+    let at = redelivery.queued > 0 ? pending.first() : -1;
+    for (; at !== -1 && pending.sequence(at) <= sequence; at = pending.after(at)) {
+      const isUnsent = pending.isUnsent(at) && pending.sequence(at) < sequence;
+      hasUnsent ||= isUnsent;
+      isUnsent || sent.push(pending.sequence(at));
     }
-    if (index === -1 || pending.sequence(index) >= sequence) {
-      this.#acknowledgeAll(sequence, consumerSequence);
-    } else if (previous !== -1) {
-      this.#acknowledgeAll(pending.sequence(previous), pending.consumerSequence(previous));
+    if (hasUnsent) {
+      for (const one of sent) {
+        core.acknowledge(one);
+      }
+      return;
     }
+    // The ack floor also passes the later messages that were acknowledged in that way.
+    const isLast =
+      pending.size === 1 && pending.find(sequence) !== -1 && core.ledger.exceeded.size === 0;
+    isLast && sequence < deliveredStream
+      ? core.acknowledge(sequence)
+      : this.#acknowledgeAll(sequence, consumerSequence);
   }
 
   #acknowledgeAll(sequence: number, consumerSequence: number): void {

@@ -307,12 +307,12 @@ export class ConsumerLedger {
   }
 
   /** Whether the consumer still needs this message, which matches its filter. */
-  needs(sequence: number, isExplicit: boolean): boolean {
+  needs(sequence: number, awaitsAcks: boolean): boolean {
     if (sequence > this.deliveredStream || this.order?.heldBack.has(sequence)) {
       return true;
     }
     if (sequence > this.floorStream) {
-      return !isExplicit || this.pending.find(sequence) !== -1 || this.exceeded.has(sequence);
+      return !awaitsAcks || this.pending.find(sequence) !== -1 || this.exceeded.has(sequence);
     }
     return this.exceeded.has(sequence);
   }
