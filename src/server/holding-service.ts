@@ -31,7 +31,7 @@ export class HoldingService implements Service {
   readonly #deps: HoldingServiceDeps;
   /** The names of the accounts whose internal clients are in use. */
   readonly #names: WeakMap<InternalClient, string> = new WeakMap();
-  #isClosed = false;
+  readonly #resources: DisposableStack = new DisposableStack();
 
   constructor(deps: HoldingServiceDeps) {
     const { clock, timers, log } = deps.host;
@@ -47,7 +47,8 @@ export class HoldingService implements Service {
         importsFrom(importer, exporter, (name) => deps.accounts.find(name)),
       recover: (account, work) => {
         const client = this.#clientOf(account);
-        const isWanted = (): boolean => !this.#isClosed && this.#clientOf(account) === client;
+        const isWanted = (): boolean =>
+          !this.#resources.disposed && this.#clientOf(account) === client;
         client && timers.scheduler.recovery.run("failover", work(client), isWanted);
       },
       isSupported: () =>
@@ -113,6 +114,7 @@ export class HoldingService implements Service {
       return;
     }
     this.holding.listen(broker.internalClient(accounts.system));
+    this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host));
     cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
     broker.silentPeers.listeners.add(({ serverName, isSilent }) => {
       const server = [...cluster.mesh.servers].find(({ info }) => info.serverName === serverName);
@@ -123,7 +125,7 @@ export class HoldingService implements Service {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#resources.dispose();
     this.holding[Symbol.dispose]();
   }
 

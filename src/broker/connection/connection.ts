@@ -250,6 +250,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
+    this.#deps.inputPauses.noteRunning(now);
     if (chunk.length !== pingLength || chunk[1] !== letterO) {
       this.lastInMillis = now;
     }

@@ -1,9 +1,17 @@
-// Postpones the input of clients and of leaf nodes while a link that their messages may need moves to another server. A connection
-// stops being read when it first sends something, so idle ones cost nothing.
+// Postpones the input of clients and of leaf nodes while a link that their messages may need moves to another server, and after a freeze of
+// this process. A connection stops being read when it first sends something, so idle ones cost nothing.
 
 import type { Account } from "../../accounts/account.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
+import { Timer } from "../../base/timer.ts";
+import type { Host } from "../../ports/host.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
+
+const watchMillis = 1000;
+/** After this long without input or a timer, other servers may have changed a stream's leader without this one. */
+const minFreezeMillis = 1200;
+/** The time in which a server that was frozen reads what its links have buffered. */
+const catchUpMillis = 50;
 
 interface Pausable {
   readonly slot: SlotIndex;
@@ -22,6 +30,8 @@ export class InputPauses {
   readonly #work: JobQueue;
   readonly #pauses: Set<{ readonly linked: Account | null }> = new Set();
   readonly #waiting: Set<Pausable> = new Set();
+  #runningAt: number = Number.POSITIVE_INFINITY;
+  #onFreezeEnded: (() => void) | null = null;
 
   constructor(senderAt: SenderAt, work: JobQueue) {
     this.#senderAt = senderAt;
@@ -43,6 +53,34 @@ export class InputPauses {
         }
       },
     };
+  }
+
+  /** Pauses all senders briefly after each freeze. Their messages would follow subscription interest that is out of date. */
+  watchFreezes({ clock, timers }: Pick<Host, "clock" | "timers">): Disposable {
+    const resources = new DisposableStack();
+    const timer = new Timer();
+    this.#onFreezeEnded = (): void => {
+      if (!(timer.isRunning || resources.disposed)) {
+        const pause = this.begin(null);
+        timer.start(timers, catchUpMillis, () => {
+          // Otherwise a server whose turns are all long would never read its clients.
+          this.#runningAt = clock.monotonicMillis();
+          pause[Symbol.dispose]();
+        });
+      }
+    };
+    resources.use(timers.every(watchMillis, () => this.noteRunning(clock.monotonicMillis())));
+    resources.defer(() => timer.close());
+    return resources;
+  }
+
+  /** Call this before any input is processed. */
+  noteRunning(nowMillis: number): void {
+    const wasFrozen = nowMillis - this.#runningAt >= minFreezeMillis;
+    this.#runningAt = nowMillis;
+    if (wasFrozen) {
+      this.#onFreezeEnded?.();
+    }
   }
 
   /** If true, the caller holds its input until resumeInput(). */

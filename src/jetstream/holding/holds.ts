@@ -61,25 +61,21 @@ export class Holds implements Disposable {
   }
 
   /**
-   * Keeps a stream's subscription interest after its leader has stopped without a handover, until the result is called and its delay has passed. The other
+   * Keeps a stream's subscription interest after its leader has stopped without a handover, until the result is called. The other
    * servers would answer "no responders" until they hold its messages.
    */
   openPlaceholder(
     account: string,
     patterns: readonly string[],
     subscriber: Subscriber,
-  ): (delayMillis?: number) => void {
+  ): () => void {
     const subscriptions = new DisposableStack();
     for (const pattern of patterns) {
       subscriptions.use(this.#deps.clientOf(account)?.subscribe(pattern, subscriber));
     }
     this.#placeholders.set(subscriptions, account);
     subscriptions.defer(() => void this.#placeholders.delete(subscriptions));
-    const close = (): void => subscriptions.dispose();
-    return (delayMillis = 0) =>
-      delayMillis === 0 || subscriptions.disposed
-        ? close()
-        : void subscriptions.use(this.#deps.timers.after(delayMillis, close));
+    return () => subscriptions.dispose();
   }
 
   /** Call before the account is closed. Without arguments, it applies to all accounts. */

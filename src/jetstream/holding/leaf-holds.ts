@@ -121,7 +121,7 @@ export class LeafHolds {
         });
         const notice = (): Notice => ({ kind: "leaving", stream, site, round: failureRound });
         this.#rounds.expire(name);
-        this.#rounds.ask({ scope: "hub", notice, name }, () => close());
+        this.#rounds.ask({ scope: "hub", notice, name }, close);
       }
     }
   }

@@ -17,8 +17,6 @@ import type { RoundRequest, RoundResult, Rounds } from "./rounds.ts";
 /** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
 const farRounds = 2;
 const recheckMillis = 20;
-/** A deposed leader keeps its subscription interest this long for a frozen server, which would otherwise drop its clients' acknowledgements. */
-const maxUnreadMillis = 10_000;
 /** When a link moves, the hub waits for the confirmations itself. No handover has this round. */
 const linkMoveRound = 2 ** 40;
 
@@ -201,10 +199,7 @@ export class LedStreams {
       const close = this.#holds.openPlaceholder(stream.account, allPatternsOf(stream), observer);
       this.#rounds.ask(
         { scope: "mesh", notice: (round) => ({ kind: "deposed", id, round }) },
-        ({ outcome }) => {
-          const { routedServers, isSilent } = this.#deps;
-          close(outcome === "expired" || routedServers().some(isSilent) ? maxUnreadMillis : 0);
-        },
+        close,
       );
     }
   }

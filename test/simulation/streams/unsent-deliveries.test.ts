@@ -86,12 +86,13 @@ async function play(
   seed: number,
   config: object,
   story: (run: Run) => Promise<void>,
+  streamConfig: object = {},
 ): Promise<readonly string[]> {
   const cluster = new StreamCluster(seed, [0, 1, 2]);
   let received: readonly string[] = [];
   await cluster.play(async () => {
     clientsAt(cluster, cluster.alive);
-    await prepare(cluster, {}, { ack_wait: 60e9, ...config });
+    await prepare(cluster, streamConfig, { ack_wait: 60e9, ...config });
     const run = new Run(cluster, await leaderOf(cluster));
     await story(run);
     await cluster.pause(5000);
@@ -159,18 +160,32 @@ test.each(["-NAK", "+WPI"])(
   },
 );
 
-test("with ack policy all, a later acknowledgement does not cover an unsent delivery", async () => {
-  const received = await play(1, { ack_policy: "all" }, async (run) => {
-    await run.publish("a", "b");
+test("with ack policy all, an acknowledgement covers all but the unsent deliveries", async () => {
+  const config = { ack_policy: "all", ack_wait: 3e9 };
+  const story = async (run: Run): Promise<void> => {
+    const { cluster } = run;
+    const ask = async (subject: string): Promise<unknown> =>
+      JSON.parse(await cluster.ask(0, `$JS.API.${subject}`, "", ({ body }) => body));
+    await run.publish("a", "b", "c");
     await run.withFrozenFollowers(300, async () => {
       using _subscription = run.pull("abandoned", "", 0, 1);
-      run.pull("other", "+ACK", 0, 1);
-      await run.cluster.pause(10);
+      run.pull("other", "", 0, 2);
+      await cluster.pause(10);
     });
-    await run.cluster.pause(1000);
+    await cluster.pause(500);
+    cluster.client(run.leader).publish(run.lastAckSubject, "+ACK");
+    await cluster.pause(500);
+    expect(await ask("STREAM.INFO.S")).toMatchObject({ state: { messages: 1 } });
     run.pull("next", "+ACK");
-  });
-  expect(received).toEqual(["other b 1 2", "next a 1 1"]);
+    await cluster.pause(500);
+    expect(await ask("STREAM.INFO.S")).toMatchObject({ state: { messages: 0 } });
+    expect(await ask("CONSUMER.INFO.S.w")).toMatchObject({ ack_floor: { consumer_seq: 3 } });
+  };
+  expect(await play(1, config, story, { retention: "interest" })).toEqual([
+    "other b 1 2",
+    "other c 1 3",
+    "next a 1 1",
+  ]);
 });
 
 const backlog: readonly string[] = Array.from({ length: 150 }, (_, at) => `job${at}`);
@@ -253,5 +268,21 @@ test.each(busyRuns)(
       expect(JSON.parse(info)).toMatchObject({ num_ack_pending: 0, num_pending: 0 });
     });
     expect(received.map((one) => one.split(" ")[1]).sort()).toEqual(backlog.toSorted());
+  },
+);
+
+test.each(outages)(
+  "the publishes of a server that is frozen for %d ms reach the next leader: seed %d",
+  async (millis, seed) => {
+    const received = await play(seed, {}, async (run) => {
+      await run.withFrozenFollowers(millis, async () => {
+        for (const at of run.followers) {
+          run.cluster.client(at).publish("s.job", "job");
+        }
+      });
+      await run.cluster.pause(3000);
+      run.pull("worker", "+ACK");
+    });
+    expect(received).toEqual(["worker job 1 1", "worker job 1 2"]);
   },
 );
