@@ -61,6 +61,8 @@ interface Inbox {
 export interface NoticedFailure {
   readonly noticedMillis: number;
   readonly delayMillis: number;
+  /** The requests since this time have gone to the present leader. */
+  readonly replacedMillis: number;
 }
 
 type Deps = Pick<HoldingDeps, "clock" | "isMeshLink" | "clientOf" | "self" | "connectionIdOf">;
@@ -189,9 +191,12 @@ export class ForwardedPulls implements Disposable {
   #resumptionsOf(
     reply: string,
     inbox: Inbox,
-    { noticedMillis, delayMillis }: NoticedFailure,
+    { noticedMillis, delayMillis, replacedMillis }: NoticedFailure,
     now: number,
   ): readonly (readonly [string, ResumeMessage])[] {
+    if (Math.min(inbox.sinceMillis, inbox.pulls[0]?.sinceMillis ?? 0) > replacedMillis) {
+      return [];
+    }
     const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;
     const isRecent = ({ sinceMillis }: Pull): boolean =>
       sinceMillis >= noticedMillis - delayMillis - reportMillis;

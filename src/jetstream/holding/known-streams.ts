@@ -10,7 +10,7 @@ import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import { Failovers } from "./failovers.ts";
-import { ForwardedPulls } from "./forwarded-pulls.ts";
+import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
@@ -40,11 +40,9 @@ interface Tenure {
 /** How this server noticed that a leader has failed. */
 export type LossCause = "closed" | "silent" | "replaced";
 
-interface Loss {
+interface Loss extends NoticedFailure {
   readonly tenure: Tenure;
-  readonly noticedMillis: number;
-  /** The leader may have stopped working this long before. */
-  readonly delayMillis: number;
+  replacedMillis: number;
   /** The leader has lost nothing if it continues. */
   isOnlySilent: boolean;
   /** Null once the acknowledgements are repeated. Pull requests wait for that, or they would get those messages again. */
@@ -112,7 +110,7 @@ export class KnownStreams implements Disposable {
     const hasNewSubjects =
       `${this.#known.get(idOf(stream))?.stream.subjects}` !== `${stream.subjects}`;
     const known = this.#note(leader, stream, number);
-    const { hold, outages } = known;
+    const { hold, outages, tenure } = known;
     if (hold?.isReopening && leader.id !== this.#deps.self().id) {
       // The new leader has its own copy of some of these messages.
       hold.abandon(true);
@@ -124,6 +122,13 @@ export class KnownStreams implements Disposable {
     }
     const isCurrent = (): boolean => known.outages === outages;
     const proceed = (): void => {
+      if (
+        known.loss?.replacedMillis === Number.POSITIVE_INFINITY &&
+        isCurrent() &&
+        known.tenure === tenure
+      ) {
+        known.loss.replacedMillis = this.#deps.clock.monotonicMillis();
+      }
       if (known.pulls === null && isCurrent()) {
         known.loss = null;
         known.hold?.forward();
@@ -309,11 +314,13 @@ export class KnownStreams implements Disposable {
       tenure,
       noticedMillis: clock.monotonicMillis(),
       delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
+      replacedMillis: Number.POSITIVE_INFINITY,
       isOnlySilent: cause === "silent",
       onRepeated: () => undefined,
     };
     if (known.loss?.tenure.isSettled === false) {
       known.loss.isOnlySilent &&= loss.isOnlySilent;
+      known.loss.replacedMillis = loss.replacedMillis;
     } else if (cause !== null) {
       known.loss = loss;
     }

@@ -54,7 +54,11 @@ function addAndResume(replies: readonly string[]) {
     [maxLookups.add, lookups] = [Math.max(maxLookups.add, lookups), 0];
   }
   const remembered = tallies.size;
-  for (const _ of pulls.resume(1, { noticedMillis: now, delayMillis: 0 }, false)) {
+  for (const _ of pulls.resume(
+    1,
+    { noticedMillis: now, delayMillis: 0, replacedMillis: now },
+    false,
+  )) {
     [maxLookups.step, lookups] = [Math.max(maxLookups.step, lookups), 0];
   }
   pulls[Symbol.dispose]();
