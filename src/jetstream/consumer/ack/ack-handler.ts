@@ -212,17 +212,13 @@ export class AckHandler {
   #acknowledgeSent(sequence: number, consumerSequence: number): void {
     const core = this.#core;
     const { pending, redelivery, deliveredStream } = core.ledger;
-    const sent: number[] = [];
-    let hasUnsent = false;
-    let at = redelivery.queued > 0 ? pending.first() : -1;
-    for (; at !== -1 && pending.sequence(at) <= sequence; at = pending.after(at)) {
-      const isUnsent = pending.isUnsent(at) && pending.sequence(at) < sequence;
-      hasUnsent ||= isUnsent;
-      isUnsent || sent.push(pending.sequence(at));
-    }
-    if (hasUnsent) {
-      for (const one of sent) {
-        core.acknowledge(one);
+    if (redelivery.queued > 0 && this.#hasUnsentBefore(sequence)) {
+      for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
+        const one = pending.sequence(at);
+        if (one === sequence || !pending.isUnsent(at)) {
+          core.acknowledge(one);
+        }
+        at = pending.firstFrom(one + 1);
       }
       return;
     }
@@ -232,6 +228,15 @@ export class AckHandler {
     isLast && sequence < deliveredStream
       ? core.acknowledge(sequence)
       : this.#acknowledgeAll(sequence, consumerSequence);
+  }
+
+  #hasUnsentBefore(sequence: number): boolean {
+    const { pending } = this.#core.ledger;
+    let at = pending.first();
+    while (at !== -1 && pending.sequence(at) < sequence && !pending.isUnsent(at)) {
+      at = pending.after(at);
+    }
+    return at !== -1 && pending.sequence(at) < sequence;
   }
 
   #acknowledgeAll(sequence: number, consumerSequence: number): void {
