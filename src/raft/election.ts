@@ -36,6 +36,7 @@ export class Election {
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   #candidacy: Candidacy | null = null;
+  #wonTerm = -1;
   /** The last pre-vote request that was rejected because of the current leader. It is reconsidered if that leader is lost. */
   #early: { readonly from: MemberId; readonly message: PreVoteRequest } | null = null;
 
@@ -54,6 +55,15 @@ export class Election {
   }
 
   /**
+   * True for the leader of this term if it has uncommitted entries. When it has stepped down and its quorum returns, it campaigns before
+   * the other voters, whose logs may lack those entries.
+   */
+  get hasOwnUncommitted(): boolean {
+    const { state, log, committed } = this.#store;
+    return this.#wonTerm === state.term && committed < log.lastIndex;
+  }
+
+  /**
    * The voters of a blank candidate, and otherwise null. It needs all of their votes, because blank members may remember different
    * memberships, whose quorums need not overlap.
    */
@@ -63,6 +73,7 @@ export class Election {
 
   /** Called on the winner. If it is blank, its first entry gives the group a common membership again. */
   won(): void {
+    this.#wonTerm = this.#store.state.term;
     const voters = this.#founders;
     if (voters !== null) {
       const bytes = encodeMembers({ ...noMembers, voters });

@@ -6,6 +6,7 @@ import type { IntegerSource } from "../base/ids.ts";
 import type { ApplyPace } from "./apply-pace.ts";
 import type { ApplySlices } from "./apply-slices.ts";
 import { Election } from "./election.ts";
+import { ElectionTimeout } from "./election-timeout.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { acceptEntries, hintFor } from "./follower-log.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
@@ -26,18 +27,6 @@ import { PartialCopy } from "./partial-copy.ts";
 import { localPaths, type Paths } from "./paths.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
-/** The election timeout: a minimum number of ticks without a leader, plus a random jitter. Both grow by two round trips to a quorum. */
-const minElectionTicks = 5;
-const electionJitterTicks = 10;
-/** After this many terms without a leader, each further one doubles the timeout, because a slow disk may delay every vote beyond it. */
-const termsBeforeBackoff = 2;
-const maxBackoff = 8;
-/** A vote whose sync takes longer than this extends the timeout, up to the limit, because the other members must sync theirs too. */
-const slowSyncTicks = 3;
-const maxExtendedTicks = 100;
-/** The delay between the campaigns of successive voters, in addition to two round trips. */
-const minTurnTicks = 2;
-
 export class RaftNode {
   readonly id: MemberId;
   /** True if this member was last elected after a quorum had crashed with write caching on. */
@@ -47,7 +36,7 @@ export class RaftNode {
   readonly #outbox: Outbox;
   readonly #election: Election;
   readonly #repair: Repair;
-  readonly #draw: IntegerSource;
+  readonly #timeout: ElectionTimeout;
   readonly #paths: Paths;
   readonly #slices: ApplySlices | null;
   readonly #pace: ApplyPace | null;
@@ -55,12 +44,6 @@ export class RaftNode {
   #leader: MemberId = noMember;
   /** It belongs to the current term, in which this member voted for itself. */
   #leadership: Leadership | null = null;
-  #electionTimeout: number;
-  /** The terms that this member has entered since it last knew a leader, and the last of them. */
-  #leaderlessTerms = 0;
-  #countedTerm = 0;
-  /** For how long this member has been waiting for its disk during an election. */
-  #syncTicks = 0;
   /** At most the commit index and, without write caching, the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;
   /** The last index that write caching allowed to be applied before it was durable. */
@@ -95,10 +78,16 @@ export class RaftNode {
     this.#outbox = new Outbox(this.#store, this.copy);
     this.#election = new Election(id, this.#store, this.#outbox);
     this.#repair = new Repair(this.#store);
-    this.#draw = draw;
+    this.#timeout = new ElectionTimeout({
+      self: id,
+      store: this.#store,
+      paths,
+      draw,
+      silent: this.#silent,
+    });
     this.#applied = stateIndex > saved.log.lastIndex ? saved.log.snapshotPoint.index : stateIndex;
     this.#store.commit(this.#applied);
-    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+    this.#restartTimeout();
     if (saved.state.isCaching === true && !this.isRecovering) {
       this.#store.save({ lostTerm: saved.state.term });
     }
@@ -204,7 +193,7 @@ export class RaftNode {
 
   /** The delay between the campaigns of successive voters. */
   get turnTicks(): number {
-    return minTurnTicks + this.#campaignTicks;
+    return this.#timeout.turnTicks;
   }
 
   /** While this is false, `tick` need not be called. */
@@ -225,14 +214,8 @@ export class RaftNode {
       this.#fetch();
     }
     this.#leadership?.tick();
-    if (this.#leader === noMember) {
-      const isSyncing = this.#store.isSyncing && this.log.lastTerm < this.term;
-      this.#syncTicks = isSyncing ? this.#syncTicks + 1 : 0;
-      if (this.#syncTicks > slowSyncTicks) {
-        this.#electionTimeout += this.#electionTimeout < maxExtendedTicks ? 3 : 0;
-      } else if (--this.#electionTimeout <= 0) {
-        this.campaign();
-      }
+    if (this.#leader === noMember && this.#timeout.tick()) {
+      this.campaign();
     }
   }
 
@@ -250,6 +233,9 @@ export class RaftNode {
   onPeerActive(id: MemberId): void {
     this.#silent.delete(id);
     this.#leadership?.probe(id);
+    if (this.#leader === noMember && this.#election.hasOwnUncommitted) {
+      this.campaign();
+    }
   }
 
   /** Reports that a member is not the leader in `term` and knows of no leader. */
@@ -401,7 +387,7 @@ export class RaftNode {
 
   /** Starts a pre-vote, followed by an election if it succeeds. */
   campaign(): void {
-    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+    this.#restartTimeout();
     if (this.isRecovering && this.#leader === noMember) {
       this.#election.poll();
     }
@@ -577,7 +563,7 @@ export class RaftNode {
         break;
       case "requestVote":
         if (this.#election.handleVote(from, message, hasLeader)) {
-          this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+          this.#restartTimeout();
         } else if (message.isTransfer && !hasLeader && this.#store.state.vote === noMember) {
           // The leader appended an entry after it had asked the transferee, which may therefore lose.
           this.#loseLeader();
@@ -630,7 +616,7 @@ export class RaftNode {
     this.mayLackCommitted = this.#election.takePossibleLoss();
     this.#election.won();
     this.#leader = this.id;
-    this.#countTerm();
+    this.#timeout.countTerm(true);
     this.#leadership = new Leadership({
       self: this.id,
       store: this.#store,
@@ -644,44 +630,17 @@ export class RaftNode {
     this.#leadership = null;
     this.#election.end();
     this.#leader = leader;
-    this.#syncTicks = 0;
-    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+    this.#timeout.syncTicks = 0;
+    this.#restartTimeout();
   }
 
   #loseLeader(): void {
     this.#leader = noMember;
-    this.#electionTimeout = this.#election.leaderLost(this.#silent, this.turnTicks, this.#paths);
+    this.#timeout.ticks = this.#election.leaderLost(this.#silent, this.turnTicks, this.#paths);
   }
 
-  #randomElectionTimeout(min: number): number {
-    const ticks = this.#campaignTicks;
-    this.#countTerm();
-    const backoff = Math.min(
-      maxBackoff,
-      2 ** Math.max(0, this.#leaderlessTerms - termsBeforeBackoff),
-    );
-    const yielded = this.#paths.handicapOf(this.id) > 0 ? electionJitterTicks : 0;
-    return yielded + backoff * (min + ticks + this.#draw.below(electionJitterTicks + ticks));
-  }
-
-  #countTerm(): void {
-    if (this.#leader !== noMember) {
-      this.#leaderlessTerms = 0;
-    } else if (this.term !== this.#countedTerm) {
-      this.#leaderlessTerms++;
-    }
-    this.#countedTerm = this.term;
-  }
-
-  /** Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for little, so as not to delay a failover. */
-  get #campaignTicks(): number {
-    const { voters } = this.log.members;
-    const paths = this.#paths;
-    const delays = voters
-      .filter((id) => id !== this.id && !this.#silent.has(id))
-      .map((id) => Math.min(paths.delayTicks(id), 4 * paths.distanceTicks(id)))
-      .sort((one, other) => one - other);
-    return Math.floor(2 * (delays[(voters.length >> 1) - 1] ?? 0));
+  #restartTimeout(): void {
+    this.#timeout.restart(this.#leader !== noMember);
   }
 
   #takeFromLeader(from: MemberId, message: Append | InstallSnapshot): void {
