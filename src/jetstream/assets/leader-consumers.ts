@@ -439,13 +439,10 @@ class LeadershipLog implements ConsumerLog {
     }
   }
 
-  whenCommitted(onDone: () => void, name?: string): void {
+  whenCommitted(onDone: () => void, name?: string, onLate?: () => void): void {
     const { lease } = this;
     const sinceMillis = lease.nowMillis;
-    this.#log?.whenCommitted(() => {
-      if (this.#log !== null) {
-        lease.whenConfirmed(sinceMillis, onDone);
-      }
-    }, name);
+    const confirm = (): unknown => this.#log !== null && lease.whenConfirmed(sinceMillis, onDone);
+    this.#log?.whenCommitted(confirm, name, onLate);
   }
 }

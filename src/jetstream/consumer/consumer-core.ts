@@ -208,7 +208,7 @@ export class OwnedCore implements RemovalObserver {
    * Calls back when the state is durable, and never if it cannot be stored. That includes the removals from the stream that the state
    * relies on, because a message that came back after a crash would be delivered again.
    */
-  whenDurable(onDurable: () => void): void {
+  whenDurable(onDurable: () => void, onLate?: () => void): void {
     const { removedTicket } = this;
     this.stateStore.whenDurable((failure) => {
       if (failure !== null) {
@@ -220,7 +220,7 @@ export class OwnedCore implements RemovalObserver {
       } else {
         this.deps.stream.whenDurable?.((error) => error === null && onDurable());
       }
-    });
+    }, onLate);
   }
 
   /** Runs the action at once, unless this server may have been replaced as the stream leader. It then waits for a quorum. */

@@ -12,7 +12,7 @@ import { mayRemove, type StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 
 /** Calls `onDone` once all entries written so far are committed. */
-export type WhenCommitted = (onDone: () => void) => void;
+export type WhenCommitted = (onDone: () => void, onLate?: () => void) => void;
 
 /** Logs a consumer's ledger changes, which are valid only during the call. */
 export type KeepLedger = (name: string, ledger: Uint8Array) => void;
@@ -117,13 +117,13 @@ export class ConsumerRecorder implements ConsumerLog {
     this.flush();
   }
 
-  whenCommitted(onDone: () => void, name?: string): void {
+  whenCommitted(onDone: () => void, name?: string, onLate?: () => void): void {
     if (name === undefined) {
       this.flush();
     } else {
       this.#flushOne(name, this.#changes.get(name));
     }
-    this.#whenCommitted(onDone);
+    this.#whenCommitted(onDone, onLate);
   }
 
   /** Called before `entry` is appended. Flushes the buffered changes first if the entry may remove messages. */

@@ -15,6 +15,7 @@ import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
+import type { Abandoned, CommitWaiter } from "./late-replies.ts";
 import { olderLedgerEntry } from "./older-replicas.ts";
 import { ProposedView } from "./proposed-view.ts";
 
@@ -63,8 +64,8 @@ export class LogCommitter implements Committer {
   readonly #evictions: EvictionEntries = new EvictionEntries();
   readonly #view: ProposedView;
   #proposals: Proposal[] = [];
-  /** Replies of consumers, in order. They are dropped when the leadership ends. */
-  readonly #waiting: TicketQueue<() => void> = new TicketQueue();
+  /** Replies of consumers, in order. */
+  #waiting: TicketQueue<CommitWaiter> = new TicketQueue();
   /** Callers of `whenApplied`, in order. */
   readonly #awaitingApply: TicketQueue<() => void> = new TicketQueue();
   /** The ticket of the last change of the stream or of a consumer, and of the last one that is in the log. */
@@ -85,7 +86,7 @@ export class LogCommitter implements Committer {
         log.takesChanges
           ? this.#addLedger(name, ledger)
           : this.#appendAlone(olderLedgerEntry(name, ledger), null),
-      (onDone) => this.#whenCommitted(onDone),
+      (onDone, onLate) => this.#whenCommitted(onDone, onLate),
     );
   }
 
@@ -199,7 +200,7 @@ export class LogCommitter implements Committer {
       }
     }
     this.#target.onSettled();
-    for (const onDone of this.#waiting.takeUpTo(this.settled)) {
+    for (const { onDone } of this.#waiting.takeUpTo(this.settled)) {
       onDone();
     }
     for (const onDone of this.#awaitingApply.takeUpTo(this.settled)) {
@@ -207,12 +208,14 @@ export class LogCommitter implements Committer {
     }
   }
 
-  /** This server no longer leads the stream. Uncommitted entries may be lost, so they are not acknowledged to clients. */
-  abandon(): void {
+  /** This server no longer leads the stream. Uncommitted entries may be lost, so their replies are returned instead of sent. */
+  abandon(): Abandoned {
+    const entries = this.#proposals.map(({ index, ticket }) => ({ index, ticket }));
+    const ofConsumers = this.#waiting;
     const awaiting = this.#awaitingApply.takeAll();
     this.#proposals = [];
     this.waitingBytes = 0;
-    this.#waiting.takeAll();
+    this.#waiting = new TicketQueue();
     this.#changes.clear();
     this.#isAwaited = false;
     this.#view.clear();
@@ -220,10 +223,11 @@ export class LogCommitter implements Committer {
     this.#last = this.settled;
     this.#appended = this.settled;
     this.consumers.forget();
-    this.#target.onAbandoned();
+    const ofStream = this.#target.onAbandoned();
     for (const onDone of awaiting) {
       onDone();
     }
+    return { entries, ofStream, ofConsumers };
   }
 
   /** Records the changes that consumers made in this turn. */
@@ -319,11 +323,11 @@ export class LogCommitter implements Committer {
     }
   }
 
-  #whenCommitted(onDone: () => void): void {
+  #whenCommitted(onDone: () => void, onLate?: () => void): void {
     if (this.#last <= this.settled) {
       onDone();
     } else {
-      this.#waiting.add(this.#last, onDone);
+      this.#waiting.add(this.#last, { onDone, onLate });
       this.#appendThisTurn();
     }
   }

@@ -38,6 +38,7 @@ import {
   KeptDefinitions,
   progressWithOnly,
 } from "./kept-definitions.ts";
+import { LateReplies } from "./late-replies.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import {
   noTier,
@@ -111,6 +112,9 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #reads: ReplicaReads;
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
+  readonly #lateReplies: LateReplies = new LateReplies();
+  /** The term in which this replica last led. */
+  #term = 0;
   /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
   #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
@@ -193,6 +197,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   /** Periodic maintenance, called once a second. */
   maintain(): void {
+    this.#lateReplies.maintain();
     if (this.stream.failure !== null) {
       // The group halts when it next does any work.
       this.group?.wantFlush();
@@ -311,6 +316,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.#deps.onConfigured?.();
     }
     this.#reads.applied(index);
+    this.#lateReplies.applied(index, this.group);
     this.durableIndex = this.isVolatile ? index : this.durableIndex;
     this.#keepDefinitions();
     return true;
@@ -348,7 +354,8 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  lead(_term: number): void {
+  lead(term: number): void {
+    this.#term = term;
     this.#installing?.finish();
     // Entries that a leader lacks are permanently lost, so there is nothing more to replay.
     this.#recoveredIndex = 0;
@@ -382,7 +389,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.#isLeading = false;
       this.#isStarting = false;
       this.replica.isLocalLeader = false;
-      this.#committer.abandon();
+      this.#lateReplies.keep(this.#term, this.#committer.abandon());
       this.stream.stop();
       this.#deps.consumers.stopLeading();
       this.#reads.stopLeading();

@@ -59,8 +59,14 @@ export interface CommitTarget {
   follow(entry: StreamEntry): void;
   /** Called when `settled` has advanced. */
   onSettled(): void;
-  /** Called when another leader may decide the outcome of the unsettled entries. Their acknowledgements must not be sent. */
-  onAbandoned(): void;
+  /** Called when another leader may decide the outcome of the unsettled entries. Returns the replies that wait for them. */
+  onAbandoned(): KeptReplies;
+}
+
+/** Disposing drops the replies that are left. */
+export interface KeptReplies extends Disposable {
+  /** Sends those up to a ticket that has been committed after all. `isLeading` is true if this server has been elected again. */
+  release(ticket: number, isLeading: boolean): void;
 }
 
 /** Observes the entries of an unreplicated stream. Tests use it to check that a replica reaches the same state from them. */

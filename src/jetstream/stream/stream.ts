@@ -585,11 +585,12 @@ export class Stream implements StreamCore {
       follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),
       onAbandoned: () => {
-        this.#queue.forget();
+        const replies = this.#queue.abandon(this.config.republish !== null);
         this.#visibility.abandon(apiErrors.clusterNotAvail);
         this.#isAbandoning = true;
         this.#changes.cancel();
         this.#isAbandoning = false;
+        return replies;
       },
     };
   }

@@ -291,8 +291,9 @@ export class AckHandler {
         sender.sendStatus(reply, noBytes);
       }
     };
-    this.#core.whenDurable(() =>
-      deps.stream.whenRemoved ? deps.stream.whenRemoved(confirm) : confirm(),
+    this.#core.whenDurable(
+      () => (deps.stream.whenRemoved ? deps.stream.whenRemoved(confirm) : confirm()),
+      confirm,
     );
   }
 

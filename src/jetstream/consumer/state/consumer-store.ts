@@ -43,8 +43,8 @@ export interface ConsumerStore {
   deleted(): void;
   /** Called at the end of a turn in which the consumer may have changed. */
   settle(): void;
-  /** Calls back when all changes so far are synced or committed, or with the reason why they never will be. */
-  whenDurable(onDone: (failure: string | null) => void): void;
+  /** Calls back when all changes so far are synced or committed, or with the reason why they never will be. See `ConsumerLog` for `onLate`. */
+  whenDurable(onDone: (failure: string | null) => void, onLate?: () => void): void;
   close(): Promise<void>;
 }
 
@@ -99,8 +99,8 @@ export interface ConsumerLog {
   ended(name: string): void;
   /** Called at the end of a turn in which a consumer may have changed. */
   turnEnded(): void;
-  /** Calls back when the changes so far, of the named consumer or of all, are committed. */
-  whenCommitted(onDone: () => void, name?: string): void;
+  /** Calls back when the changes so far, of the named consumer or of all, are committed. If the leadership has ended by then, it calls only `onLate`. */
+  whenCommitted(onDone: () => void, name?: string, onLate?: () => void): void;
   /** Keeps a function that logs postponed changes. It is called before a leadership transfer, and dropped if the leadership is lost. */
   postpone(write: () => void): void;
   /** Calls the function now if it is still kept, and drops it. */
@@ -169,8 +169,8 @@ export class LogConsumerStore implements ConsumerStore {
     this.log.turnEnded();
   }
 
-  whenDurable(onDone: (failure: string | null) => void): void {
-    this.log.whenCommitted(() => onDone(null), this.consumer.logged.name);
+  whenDurable(onDone: (failure: string | null) => void, onLate?: () => void): void {
+    this.log.whenCommitted(() => onDone(null), this.consumer.logged.name, onLate);
   }
 
   close(): Promise<void> {

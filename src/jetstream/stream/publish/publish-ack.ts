@@ -8,6 +8,7 @@ import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
+import type { KeptReplies } from "../committer.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 /** The only error that is also reported in a status header. */
@@ -19,6 +20,7 @@ export class AckQueue implements Disposable {
   readonly #accountClient: AccountClient;
   readonly #name: string;
   #answers: Answers;
+  #abandoned: Answers | null = null;
   #domain = "";
   /** The error response that replaces every acknowledgement, once the store has failed. */
   #failure: Uint8Array | null = null;
@@ -115,19 +117,30 @@ export class AckQueue implements Disposable {
     this.#answers.fail(this.#failure);
   }
 
-  /** The leadership has ended. The next leader may or may not commit what is queued, so the publishers get no response. */
-  forget(): void {
+  /**
+   * The leadership has ended, so the queue starts again. Returns the messages that were queued. With `republishes`, they are sent only if
+   * this server leads again, because another leader may already have republished later messages.
+   */
+  abandon(republishes: boolean): KeptReplies {
+    const answers = this.#answers;
     if (reportsOutageAsError(this.#name)) {
-      this.#answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
+      // An upload must stop before its last message can be stored after a lost chunk.
+      answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
     }
-    this.#answers[Symbol.dispose]();
+    this.#abandoned?.[Symbol.dispose]();
+    this.#abandoned = answers;
     this.#answers = this.#accountClient.openAnswers();
     this.setDomain(this.#domain);
+    return {
+      release: (ticket, isLeading) => (isLeading || !republishes) && answers.release(ticket),
+      [Symbol.dispose]: () => answers[Symbol.dispose](),
+    };
   }
 
   /** Closes the queue. Nothing more is sent. */
   [Symbol.dispose](): void {
     this.#answers[Symbol.dispose]();
+    this.#abandoned?.[Symbol.dispose]();
   }
 
   #opening(): string {

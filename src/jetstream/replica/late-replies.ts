@@ -1,0 +1,77 @@
+// Keeps the replies of a leader that has stepped down before their entries were committed. The next leader either commits those entries
+// or replaces them. This replica learns which when it applies the log, and sends the replies that have become true.
+
+import type { TicketQueue } from "../../base/ticket-queue.ts";
+import type { KeptReplies } from "../stream/committer.ts";
+
+/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits as long for a quorum. */
+const maxLateReplySeconds = 20;
+
+/** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
+export interface CommitWaiter {
+  readonly onDone: () => void;
+  readonly onLate: (() => void) | undefined;
+}
+
+/** The work that a leader has left. */
+export interface Abandoned {
+  /** In log order. The ticket is that of the entry's last change. */
+  readonly entries: readonly { readonly index: number; readonly ticket: number }[];
+  readonly ofStream: KeptReplies;
+  readonly ofConsumers: TicketQueue<CommitWaiter>;
+}
+
+interface AppliedLog {
+  readonly isLeading: boolean;
+  /** The term is -1 for an entry that a snapshot has replaced. */
+  readonly log: { termAt(index: number): number };
+}
+
+export class LateReplies {
+  #abandoned: Abandoned | null = null;
+  #term = 0;
+  #seconds = 0;
+
+  /** Replaces the replies of an earlier leadership, whose entries were decided before this one began. */
+  keep(term: number, abandoned: Abandoned): void {
+    this.#abandoned = abandoned;
+    this.#term = term;
+    this.#seconds = 0;
+  }
+
+  /** Call this after the replica has applied the log up to `index`. */
+  applied(index: number, group: AppliedLog | null): void {
+    if (this.#abandoned !== null && group !== null) {
+      this.#release(this.#abandoned, index, group);
+    }
+  }
+
+  /** An index and a term identify an entry, and all entries before it. */
+  #release({ entries, ofStream, ofConsumers }: Abandoned, index: number, group: AppliedLog): void {
+    const { log, isLeading } = group;
+    const last = entries.findLast(
+      (entry) => entry.index <= index && log.termAt(entry.index) === this.#term,
+    );
+    if (last !== undefined) {
+      ofStream.release(last.ticket, isLeading);
+      for (const { onLate } of ofConsumers.takeUpTo(last.ticket)) {
+        onLate?.();
+      }
+    }
+    if (log.termAt(index) > this.#term) {
+      this.#drop();
+    }
+  }
+
+  /** Call this once a second. */
+  maintain(): void {
+    if (++this.#seconds > maxLateReplySeconds) {
+      this.#drop();
+    }
+  }
+
+  #drop(): void {
+    this.#abandoned?.ofStream[Symbol.dispose]();
+    this.#abandoned = null;
+  }
+}

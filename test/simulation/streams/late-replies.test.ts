@@ -1,0 +1,170 @@
+// Tests the replies of a leader that steps down before its entries are committed. It must confirm exactly those that are committed later.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+type Event = (cluster: StreamCluster, leader: number) => Promise<void>;
+
+async function play(seed: number, config: object, story: Event): Promise<void> {
+  const cluster = new StreamCluster(seed, [0, 1, 2]);
+  await cluster.play(async () => {
+    clientsAt(cluster, cluster.alive);
+    await prepare(cluster, config, { ack_wait: 60e9 });
+    await story(cluster, await leaderOf(cluster));
+  });
+}
+
+const freeze =
+  (millis: number, distances: readonly number[] = [1, 2]): Event =>
+  async (cluster, leader) => {
+    const machines = distances.map((distance) => cluster.machine((leader + distance) % 3));
+    for (const machine of machines) {
+      machine.freeze("running");
+    }
+    await cluster.pause(millis);
+    for (const machine of machines) {
+      machine.thaw();
+    }
+  };
+
+const restartFollowers: Event = async (cluster, leader) => {
+  const followers = cluster.alive.filter((at) => at !== leader);
+  for (const at of followers) {
+    cluster.kill(at);
+  }
+  await cluster.pause(1000);
+  cluster.start(followers[0] ?? 0);
+};
+
+const cutOff: Event = async (cluster, leader) => {
+  cluster.cutOff(leader);
+  await cluster.pause(3000);
+  await cluster.ask((leader + 1) % 3, "s.other", "other", succeeded);
+  cluster.simulation.network.healAll();
+};
+
+/** Publishes at the leader around the event. Returns the bodies that were sent, those that are stored, and the stored body for each reply. */
+async function publishDuring(cluster: StreamCluster, leader: number, event: Event, bytes = 0) {
+  const client = cluster.client(leader);
+  const sent: string[] = [];
+  const replies: [string, number][] = [];
+  client.subscribe("reply.*", ({ subject, body }) =>
+    replies.push([subject.slice("reply.".length), JSON.parse(body || "{}").seq]),
+  );
+  {
+    using _publisher = cluster.simulation.time.every(20, () => {
+      const name = `m${sent.length}`;
+      sent.push(name);
+      client.publish("s.a", name.padEnd(bytes), `reply.${name}`);
+    });
+    await cluster.pause(200 + cluster.simulation.random.below(400));
+    await event(cluster, leader);
+    await cluster.pause(500);
+  }
+  await cluster.pause(5000);
+  const stored = (await storedBodies(cluster, client)).map((body) => body.trim());
+  const acks = replies.filter(([, sequence]) => sequence !== undefined);
+  const acknowledged = acks.map(([name]) => name);
+  expect(acks.map(([, sequence]) => stored[sequence - 1])).toEqual(acknowledged);
+  return { sent, acknowledged, stored: stored.filter((body) => body.startsWith("m")) };
+}
+
+const outages = Object.entries({
+  "a short freeze of the followers": freeze(1700),
+  "a long freeze of the followers": freeze(4000),
+  "a crash of both followers": restartFollowers,
+}).flatMap(([name, event]) => seeds(2).map((seed) => [name, seed, event] as const));
+
+test.each(outages)(
+  "every publish is acknowledged and republished after %s: seed %d",
+  (_, seed, event) =>
+    play(seed, { republish: { src: "s.a", dest: "copy" } }, async (cluster, leader) => {
+      const copies: string[] = [];
+      cluster.client(leader).subscribe("copy", ({ body }) => copies.push(body));
+      const { sent, stored, acknowledged } = await publishDuring(cluster, leader, event);
+      expect([stored, acknowledged, copies]).toEqual([sent, sent, sent]);
+    }),
+);
+
+const configs = [{}, { storage: "memory" }, { metadata: { "midge.write_caching": "true" } }];
+
+test.each(configs.flatMap((config) => seeds(2).map((seed) => [config, seed] as const)))(
+  "publishes that frozen followers had no space for are kept: %j, seed %d",
+  (config, seed) =>
+    play(seed, config, async (cluster, leader) => {
+      const run = await publishDuring(cluster, leader, freeze(2200), 64 * 1024);
+      expect([run.stored, run.acknowledged]).toEqual([run.sent, run.sent]);
+    }),
+);
+
+test.each(seeds(3))(
+  "a leader that was cut off acknowledges only the publishes that its successor has: seed %d",
+  (seed) =>
+    play(seed, {}, async (cluster, leader) => {
+      cluster.delayAll(30);
+      const { sent, stored, acknowledged } = await publishDuring(cluster, leader, cutOff);
+      expect(stored.length).toBeLessThan(sent.length);
+      expect(acknowledged.toSorted()).toEqual(stored.toSorted());
+    }),
+);
+
+test.each(seeds(2))("a former leader republishes nothing after its successor: seed %d", (seed) =>
+  play(seed, { republish: { src: "s.*", dest: "copy" } }, async (cluster, leader) => {
+    const late: string[] = [];
+    cluster.delayAll(30);
+    await publishDuring(cluster, leader, async () => {
+      await cutOff(cluster, leader);
+      cluster.client(leader).subscribe("copy", ({ body }) => late.push(body));
+    });
+    const stored = await storedBodies(cluster, cluster.client(leader));
+    expect(late.length).toBeGreaterThan(10);
+    expect(late.filter((body) => stored.indexOf(body) < stored.indexOf("other"))).toEqual([]);
+  }),
+);
+
+/** A worker at the leader pulls and acknowledges a job every 20 ms. Returns how often it has asked for a confirmation, and got one. */
+async function acknowledgeDuring(cluster: StreamCluster, leader: number, event: Event) {
+  const worker = cluster.client(leader);
+  const jobs: string[] = [];
+  const counts = { sent: 0, confirmed: 0 };
+  for (let count = 0; count < 200; count++) {
+    worker.publish("s.a", "job");
+  }
+  worker.subscribe("jobs", ({ reply }) => reply !== "" && jobs.push(reply));
+  worker.subscribe("confirmed.*", ({ headers }) => headers === "" && counts.confirmed++);
+  worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "50", "jobs");
+  await cluster.pause(500);
+  using _work = cluster.simulation.time.every(20, () => {
+    for (const job of jobs.splice(0, 1)) {
+      worker.publish(job, "+ACK", `confirmed.${counts.sent++}`);
+      worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+    }
+  });
+  await cluster.pause(300);
+  await event(cluster, leader);
+  await cluster.pause(10_000);
+  const info = await cluster.ask(leader, "$JS.API.CONSUMER.INFO.S.w", "", succeeded);
+  return { ...counts, pending: JSON.parse(info).num_ack_pending };
+}
+
+test.each([0, 30].flatMap((millis) => outages.map((outage) => [millis, ...outage] as const)))(
+  "with a latency of %d ms, every acknowledgement is confirmed after %s: seed %d",
+  (millis, _, seed, event) =>
+    play(seed, {}, async (cluster, leader) => {
+      cluster.delayAll(millis);
+      const counts = await acknowledgeDuring(cluster, leader, event);
+      expect(counts).toEqual({ sent: 200, confirmed: 200, pending: 0 });
+    }),
+);
+
+test.each(seeds(2))("an acknowledgement that was lost is not confirmed: seed %d", (seed) =>
+  play(seed, {}, async (cluster, leader) => {
+    const { confirmed, pending } = await acknowledgeDuring(cluster, leader, cutOff);
+    expect(pending).toBeGreaterThan(0);
+    // The successor has stored one more job.
+    expect(confirmed + pending).toBe(201);
+  }),
+);
