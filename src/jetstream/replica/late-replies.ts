@@ -4,8 +4,8 @@
 import type { TicketQueue } from "../../base/ticket-queue.ts";
 import type { KeptReplies } from "../stream/committer.ts";
 
-/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits as long for a quorum. */
-const maxLateReplySeconds = 20;
+/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
+const maxLateReplyMillis = 20_000;
 
 /** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
 export interface CommitWaiter {
@@ -30,13 +30,13 @@ interface AppliedLog {
 export class LateReplies {
   #abandoned: Abandoned | null = null;
   #term = 0;
-  #seconds = 0;
+  #keptMillis = 0;
 
   /** Replaces the replies of an earlier leadership, whose entries were decided before this one began. */
   keep(term: number, abandoned: Abandoned): void {
     this.#abandoned = abandoned;
     this.#term = term;
-    this.#seconds = 0;
+    this.#keptMillis = 0;
   }
 
   /** Call this after the replica has applied the log up to `index`. */
@@ -65,7 +65,8 @@ export class LateReplies {
 
   /** Call this once a second. */
   maintain(): void {
-    if (++this.#seconds > maxLateReplySeconds) {
+    this.#keptMillis += 1000;
+    if (this.#keptMillis > maxLateReplyMillis) {
       this.#drop();
     }
   }
