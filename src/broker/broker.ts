@@ -60,7 +60,7 @@ export interface BrokerDeps extends ClientSessionsDeps {
 
 /** Is notified when accounts are opened and closed in the fabric. */
 export interface AccountListener {
-  onAccountOpened(account: Account): void;
+  onAccountOpened?(account: Account): void;
   /** All clients of the account are closed. Any other subscriptions in it must be removed now. */
   onAccountClosing(account: Account): void;
 }
@@ -285,7 +285,7 @@ export class Broker {
     this.fabric.links.nameAccount(index, byteTextOf(account.name));
     this.#accountByIndex.set(index, account);
     for (const listener of this.accountListeners) {
-      listener.onAccountOpened(account);
+      listener.onAccountOpened?.(account);
     }
   }
 

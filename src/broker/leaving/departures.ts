@@ -8,7 +8,7 @@ import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
 import type { Session } from "../session/session.ts";
-import { KeptInboxes, type Phase } from "./kept-inboxes.ts";
+import { KeptInboxes, type Owner } from "./kept-inboxes.ts";
 
 const tickMillis = 5;
 /** A connection without messages for this long is idle, and leaves at once. */
@@ -28,9 +28,7 @@ const maxCloseWaitMillis = 1000;
 /** The same for an idle connection. */
 const idleCloseWaitMillis = 50;
 
-interface Departure {
-  readonly opened: OpenConnection;
-  phase: Phase;
+interface Departure extends Owner {
   sinceMillis: number;
   isIdle: boolean;
   /** Set while `#settle` is pending. */
@@ -73,16 +71,15 @@ export class Departures implements Disposable {
       return;
     }
     broker.fabric.setAvoided(connection.slot, isSupportedByPeers());
-    const sinceMillis = clock.monotonicMillis();
-    const departure: Departure = {
+    this.#leaving.set(connection.cid, {
       opened,
+      inboxes: new Set(),
       phase: "finishing",
-      sinceMillis,
+      sinceMillis: clock.monotonicMillis(),
       isIdle: false,
       isPreparing: false,
       subscriptions: 0,
-    };
-    this.#leaving.set(connection.cid, departure);
+    });
     this.#timer.repeat(timers, tickMillis, () => this.#tick());
   }
 
@@ -124,12 +121,7 @@ export class Departures implements Disposable {
       }
       this.#finish(departure);
     } else if (departure.phase === "blocking") {
-      if (
-        !(
-          this.#inboxes.hasMissedMessage(departure.opened) ||
-          hasWaited(maxRequestWaitMillis, waited, silence)
-        )
-      ) {
+      if (!(departure.hasMissedMessage || hasWaited(maxRequestWaitMillis, waited, silence))) {
         return false;
       }
       void this.#settle(departure);
@@ -181,7 +173,7 @@ export class Departures implements Disposable {
     }
     // A server that knows both the old subscription and its successor sends each message to both. The flush also keeps the messages of
     // the next connection from overtaking the last ones of this one.
-    this.#inboxes.distrust(opened, await this.#deps.flushPeers());
+    departure.outdatedLinks = await this.#deps.flushPeers();
     departure.isPreparing = false;
   }
 
@@ -205,7 +197,7 @@ export class Departures implements Disposable {
       return;
     }
     if ((session.kind === "client" || session.kind === "leafnode") && isSupportedByPeers()) {
-      this.#inboxes.takeFrom(departure.opened, closeWaitOf(departure), departure.phase);
+      this.#inboxes.takeFrom(departure, closeWaitOf(departure));
     }
     if (departure.phase === "reading") {
       session.onPeerClosed?.();

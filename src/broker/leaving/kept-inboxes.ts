@@ -49,7 +49,7 @@ export const standbyGroupOfLeaf = "_midge_standby_leaf";
  * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
  * - `reading`: it is half-closed.
  */
-export type Phase = "finishing" | "blocking" | "settling" | "reading";
+type Phase = "finishing" | "blocking" | "settling" | "reading";
 
 interface Inbox {
   readonly account: AccountIndex;
@@ -63,17 +63,15 @@ interface Inbox {
   readonly messages: OutgoingMessage[];
 }
 
-/** A connection whose inboxes are kept. */
-interface Owner {
+/** A closing connection, whose inboxes may be kept. */
+export interface Owner {
   readonly opened: OpenConnection;
   readonly inboxes: Set<Inbox>;
   phase: Phase;
-  /** When `takeFrom` was last called for it. */
-  sinceMillis: number;
-  /** For this long its inboxes delay a shutdown even without messages. */
-  readonly awaitMillis: number;
-  hasMissedMessage: boolean;
-  /** The links that may still know its subscriptions, although it is about to reconnect. */
+  /** Until then its inboxes delay a shutdown even without messages. */
+  awaitedUntilMillis?: number;
+  hasMissedMessage?: boolean;
+  /** The links that may still know its subscriptions, although it is about to reconnect. Their messages are dropped. */
   outdatedLinks?: ReadonlySet<Session | undefined>;
 }
 
@@ -86,8 +84,8 @@ export class KeptInboxes implements AccountListener, Disposable {
   /** By account and subject. */
   readonly #inboxes: Map<string, Inbox> = new Map();
   readonly #watches: Map<AccountIndex, Disposable> = new Map();
-  /** Ordered by `sinceMillis`. */
-  readonly #owners: Map<OpenConnection, Owner> = new Map();
+  /** With the time of the last `takeFrom`, oldest first. */
+  readonly #owners: Map<Owner, number> = new Map();
   #keptBytes = 0;
   /** By then, other clusters know the new subscriptions of the released inboxes. */
   #spreadMillis = 0;
@@ -113,33 +111,21 @@ export class KeptInboxes implements AccountListener, Disposable {
   get isAwaitingClient(): boolean {
     const now = this.#clock.monotonicMillis();
     const isAwaited = ({ isReleased, messages, owner }: Inbox): boolean =>
-      !isReleased && (messages.length > 0 || now < owner.sinceMillis + owner.awaitMillis);
+      !isReleased && (messages.length > 0 || now < (owner.awaitedUntilMillis ?? 0));
     return now < this.#spreadMillis || this.#inboxes.values().some(isAwaited);
-  }
-
-  hasMissedMessage(opened: OpenConnection): boolean {
-    return this.#owners.get(opened)?.hasMissedMessage === true;
   }
 
   /**
    * Replaces the connection's inbox subscriptions, or while `blocking` only those with a wildcard, on which nats.js receives replies. `awaitMillis` is
    * how long its client may need to reconnect from now on.
    */
-  takeFrom(opened: OpenConnection, awaitMillis: number, phase: Phase): void {
+  takeFrom(owner: Owner, awaitMillis: number): void {
     const { fabric } = this.#broker;
-    const { session, connection } = opened;
-    const owner = this.#owners.get(opened) ?? {
-      opened,
-      inboxes: new Set(),
-      phase,
-      sinceMillis: 0,
-      awaitMillis,
-      hasMissedMessage: false,
-    };
-    owner.sinceMillis = this.#clock.monotonicMillis();
-    owner.phase = phase;
-    this.#owners.delete(opened);
-    this.#owners.set(opened, owner);
+    const { session, connection } = owner.opened;
+    const now = this.#clock.monotonicMillis();
+    owner.awaitedUntilMillis = now + awaitMillis;
+    this.#owners.delete(owner);
+    this.#owners.set(owner, now);
     const isLeaf = session.kind === "leafnode";
     const max = isLeaf ? maxSearchedLeafSubscriptions : maxSearchedSubscriptions;
     for (const found of fabric.subscriptionsOf(connection.slot, { after: null, listed: 0, max })) {
@@ -149,7 +135,7 @@ export class KeptInboxes implements AccountListener, Disposable {
         (queue === ""
           ? isOfApi || inboxSubject.test(subject)
           : isOfApi && queue === reservedQueue) &&
-        (phase !== "blocking" || subject.endsWith("*") || subject.endsWith(">")) &&
+        (owner.phase !== "blocking" || subject.endsWith("*") || subject.endsWith(">")) &&
         this.#inboxes.size < maxKeptInboxes &&
         fabric
           .match(account, subject)
@@ -158,14 +144,6 @@ export class KeptInboxes implements AccountListener, Disposable {
         this.#keep(owner, found);
         fabric.unsubscribe(ref);
       }
-    }
-  }
-
-  /** Drops the messages for this connection that arrive on a link while it is in the set. */
-  distrust(opened: OpenConnection, outdatedLinks: ReadonlySet<Session>): void {
-    const owner = this.#owners.get(opened);
-    if (owner !== undefined) {
-      owner.outdatedLinks = outdatedLinks;
     }
   }
 
@@ -293,12 +271,12 @@ export class KeptInboxes implements AccountListener, Disposable {
 
   /** Call this regularly. */
   expire(nowMillis: number): void {
-    for (const { opened, inboxes, sinceMillis } of this.#owners.values()) {
+    for (const [owner, sinceMillis] of this.#owners) {
       if (nowMillis - sinceMillis < maxKeepMillis) {
         return;
       }
-      this.#owners.delete(opened);
-      for (const inbox of inboxes) {
+      this.#owners.delete(owner);
+      for (const inbox of owner.inboxes) {
         this.#end(inbox);
       }
     }
@@ -313,10 +291,6 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
   }
 
-  onAccountOpened(): void {
-    // An account has inboxes here only after one of its connections has left.
-  }
-
   onAccountClosing({ index }: Pick<Account, "index">): void {
     for (const inbox of this.#inboxes.values()) {
       if (inbox.account === index) {
@@ -329,10 +303,9 @@ export class KeptInboxes implements AccountListener, Disposable {
 
   [Symbol.dispose](): void {
     this.expire(Number.POSITIVE_INFINITY);
-    for (const watch of this.#watches.values()) {
-      watch[Symbol.dispose]();
+    for (const index of this.#watches.keys()) {
+      this.onAccountClosing({ index });
     }
-    this.#watches.clear();
     this.#broker.accountListeners.delete(this);
   }
 }
