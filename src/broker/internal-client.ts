@@ -413,8 +413,6 @@ function finish(request: PendingRequest | undefined, reply: PassingMessage | nul
 
 /** Holds the server's internal clients, one per account, created on first use. */
 export class InternalClients {
-  /** Called before an account is closed, so that they can end their subscriptions in it. */
-  readonly closeListeners: Set<(client: InternalClient) => void> = new Set();
   readonly #delivery: InternalDelivery;
   readonly #shadowsOf: InternalShadowsOf;
   readonly #clients: Map<AccountIndex, InternalClient> = new Map();
@@ -433,9 +431,6 @@ export class InternalClients {
 
   /** Call this before the account is closed in the fabric. */
   close(account: AccountIndex): void {
-    for (const listener of this.closeListeners) {
-      listener(this.of(account));
-    }
     this.#delivery.interests.closeAccount(account);
     this.#clients.get(account)?.[Symbol.dispose]();
     this.#clients.delete(account);

@@ -7,12 +7,13 @@ import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
 import type { Sender } from "../jetstream/holding/notice.ts";
+import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import { flushAll } from "../links/link-session.ts";
+import { flushAll, type LinkSession } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
 import { linkKind } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
@@ -29,8 +30,6 @@ export interface HoldingServiceDeps extends ServerParts {
 export class HoldingService implements Service {
   readonly holding: Holding;
   readonly #deps: HoldingServiceDeps;
-  /** The names of the accounts whose internal clients are in use. */
-  readonly #names: WeakMap<InternalClient, string> = new WeakMap();
   readonly #resources: DisposableStack = new DisposableStack();
 
   constructor(deps: HoldingServiceDeps) {
@@ -63,13 +62,14 @@ export class HoldingService implements Service {
       },
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
-      connectionIdOf: (slot) => deps.broker.connections.at(slot)?.connection.cid ?? 0,
-      isMeshLink: (slot) => deps.broker.connections.at(slot)?.session instanceof MeshSession,
-      routePeerOf: (slot) => {
+      meshPeerOf: (slot) => {
         const session = deps.broker.connections.at(slot)?.session;
-        return session instanceof MeshSession && session.kind === "route"
+        const isRoute = session instanceof MeshSession && session.kind === "route";
+        return isRoute
           ? session.info.serverId
-          : "";
+          : session?.kind === "gateway"
+            ? unknownEntry
+            : noEntry;
       },
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
@@ -85,14 +85,13 @@ export class HoldingService implements Service {
           ...deps.gateways.mesh.outbound,
           ...deps.leafnodes.leafnodes.toHubs,
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
-      routedServers: () => [...deps.cluster.mesh.servers].map(({ id }) => id),
+      hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) =>
         deps.cluster.mesh.routes.some(
           ({ info, connection }) =>
             info.serverId === server && deps.broker.silentPeers.has(connection),
         ),
-      flushLinks: (server, onFlushed) => this.#flushLinks(server, onFlushed),
-      flushSharedLinks: (onFlushed) => this.#flushSharedLinks(onFlushed),
+      flushLinks: (to, onFlushed) => flushAll(this.#linksTo(to), onFlushed),
       isPlacedBeyond: ({ account, name }, clusters = this.#meshClusters()) =>
         deps.jetStream.engine?.cluster?.isPlacedBeyond(account, name, clusters) === true,
       exists: (stream, lastLeader) => this.#exists(stream, lastLeader),
@@ -102,14 +101,13 @@ export class HoldingService implements Service {
   start(): void {
     const { options, accounts, broker, cluster } = this.#deps;
     broker.memory.report("held_messages", () => this.holding.heldBytes);
-    broker.internals.closeListeners.add((client) =>
-      this.holding.dropAccount(this.#names.get(client) ?? "", client),
-    );
+    broker.accountListeners.add({ onAccountClosing: (one) => this.holding.dropAccount(one) });
     const { leafnodes } = this.#deps.leafnodes;
     leafnodes.onJoined = (link): void => this.holding.onLinkJoined(link);
-    leafnodes.onLeft = (link): void => this.#onLinkLeft(link);
+    leafnodes.onLeft = (link): unknown => this.#resources.disposed || this.#onLinkLeft(link);
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
-    leafnodes.onNotice = (link, notice): void => this.holding.onLinkNotice(link, notice);
+    leafnodes.onNotice = (link, notice): unknown =>
+      this.#resources.disposed || this.holding.leaves.onLinkNotice(link, notice);
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
     }
@@ -139,43 +137,33 @@ export class HoldingService implements Service {
     }
   }
 
-  /** After a planned move, the responses to direct gets arrive on the next link. */
+  /** Runs in the turn in which the link's interest ends. After a planned move, the responses to direct gets arrive on the next link. */
   #onLinkLeft(link: LeafnodeSession): void {
-    const { connection, isMoving } = link;
+    const { connection, isMoving, account } = link;
     const { holds } = this.#deps.broker.fabric;
     const from = isMoving ? null : holds.firstGetOn(connection.slot, connection.startMillis);
-    this.holding.onLinkLeft(link, { slot: connection.slot, from });
+    this.holding.leaves.onUnlinked(link);
+    if (account !== null && from !== null) {
+      this.holding.lostGets.linkLost(account.name, connection.slot, from);
+    }
   }
 
   #clientOf(name: string): InternalClient | null {
     const { accounts, broker } = this.#deps;
     const account = accounts.find(name);
-    const client = account ? broker.internalClient(account) : null;
-    if (client !== null) {
-      this.#names.set(client, name);
-    }
-    return client;
+    return account ? broker.internalClient(account) : null;
   }
 
-  #flushLinks(server: Sender | null, onFlushed: () => void): void {
-    const { cluster, gateways, broker } = this.#deps;
-    const routes = cluster.mesh.routes.filter(({ info, connection }) =>
-      server === null ? !broker.silentPeers.has(connection) : info.serverId === server.id,
-    );
-    flushAll(
-      [...routes, ...gateways.mesh.outbound.filter((one) => one.cluster === server?.cluster)],
-      onFlushed,
-    );
-  }
-
-  #flushSharedLinks(onFlushed: () => void): void {
+  #linksTo(to: Sender | "cluster" | "domain"): readonly LinkSession[] {
     const { cluster, gateways, leafnodes, broker } = this.#deps;
+    const [{ routes }, { outbound }] = [cluster.mesh, gateways.mesh];
+    if (typeof to === "object") {
+      const toCluster = outbound.filter((one) => one.cluster === to.cluster);
+      return [...routes.filter(({ info }) => info.serverId === to.id), ...toCluster];
+    }
     const shared = [...leafnodes.leafnodes.joined].filter((link) => link.takesMoves);
-    const links = [...cluster.mesh.routes, ...gateways.mesh.outbound, ...shared];
-    flushAll(
-      links.filter(({ connection }) => !broker.silentPeers.has(connection)),
-      onFlushed,
-    );
+    const links = to === "cluster" ? [...routes] : [...routes, ...outbound, ...shared];
+    return links.filter(({ connection }) => !broker.silentPeers.has(connection));
   }
 
   #meshClusters(): readonly string[] {

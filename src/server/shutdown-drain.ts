@@ -64,8 +64,8 @@ export class ShutdownDrain implements Disposable {
     );
   }
 
-  get #routes(): readonly LinkSession[] {
-    return this.#links.filter(({ kind }) => kind === "route");
+  get #hasRoutes(): boolean {
+    return this.#links.some(({ kind }) => kind === "route");
   }
 
   /** Lifts the rate limits of these clients, and resolves when their backlogs are published. A server without links does this too. */
@@ -87,7 +87,7 @@ export class ShutdownDrain implements Disposable {
       isSupportedByPeers: () =>
         [...cluster.mesh.servers].every(({ info }) => hasMeshFeature(info, "standbyGroups")),
       prepareLink: ({ session }) =>
-        session instanceof LinkSession && session.isMovable && this.#routes.length > 0
+        session instanceof LinkSession && session.isMovable && this.#hasRoutes
           ? this.#move(session)
           : Promise.resolve(),
       flushPeers: () => (this.#nextFlush ??= this.#flushPeers()),
@@ -113,7 +113,7 @@ export class ShutdownDrain implements Disposable {
     link.flush(() => {
       isRead = true;
     });
-    await this.#until(() => isRead && holding.mayClose(link), maxLastInputMillis);
+    await this.#until(() => isRead && holding.leaves.mayClose(link), maxLastInputMillis);
     if (link instanceof LeafnodeSession && link.movesStreams && link.needsLinkOfRequest) {
       await this.#until(() => false, lastResponsesMillis);
     }
@@ -125,10 +125,7 @@ export class ShutdownDrain implements Disposable {
     // A hub sends each API request to one server of a leaf cluster, and must now choose another.
     const toHubs = this.#links.filter(
       (link) =>
-        link instanceof LeafnodeSession &&
-        link.isDialled &&
-        link.isMidgeHub &&
-        this.#routes.length > 0,
+        link instanceof LeafnodeSession && link.isDialled && link.isMidgeHub && this.#hasRoutes,
     );
     for (const link of toHubs) {
       link.announceMove();
@@ -142,14 +139,9 @@ export class ShutdownDrain implements Disposable {
     if (accepted.length > 0) {
       const last = lastOfLeafClusters(accepted);
       await this.#disconnect(accepted.filter((link) => !last.has(link)).map(openedOf));
-      if (last.size > 0 && this.#routes.length > 0) {
-        await this.#until(
-          () => false,
-          Math.min(
-            maxLastInputMillis,
-            minRelinkMillis + relinkRoundTrips * maxRoundTripOf([...last]),
-          ),
-        );
+      if (last.size > 0 && this.#hasRoutes) {
+        const relinkMillis = minRelinkMillis + relinkRoundTrips * maxRoundTripOf([...last]);
+        await this.#until(() => false, Math.min(maxLastInputMillis, relinkMillis));
       }
       await this.#disconnect([...last].map(openedOf));
       await this.#awaitResponses();

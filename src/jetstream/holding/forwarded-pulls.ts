@@ -1,7 +1,8 @@
 // Remembers the pull requests that this server has forwarded to one stream's leader, and resumes the open ones at the next leader if
 // that one fails. The fabric counts their deliveries and statuses, so a complete request is left alone.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { required } from "../../base/assert.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { Tally } from "../../base/holds.ts";
 import { returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -17,10 +18,10 @@ import {
   resumeMessage,
   resumptionOf,
 } from "../consumer/receive/resumed-pull.ts";
-import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts";
-import { type OpenPull, unknownEntry } from "../stream/receiver-state.ts";
+import { endOfImport } from "../consumer/receive/status-headers.ts";
+import { noEntry, type OpenPull, unknownEntry } from "../stream/receiver-state.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
-import { maxNoWaitMillis } from "./refusals.ts";
+import { endPull, maxNoWaitMillis } from "./refusals.ts";
 
 /** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
 const maxForwardedInboxes = 65_536;
@@ -65,7 +66,7 @@ export interface NoticedFailure {
   readonly replacedMillis: number;
 }
 
-type Deps = Pick<HoldingDeps, "clock" | "isMeshLink" | "clientOf" | "self" | "connectionIdOf">;
+type Deps = Pick<HoldingDeps, "clock" | "meshPeerOf" | "clientOf" | "self">;
 
 export class ForwardedPulls implements Disposable {
   readonly #client: InternalClient;
@@ -92,7 +93,13 @@ export class ForwardedPulls implements Disposable {
     ) {
       return;
     }
-    this.#remember(reply, subject, parsed.value, isFar, this.#deps.connectionIdOf(request.origin));
+    this.#remember(
+      reply,
+      subject,
+      parsed.value,
+      isFar,
+      this.#client.connectionIdAt(request.origin),
+    );
   }
 
   addOpen(pull: OpenPull, subject: string): void {
@@ -178,12 +185,9 @@ export class ForwardedPulls implements Disposable {
       });
     }
     yield* this.#each(this.#refused, (reply, pull, now) => {
-      const { batch, maxBytes } = pull.wanted;
       this.#refused.delete(reply);
       if (!isOver(pull, now)) {
-        client.publish(reply, "", {
-          headers: endOfRequest("408 Request Timeout", batch, maxBytes),
-        });
+        endPull(client, reply, pull.wanted);
       }
     });
   }
@@ -252,20 +256,17 @@ export class ForwardedPulls implements Disposable {
     map: Map<string, T>,
     visit: (reply: string, value: T, now: number) => void,
   ): Gradual<void> {
-    for (const [at, reply] of [...map.keys()].entries()) {
+    yield* forEachInBatches([...map.keys()], stepInboxes, (reply) => {
       const value = map.get(reply);
       if (value !== undefined) {
         visit(reply, value, this.#deps.clock.monotonicMillis());
       }
-      if (at % stepInboxes === stepInboxes - 1) {
-        yield;
-      }
-    }
+    });
   }
 
   #seesDeliveriesTo(reply: string): boolean {
     const { fabric, account } = this.#client;
-    return fabric.match(account, reply).some(({ slot }) => !this.#deps.isMeshLink(slot));
+    return fabric.match(account, reply).some(({ slot }) => this.#deps.meshPeerOf(slot) === noEntry);
   }
 
   /** Forgets the reply subjects that no longer wait, except for the one with each consumer's last delivery. */
@@ -274,10 +275,8 @@ export class ForwardedPulls implements Disposable {
     let checked = 0;
     for (const [reply, { tally, pulls }] of this.#inboxes) {
       const now = this.#deps.clock.monotonicMillis();
-      const last = pulls.at(-1);
-      if (last === undefined) {
-        this.#forget(reply);
-      } else if (
+      const last = required(pulls.at(-1), "a remembered reply subject has a request");
+      if (
         tally.messages === 0 &&
         now < tally.deliveredMillis + failoverMillis &&
         tally.deliveredMillis > 0

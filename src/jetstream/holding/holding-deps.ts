@@ -28,28 +28,21 @@ export interface HoldingDeps {
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
   readonly isFedByHub: (account: string) => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
-  /** 0 for the origin of a message that this server has published or released. */
-  readonly connectionIdOf: (slot: PassingMessage["origin"]) => number;
-  /** Whether the connection is a route or a gateway. */
-  readonly isMeshLink: (slot: PassingMessage["origin"]) => boolean;
-  /** The ID of the server at the other end of a route, or "" for another connection. */
-  readonly routePeerOf: (slot: PassingMessage["origin"]) => string;
+  /** The ID of the server at the other end of a route, `unknownEntry` for a gateway, and otherwise `noEntry`. */
+  readonly meshPeerOf: (slot: PassingMessage["origin"]) => string;
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
   /** False for a local client that has not enabled `no_responders`. It would take the status for an empty response. */
   readonly acceptsNoResponders: (request: KeptMessage) => boolean;
   /** The longest round trip of a route, a gateway or a link to a hub. */
   readonly maxRoundTripMillis: () => number;
-  /** The ids of the other servers of this cluster. */
-  readonly routedServers: () => readonly string[];
+  readonly hasRoutes: () => boolean;
   readonly isSilent: (server: string) => boolean;
   /**
-   * Calls back when the links that lead to the server have answered a PING, and never if one of them closes first. Null stands for
-   * all servers of this cluster that are not silent.
+   * Calls back when the links that lead to a server have answered a PING, and never if one of them closes first. "cluster" stands for all
+   * routes that are not silent, and "domain" adds the gateways and the leaf node links with `takesMoves`.
    */
-  readonly flushLinks: (server: Sender | null, onFlushed: () => void) => void;
-  /** Like `flushLinks`, for all routes, gateways and leaf node links with `takesMoves` that are not silent. */
-  readonly flushSharedLinks: (onFlushed: () => void) => void;
+  readonly flushLinks: (to: Sender | "cluster" | "domain", onFlushed: () => void) => void;
   /** Whether the meta group assigns the stream to a server outside these clusters, by default those of this supercluster. */
   readonly isPlacedBeyond: (stream: StreamName, clusters?: readonly string[]) => boolean;
   /**

@@ -1,10 +1,10 @@
 // Hides changes of stream leaders from clients (docs/internals/holding.md). It connects the two roles that every server has: the
 // leader of some streams, and the server at which the messages of its own clients enter the cluster.
 
+import type { Account } from "../../accounts/account.ts";
 import { unreachable } from "../../base/assert.ts";
 import { moveHoldKey } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
-import { decode } from "../codec.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -14,7 +14,6 @@ import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
 import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
-import { linkFormat } from "./notice-formats.ts";
 import { type NoticeListener, Notices } from "./notices.ts";
 import { OrphanedPulls } from "./orphaned-pulls.ts";
 import { Rounds } from "./rounds.ts";
@@ -26,13 +25,13 @@ const maxReopenMillis = 30_000;
 export class Holding implements NoticeListener, Disposable {
   readonly led: LedStreams;
   readonly known: KnownStreams;
+  readonly leaves: LeafHolds;
+  readonly lostGets: LostGets;
   readonly orphanedPulls: OrphanedPulls;
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
   readonly #holds: Holds;
-  readonly #lostGets: LostGets;
-  readonly #leaves: LeafHolds;
   /** The ids of the streams that this server is reopening, with the timer of each. */
   readonly #reopening: Map<string, Disposable> = new Map();
   readonly #resources: DisposableStack = new DisposableStack();
@@ -43,9 +42,9 @@ export class Holding implements NoticeListener, Disposable {
     this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
     this.#holds = this.#resources.use(new Holds(deps));
     this.led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
-    this.#leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
+    this.leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
     this.known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
-    this.#lostGets = this.#resources.use(new LostGets(deps));
+    this.lostGets = this.#resources.use(new LostGets(deps));
     this.orphanedPulls = this.#resources.use(
       new OrphanedPulls(deps, this.#holds, this.known.handedOver.bind(this.known)),
     );
@@ -109,19 +108,9 @@ export class Holding implements NoticeListener, Disposable {
   // --- events of the server
 
   /** Call before the account is closed. */
-  dropAccount(name: string, client: InternalClient): void {
-    this.known.dropAccount(name, client);
-    this.#holds.dropAccount(name, client);
-  }
-
-  /** A notice that is malformed, or meant for the other end of a link, is ignored. */
-  onLinkNotice(link: NoticeLink, bytes: Uint8Array): void {
-    const notice = this.#resources.disposed ? null : decode(linkFormat, bytes);
-    if (notice?.kind === "holding") {
-      this.#rounds.onResponse(notice.round, link, notice.agrees);
-    } else if (notice !== null && !link.isSpoke) {
-      this.#leaves.onLinkNotice(link, notice);
-    }
+  dropAccount(account: Account): void {
+    this.known.dropAccount(account.name);
+    this.#holds.dropAccount(account);
   }
 
   onLinkJoined(link: NoticeLink): void {
@@ -130,27 +119,6 @@ export class Holding implements NoticeListener, Disposable {
     }
     if (link.isSpoke) {
       this.led.onLinked(link);
-    }
-  }
-
-  /**
-   * Whether a moving link may be closed. If the leaf node has streams, all servers must have confirmed that they hold those streams'
-   * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
-   */
-  mayClose(link: { readonly movesStreams: boolean }): boolean {
-    return link.movesStreams ? !this.#leaves.unconfirmed.get(link)?.size : this.heldBytes === 0;
-  }
-
-  /** Call in the turn in which the link's subscription interest ends. See `LostGets.linkLost` for `gets`. */
-  onLinkLeft(
-    link: NoticeLink,
-    gets: { readonly slot: number; readonly from: number | null },
-  ): void {
-    if (!this.#resources.disposed) {
-      this.#leaves.onUnlinked(link);
-      if (link.account !== null && gets.from !== null) {
-        this.#lostGets.linkLost(link.account.name, gets.slot, gets.from);
-      }
     }
   }
 
@@ -164,7 +132,7 @@ export class Holding implements NoticeListener, Disposable {
     this.#rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
       this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
-      this.#lostGets.serverLost(this.known.loggedAccounts);
+      this.lostGets.serverLost(this.known.loggedAccounts);
       this.known.lost(server, cause);
     }
   }
@@ -180,11 +148,10 @@ export class Holding implements NoticeListener, Disposable {
         step();
       }
     };
-    if (later.length > 0 && scope === "domain") {
-      this.#deps.flushSharedLinks(proceed);
-    } else if (later.length > 0) {
-      from.id === this.#deps.self().id ? proceed() : this.#deps.flushLinks(from, proceed);
-    }
+    const isLocal = scope !== "domain" && from.id === this.#deps.self().id;
+    later.length === 0 || isLocal
+      ? proceed()
+      : this.#deps.flushLinks(scope === "domain" ? scope : from, proceed);
   }
 
   /** Returns the step that follows the flush, if any. */
@@ -215,7 +182,7 @@ export class Holding implements NoticeListener, Disposable {
       }
       case "release":
         // Another server of a hub may still have the former leader's link.
-        this.#leaves.forgetLeader(notice.id);
+        this.leaves.forgetLeader(notice.id);
         return this.#release(scope, notice.id);
       case "cancel":
         return this.#release(scope, notice.id);
@@ -250,7 +217,7 @@ export class Holding implements NoticeListener, Disposable {
   #hold(scope: Scope, from: Sender, notice: Notice & { readonly kind: "leaving" }): string {
     const { stream, round, site, tenure = 0, isFar = false } = notice;
     if (site !== undefined) {
-      return this.#leaves.hold(site, stream, round);
+      return this.leaves.hold(site, stream, round);
     }
     const [id, key] = [idOf(stream), moveHoldKey(holdKeyOf(stream))];
     scope === "mesh"

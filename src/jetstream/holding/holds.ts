@@ -1,8 +1,8 @@
 // Keeps the open holds of this server, at most one for each stream and scope, with their shared memory limit and clock.
 
+import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
-import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
@@ -78,15 +78,15 @@ export class Holds implements Disposable {
     return () => subscriptions.dispose();
   }
 
-  /** Call before the account is closed. Without arguments, it applies to all accounts. */
-  dropAccount(name?: string, client?: InternalClient): void {
+  /** Call before the account is closed. Without an argument, it applies to all accounts. */
+  dropAccount(closing?: Account): void {
     for (const [placeholder, account] of this.#placeholders) {
-      if (account === (name ?? account)) {
+      if (account === (closing?.name ?? account)) {
         placeholder[Symbol.dispose]();
       }
     }
     for (const hold of this.#open.values()) {
-      client && hold.spec.account !== name ? hold.dropFrom(client.account) : hold.abandon();
+      closing && hold.spec.account !== closing.name ? hold.dropFrom(closing.index) : hold.abandon();
     }
   }
 

@@ -92,15 +92,9 @@ export class KnownStreams implements Disposable {
 
   /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
   acknowledges(account: string, subject: string): boolean {
-    const text = readableText(subject);
-    return this.#known
-      .values()
-      .some(
-        ({ stream }) =>
-          stream.account === account &&
-          stream.acknowledges &&
-          stream.subjects.some((one) => collide(one, text)),
-      );
+    const subjects = [readableText(subject)];
+    const streams = this.#known.values().map(({ stream }) => stream);
+    return streams.some((one) => one.acknowledges && overlap(one, { account, subjects }));
   }
 
   // --- notices
@@ -116,24 +110,26 @@ export class KnownStreams implements Disposable {
       hold.abandon(true);
     }
     for (const other of hasNewSubjects ? this.#holding : []) {
-      if (other !== known && overlap(other.stream, stream)) {
+      // A stream can take over the subjects of another only after that one was deleted.
+      if (
+        other !== known &&
+        other.stream.domain === stream.domain &&
+        overlap(other.stream, stream)
+      ) {
         this.#forget(other);
       }
     }
     const isCurrent = (): boolean => known.outages === outages;
     const proceed = (): void => {
-      if (
-        known.loss?.replacedMillis === Number.POSITIVE_INFINITY &&
-        isCurrent() &&
-        known.tenure === tenure
-      ) {
-        known.loss.replacedMillis = this.#deps.clock.monotonicMillis();
+      const { loss, pulls } = known;
+      if (loss !== null && isCurrent() && known.tenure === tenure) {
+        loss.replacedMillis = Math.min(loss.replacedMillis, this.#deps.clock.monotonicMillis());
       }
-      if (known.pulls === null && isCurrent()) {
+      if (pulls === null && isCurrent()) {
         known.loss = null;
         known.hold?.forward();
-      } else if (known.loss?.onRepeated) {
-        known.loss.onRepeated = proceed;
+      } else if (loss?.onRepeated) {
+        loss.onRepeated = proceed;
       } else if (isCurrent()) {
         this.#deps.recover(stream.account, () => this.#resumePulls(known, isCurrent));
       }
@@ -223,7 +219,7 @@ export class KnownStreams implements Disposable {
     this.#hold(known, false);
     known.hold?.leaderFailed();
     this.#failOver(known, cause);
-    known.tenure.logFrom = this.#logPosition(known);
+    known.tenure.logFrom = this.#logPosition(known.stream);
   }
 
   // --- streams of this server
@@ -259,13 +255,11 @@ export class KnownStreams implements Disposable {
     return [...this.#known.values()].filter(({ pulls }) => pulls?.endImported()).length > 0;
   }
 
-  /** Call before the account is closed. */
-  dropAccount(name: string, client: InternalClient): void {
+  /** Call before the account is closed. Without a name, it applies to all accounts. */
+  dropAccount(name?: string): void {
     for (const known of this.#known.values()) {
-      if (known.stream.account === name) {
+      if (known.stream.account === (name ?? known.stream.account)) {
         this.#forget(known);
-      } else {
-        known.hold?.dropFrom(client.account);
       }
     }
   }
@@ -274,8 +268,7 @@ export class KnownStreams implements Disposable {
 
   #note(leader: Sender, stream: HeldStream, number: number): Known {
     const id = idOf(stream);
-    const logFrom = this.#deps.clientOf(stream.account)?.logPosition ?? 0;
-    const tenure = { leader, number, logFrom, isSettled: false };
+    const tenure = { leader, number, logFrom: this.#logPosition(stream), isSettled: false };
     const known = this.#known.get(id) ?? {
       id,
       stream,
@@ -299,20 +292,19 @@ export class KnownStreams implements Disposable {
     return known;
   }
 
-  #logPosition({ stream }: Known): number {
+  #logPosition(stream: HeldStream): number {
     return this.#deps.clientOf(stream.account)?.logPosition ?? 0;
   }
 
   #failOver(known: Known, cause: LossCause | null): void {
     const { stream, tenure } = known;
-    const { clock } = this.#deps;
     if (tenure.leader.id === this.#deps.self().id) {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
       return;
     }
     const loss: Loss = {
       tenure,
-      noticedMillis: clock.monotonicMillis(),
+      noticedMillis: this.#deps.clock.monotonicMillis(),
       delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
       replacedMillis: Number.POSITIVE_INFINITY,
       isOnlySilent: cause === "silent",
@@ -327,7 +319,7 @@ export class KnownStreams implements Disposable {
     this.#failovers.add({
       stream,
       from: tenure.logFrom,
-      until: this.#logPosition(known),
+      until: this.#logPosition(stream),
       noticedMillis: loss.noticedMillis,
       onDone: () => {
         const { onRepeated } = loss;
@@ -335,14 +327,12 @@ export class KnownStreams implements Disposable {
         onRepeated?.();
       },
       isSettled: () => tenure.isSettled || this.#known.get(known.id) !== known,
-      repeat: (ack, sentMillis, client) =>
+      repeat: (ack, sentMillis, client) => {
+        const ageMillis = this.#deps.clock.monotonicMillis() - sentMillis;
         known.hold === null
-          ? client.release(
-              repeatedAck(ack, clock.monotonicMillis() - sentMillis),
-              holdKeyOf(stream),
-              false,
-            )
-          : known.hold.repeatAck(ack, sentMillis),
+          ? client.release(repeatedAck(ack, ageMillis), holdKeyOf(stream), false)
+          : known.hold.repeatAck(ack, sentMillis);
+      },
     });
   }
 
@@ -424,17 +414,13 @@ export class KnownStreams implements Disposable {
 
   [Symbol.dispose](): void {
     this.#failovers[Symbol.dispose]();
-    for (const known of this.#known.values()) {
-      this.#forget(known);
-    }
+    this.dropAccount();
   }
 }
 
-/** A stream can take over the subjects of another only after that one was deleted. */
-function overlap(one: HeldStream, other: HeldStream): boolean {
-  const isSameSpace = one.account === other.account && one.domain === other.domain;
+function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "subjects">): boolean {
   return (
-    isSameSpace &&
+    one.account === other.account &&
     one.subjects.some((pattern) => other.subjects.some((subject) => collide(pattern, subject)))
   );
 }

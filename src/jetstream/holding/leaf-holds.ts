@@ -5,11 +5,13 @@ import { byteTextOf } from "../../base/byte-text.ts";
 import { holdRole, leafHoldKey } from "../../base/holds.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
+import { decode } from "../codec.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { allPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 import { failureRound, type LeafSite, type Notice, type NoticeLink } from "./notice.ts";
+import { linkFormat } from "./notice-formats.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
 import { failPublish } from "./refusals.ts";
 import type { Rounds } from "./rounds.ts";
@@ -20,16 +22,17 @@ const maxLeafSubjects = 20_000;
 const maxAnnouncedBytes = 2 * 1024 * 1024;
 const overheadBytes = 64;
 
-/** The streams that are led at the other end of one link, by their ids at the hub. */
+/** What a hub knows of one link. */
 interface Announced {
+  /** The streams that are led at the other end, by their ids at the hub. */
   readonly streams: Map<string, HeldStream>;
   bytes: number;
+  /** Until these rounds end, other servers may still send messages for those streams. */
+  rounds: number;
 }
 
 export class LeafHolds {
-  /** The open rounds of each link. Until they end, other servers may still send messages for its streams. */
-  readonly unconfirmed: WeakMap<object, Set<LeafSite>> = new WeakMap();
-  readonly #byLink: WeakMap<NoticeLink, Announced> = new WeakMap();
+  readonly #byLink: WeakMap<object, Announced> = new WeakMap();
   readonly #byId: Map<string, Announced> = new Map();
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
@@ -43,29 +46,40 @@ export class LeafHolds {
     this.#holds = holds;
   }
 
-  onLinkNotice(link: NoticeLink, notice: Notice): void {
+  /** A notice that is malformed, or meant for the other end of a link, is ignored. */
+  onLinkNotice(link: NoticeLink, bytes: Uint8Array): void {
+    const notice = decode(linkFormat, bytes);
     const site = { account: link.account?.name ?? "", cluster: link.remoteCluster };
-    if (notice.kind === "leaving") {
-      this.#onLeaving(link, notice.stream, notice.round);
+    const announced = this.#byLink.get(link) ?? { streams: new Map(), bytes: 0, rounds: 0 };
+    this.#byLink.set(link, announced);
+    if (notice?.kind === "holding") {
+      this.#rounds.onResponse(notice.round, link, notice.agrees);
+    } else if (notice === null || link.isSpoke) {
+      return;
+    } else if (notice.kind === "leaving") {
+      this.#onLeaving(link, announced, notice.stream, notice.round);
     } else if (notice.kind === "release") {
       this.#notices.send("hub", { kind: "release", id: idAtHub(site, notice.id) });
     } else if (notice.kind === "leading") {
-      this.#noteLeader(link, idAtHub(site, idOf(notice.stream)), notice.stream);
-    } else if (
-      notice.kind === "gone" &&
-      this.#byLink.get(link)?.streams.has(idAtHub(site, notice.id))
-    ) {
+      this.#noteLeader(announced, idAtHub(site, idOf(notice.stream)), notice.stream);
+    } else if (notice.kind === "gone" && announced.streams.has(idAtHub(site, notice.id))) {
       this.forgetLeader(idAtHub(site, notice.id));
     }
   }
 
-  #noteLeader(link: NoticeLink, id: string, stream: HeldStream): void {
+  /**
+   * Whether a moving link may be closed. If the leaf node has streams, all servers must have confirmed that they hold those streams'
+   * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
+   */
+  mayClose(link: { readonly movesStreams: boolean }): boolean {
+    return link.movesStreams ? !this.#byLink.get(link)?.rounds : this.#holds.bytes === 0;
+  }
+
+  #noteLeader(announced: Announced, id: string, stream: HeldStream): void {
     this.forgetLeader(id);
-    const announced = this.#byLink.get(link) ?? { streams: new Map(), bytes: 0 };
     if (announced.bytes + bytesOf(id, stream) <= maxAnnouncedBytes) {
       announced.streams.set(id, stream);
       announced.bytes += bytesOf(id, stream);
-      this.#byLink.set(link, announced);
       this.#byId.set(id, announced);
     }
   }
@@ -81,27 +95,20 @@ export class LeafHolds {
   }
 
   /** If a server of the hub is late, the leaf node gets no response, so that its own round expires too. */
-  #onLeaving(link: NoticeLink, stream: HeldStream, linkRound: number): void {
+  #onLeaving(link: NoticeLink, announced: Announced, stream: HeldStream, linkRound: number): void {
     const respond = (agrees: boolean): unknown =>
       sendOnLink(link, { kind: "holding", id: "", round: linkRound, agrees });
     const site = this.#siteOf(link, stream);
-    if (
-      site === null ||
-      (link.isMoving && link.isIsolated && !this.#notices.isSupported("isolated"))
-    ) {
+    const isUnsafe = link.isMoving && link.isIsolated && !this.#notices.isSupported("isolated");
+    if (site === null || isUnsafe || announced.rounds >= maxLeafSubjects) {
       respond(false);
       return;
     }
-    const unconfirmed = this.unconfirmed.get(link) ?? new Set();
-    if (unconfirmed.size >= maxLeafSubjects) {
-      respond(false);
-      return;
-    }
-    this.unconfirmed.set(link, unconfirmed.add(site));
+    announced.rounds++;
     this.#rounds.ask(
       { scope: "hub", notice: (round) => ({ kind: "leaving", stream, site, round }) },
       ({ outcome }) => {
-        unconfirmed.delete(site);
+        announced.rounds--;
         outcome === "agreed" && respond(true);
       },
     );

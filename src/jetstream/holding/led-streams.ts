@@ -178,15 +178,11 @@ export class LedStreams {
     }
     // The notices of a leader across a leaf node link never arrive in this mesh.
     const hasMoved = state.kind === "held" && state.scope === "domain";
+    const isGone = !this.#isSupported || this.#deps.exists(stream) === false;
     if (hasMoved) {
       this.#notices.send("mesh", { kind: "left", id, tenure });
     }
-    if (
-      hasMoved ||
-      !this.#isSupported ||
-      this.#deps.exists(stream) === false ||
-      !(hasSuccessor || leaving)
-    ) {
+    if (hasMoved || isGone || !(hasSuccessor || leaving)) {
       this.#notices.send("mesh", { kind: "gone", id });
     } else if (state.kind === "held" && state.isConfirmed) {
       this.#notices.send("mesh", { kind: "left", id, tenure });
@@ -263,7 +259,7 @@ export class LedStreams {
 
   /** The notices follow the stream's subscription interest, which is written at the end of the turn, or over many turns on a new link. */
   #announce(link: NoticeLink, led: Led, delayMillis = 0): void {
-    const { timers, routedServers, isSupported } = this.#deps;
+    const { timers, hasRoutes, isSupported } = this.#deps;
     timers.after(delayMillis, () => {
       const { id, stream, tenure, state } = led;
       const isServing = this.#led.get(id) === led && state.kind === "serving";
@@ -272,7 +268,7 @@ export class LedStreams {
       } else if (isServing) {
         sendOnLink(link, { kind: "release", id });
         // A single server has no successor, and an older one would not end the hold.
-        if (routedServers().length > 0 && isSupported()) {
+        if (hasRoutes() && isSupported()) {
           sendOnLink(link, { kind: "leading", stream, tenure });
         }
       }

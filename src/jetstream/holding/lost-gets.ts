@@ -7,9 +7,8 @@ import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/h
 import { Timer, TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
-import { graceMillis } from "./failovers.ts";
+import { graceMillis, maxRepeatedMillis, stepEntries } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
-import { maxRepeatedMillis, stepEntries, unansweredRequests } from "./lost-requests.ts";
 import { sendNoResponders } from "./refusals.ts";
 
 /** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
@@ -76,16 +75,17 @@ export class LostGets implements Disposable {
         loss !== undefined && position >= loss.from && position < loss.until && isDirectGet(subject)
       );
     };
-    const logged: LoggedMessage[] = [];
-    const awaited = new Set<string>();
+    // These are by reply subject. Any response ends a single get, but only a status ends a batch.
+    const unanswered: Map<string, LoggedMessage[]> = new Map();
+    const unfinished: Map<string, LoggedMessage> = new Map();
     let answeredMillis = Number.NEGATIVE_INFINITY;
     yield* forEachInBatches(client.readLog(from), stepEntries, (entry) => {
-      if (entry.isResponse && logged.length > 0) {
-        logged.push(entry);
-        answeredMillis = awaited.delete(entry.subject) ? entry.millis : answeredMillis;
-      } else if (!entry.isResponse && isLost(entry)) {
-        logged.push(entry);
-        awaited.add(entry.reply);
+      if (entry.isResponse) {
+        answeredMillis = unanswered.delete(entry.subject) ? entry.millis : answeredMillis;
+        entry.isStatus && unfinished.delete(entry.subject);
+      } else if (isLost(entry)) {
+        unanswered.get(entry.reply)?.push(entry) ?? unanswered.set(entry.reply, [entry]);
+        mayBeBatch(entry) && unfinished.set(entry.reply, entry);
       }
     });
     if (waits < maxQuietWaits && clock.monotonicMillis() - answeredMillis < quietMillis) {
@@ -94,16 +94,14 @@ export class LostGets implements Disposable {
       );
       return;
     }
-    yield* forEachInBatches(yield* unansweredRequests(logged), stepEntries, (get) => {
+    yield* forEachInBatches([...unanswered.values()].flat(), stepEntries, (get) => {
       const { subject, reply, body, millis } = get;
       const isRepeated = millis >= sinceMillis && this.#kindOf(get) === "single";
       if (isRepeated && client.publish(subject, byteTextBytes(body), { reply }) === 0) {
         sendNoResponders(client, reply);
       }
     });
-    const batches = (yield* unansweredRequests(logged, "isStatus")).filter(
-      (get) => this.#kindOf(get) === "batch",
-    );
+    const batches = unfinished.values().filter((get) => this.#kindOf(get) === "batch");
     this.#watch(account, new Set(batches.map(({ reply }) => reply)));
   }
 
@@ -152,7 +150,6 @@ function endStalled(
   for (const reply of replies.difference(active)) {
     sendNoResponders(client, reply);
   }
-  return active.difference(
-    new Set(responses.flatMap(({ isStatus, subject }) => (isStatus ? subject : []))),
-  );
+  const ended = responses.filter(({ isStatus }) => isStatus);
+  return active.difference(new Set(ended.map(({ subject }) => subject)));
 }

@@ -1,7 +1,7 @@
 // Sends the pull requests that a former leader could not hand over to the next leader, once that one serves their consumer. This happens
 // when the leader was cut off or deposed, and when its successor may be of an earlier release.
 
-import type { Gradual } from "../../base/gradual.ts";
+import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isInbox, returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -69,18 +69,18 @@ export class OrphanedPulls implements PullCluster, Disposable {
   }
 
   entryOf({ origin }: PassingMessage, stream: StreamName): string {
-    const { routePeerOf, isMeshLink, connectionIdOf } = this.#deps;
-    if (connectionIdOf(origin) !== 0) {
-      return routePeerOf(origin) || (isMeshLink(origin) ? unknownEntry : noEntry);
-    }
+    const peer = this.#deps.meshPeerOf(origin);
     // The gates of a reopening stream have taken the requests of all servers.
-    return this.#holds.get("mesh", idOf(stream))?.isReopening ? unknownEntry : noEntry;
+    const isReleased = !(peer || this.#deps.clientOf(stream.account)?.connectionIdAt(origin));
+    return isReleased && this.#holds.get("mesh", idOf(stream))?.isReopening ? unknownEntry : peer;
   }
 
   hasRemoteListener(account: string, subject: string): boolean {
     const client = this.#deps.clientOf(account);
     const matches = client?.fabric.match(client.account, subject) ?? [];
-    return matches.some((one) => one.subject === subject && this.#deps.isMeshLink(one.slot));
+    return matches.some(
+      (one) => one.subject === subject && this.#deps.meshPeerOf(one.slot) !== noEntry,
+    );
   }
 
   isAway(account: string, reply: string): boolean {
@@ -172,8 +172,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 
   *#poll(waitedMillis: number): Gradual<void> {
     const { clientOf, clock } = this.#deps;
-    let checked = 0;
-    for (const orphans of this.#orphans) {
+    yield* forEachInBatches(this.#orphans, stepPulls, (orphans) => {
       const client = clientOf(orphans.stream.account);
       const now = clock.monotonicMillis();
       // A hold could refuse the requests with "no responders". After a restart, the account may not be loaded yet.
@@ -182,24 +181,20 @@ export class OrphanedPulls implements PullCluster, Disposable {
       if (isDue && (client === null || this.#settle(client, orphans, now))) {
         this.#orphans.delete(orphans);
       }
-      if (++checked % stepPulls === 0) {
-        yield;
-      }
-    }
+    });
     this.#pollAfter(Math.min(1.25 * waitedMillis, maxPollMillis));
   }
 
   /** Returns false if the requests must wait. */
   #settle(client: InternalClient, orphans: Orphans, now: number): boolean {
-    const { isMeshLink, routePeerOf } = this.#deps;
     const { entry, pulls, untilMillis } = orphans;
     if (entry === undefined) {
       return trySend(client, orphans, now);
     }
     const subscribers = client.fabric.match(client.account, pulls[0]?.reply ?? "");
     // Behind a gateway, the subscriber's server is unknown.
-    const isAtEntry = subscribers.some(
-      ({ slot }) => isMeshLink(slot) && ["", entry].includes(routePeerOf(slot)),
+    const isAtEntry = subscribers.some(({ slot }) =>
+      [unknownEntry, entry].includes(this.#deps.meshPeerOf(slot)),
     );
     return (
       now >= untilMillis || (subscribers.length > 0 && !isAtEntry && trySend(client, orphans, now))

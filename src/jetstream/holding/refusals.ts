@@ -6,7 +6,7 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { apiErrors } from "../api-error.ts";
-import { PullRequestReader } from "../consumer/receive/pull-request.ts";
+import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
 import { refusalBody, reportsOutageAsError } from "../stream/publish/publish-ack.ts";
 import type { HeldStream } from "./held-stream.ts";
@@ -47,7 +47,11 @@ export function expireNoWait(client: InternalClient, { reply, body }: KeptMessag
   if (reply === "" || !parsed.ok || !parsed.value.noWait || parsed.value.expiresMillis !== 0) {
     return false;
   }
-  const { batch, maxBytes } = parsed.value;
-  client.publish(reply, "", { headers: endOfRequest("408 Request Timeout", batch, maxBytes) });
+  endPull(client, reply, parsed.value);
   return true;
+}
+
+export function endPull(client: InternalClient, reply: string, rest: PullSpec): void {
+  const headers = endOfRequest("408 Request Timeout", rest.batch, rest.maxBytes);
+  client.publish(reply, "", { headers });
 }

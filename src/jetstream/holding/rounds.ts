@@ -84,7 +84,7 @@ export class Rounds implements Disposable {
     if (round?.awaited.delete(party) && (round.awaited.size === 0 || !agrees)) {
       const end = (): unknown => timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
       const isFar = round.clusters.values().some((one) => one !== self().cluster);
-      agrees && isFar ? flushLinks(null, end) : end();
+      agrees && isFar ? flushLinks("cluster", end) : end();
     }
   }
 

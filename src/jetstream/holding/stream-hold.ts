@@ -62,6 +62,14 @@ const nextStates: Readonly<Record<State, readonly State[]>> = {
   ended: [],
 };
 
+/** The gates that close when a hold enters each state. */
+const closedGates: Readonly<Record<State, readonly HeldKind[]>> = {
+  holding: [],
+  forwarding: ["get"],
+  refusing: ["get", "ack"],
+  ended: ["get", "ack", "pull", "publish"],
+};
+
 export interface HoldSpec {
   readonly scope: Scope;
   /** This server's name for the stream's account. */
@@ -91,9 +99,7 @@ export class StreamHold implements Backlog {
   /** Shared by all holds of the server. */
   readonly #total: { bytes: number };
   readonly #onEnded: () => void;
-  readonly #gates: DisposableStack = new DisposableStack();
-  #ackGates: Disposable | null = null;
-  #getGates: Disposable | null = null;
+  readonly #gates: Map<HeldKind, Disposable> = new Map();
   /** Repeated acknowledgements go first. They are older than the held pull requests, which would get their messages again. */
   readonly #repeats: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
@@ -122,8 +128,8 @@ export class StreamHold implements Backlog {
     this.#total = total;
     this.#limitMillis = spec.scope === "mesh" ? maxPlannedHoldMillis : maxHoldMillis;
     this.#onEnded = onEnded;
-    this.#gates.use(this.#openGates(stream.subjects, "publish"));
-    this.#gates.use(this.#openGates(spec.skipsPulls ? [] : [pullPatternOf(stream)], "pull"));
+    this.#openGates("publish", stream.subjects);
+    this.#openGates("pull", spec.skipsPulls ? [] : [pullPatternOf(stream)]);
     this.hold();
   }
 
@@ -140,21 +146,15 @@ export class StreamHold implements Backlog {
     return Math.min(maxHeldBytes, this.#deps.budgetBytes());
   }
 
-  /** Acknowledgements are not held while the hold is refusing, and direct gets only while it is holding. */
   #enter(state: State): void {
     assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
     this.#state = state;
-    if (state !== "holding") {
-      this.#getGates?.[Symbol.dispose]();
-      this.#getGates = null;
-    }
-    if (state === "refusing" || state === "ended") {
-      this.#ackGates?.[Symbol.dispose]();
-      this.#ackGates = null;
+    for (const kind of closedGates[state]) {
+      this.#gates.get(kind)?.[Symbol.dispose]();
+      this.#gates.delete(kind);
     }
     if (state === "ended") {
       assert(this.#bytes === 0, "a hold ends without messages");
-      this.#gates.dispose();
       this.#onEnded();
     }
   }
@@ -168,7 +168,7 @@ export class StreamHold implements Backlog {
       this.extend();
     }
     if (this.#state === "holding") {
-      this.#ackGates ??= this.#openGates(ackPatternsOf(this.spec.stream), "ack");
+      this.#openGates("ack", ackPatternsOf(this.spec.stream));
       this.#coverGets();
     }
   }
@@ -199,42 +199,33 @@ export class StreamHold implements Backlog {
     this.#limitMillis = maxHoldMillis;
     if (!this.#hasLeaderFailed) {
       this.#hasLeaderFailed = true;
-      for (const { kind, message } of this.#takeAll()) {
-        this.#add(kind, message);
-      }
+      this.#addAll(this.#takeAll());
     }
   }
 
   /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
   #coverGets(): void {
-    const { stream, scope, isReopening = false } = this.spec;
+    const { stream, scope } = this.spec;
     const patterns = getPatternsOf(stream);
     const isServed = (): boolean => this.#client.hasListener(patterns[0] ?? "", reservedQueue);
-    if (
-      this.#getGates === null &&
-      scope === "mesh" &&
-      stream.allowsDirect &&
-      (isReopening || !isServed())
-    ) {
-      const gates = new DisposableStack();
-      const deliver = (message: PassingMessage): void => this.#take("get", message);
-      for (const pattern of patterns) {
-        gates.use(this.#client.subscribeAsGate(pattern, { deliver }, isReopening, reservedQueue));
-      }
-      this.#getGates = gates;
+    if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !isServed())) {
+      this.#openGates("get", patterns, reservedQueue);
     }
   }
 
-  #openGates(patterns: readonly string[], kind: HeldKind): Disposable {
-    const gates = new DisposableStack();
-    const subscriber = {
-      deliver: (message: PassingMessage): void => this.#take(kind, message),
-      holding: { role: holdRole.gate, key: this.spec.key },
-    };
-    for (const pattern of patterns) {
-      gates.use(this.#client.subscribeAsGate(pattern, subscriber, this.isReopening));
+  /** A member of a queue group needs no key, because no other member gets its messages. */
+  #openGates(kind: HeldKind, patterns: readonly string[], queue = ""): void {
+    if (!this.#gates.has(kind)) {
+      const gates = new DisposableStack();
+      const subscriber = {
+        deliver: (message: PassingMessage): void => this.#take(kind, message),
+        ...(queue === "" && { holding: { role: holdRole.gate, key: this.spec.key } }),
+      };
+      for (const pattern of patterns) {
+        gates.use(this.#client.subscribeAsGate(pattern, subscriber, this.isReopening, queue));
+      }
+      this.#gates.set(kind, gates);
     }
-    return gates;
   }
 
   #take(kind: HeldKind, passing: PassingMessage): void {
@@ -343,7 +334,7 @@ export class StreamHold implements Backlog {
       if (this.#state === "refusing" && held.keptUntilMillis <= now) {
         this.#shift();
         this.#refuse(held.kind, held.message);
-      } else if (this.#state !== "forwarding" || !this.#send(held)) {
+      } else if (this.#state !== "forwarding" || !this.#send(held, now)) {
         return;
       }
     }
@@ -370,18 +361,11 @@ export class StreamHold implements Backlog {
   }
 
   /** Returns false, and holds on, if a publish finds no way to the leader. */
-  #send(held: Held): boolean {
-    const { clock } = this.#deps;
-    const { kind } = held;
-    const { sentMillis } = held.message;
-    const message =
-      sentMillis === undefined
-        ? held.message
-        : repeatedAck(held.message, clock.monotonicMillis() - sentMillis);
-    const isStalePull =
-      kind === "pull" && clock.monotonicMillis() - held.sinceMillis >= maxNoWaitMillis;
-    const receivers =
-      isStalePull && expireNoWait(this.#client, message) ? 1 : this.#release(kind, message);
+  #send(held: Held, now: number): boolean {
+    const { kind, message, sinceMillis } = held;
+    const isStalePull = kind === "pull" && now - sinceMillis >= maxNoWaitMillis;
+    const isExpired = isStalePull && expireNoWait(this.#client, message);
+    const receivers = isExpired ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
@@ -398,25 +382,28 @@ export class StreamHold implements Backlog {
     return true;
   }
 
-  #release(kind: HeldKind, message: KeptMessage): number {
-    const { subject, reply, headers, body } = message;
+  #release({ kind, message }: Held): number {
+    const { subject, reply, headers, body, sentMillis } = message;
+    const now = this.#deps.clock.monotonicMillis();
+    const released = sentMillis === undefined ? message : repeatedAck(message, now - sentMillis);
     return kind === "get"
       ? this.#client.publish(subject, body, { reply, headers })
-      : this.#client.release(message, this.spec.key, this.isReopening);
+      : this.#client.release(released, this.spec.key, this.isReopening);
   }
 
   /** Drops the messages that were published in an account which is about to be closed. A stream import brought them here. */
   dropFrom(account: KeptMessage["account"]): void {
-    const all = this.#takeAll();
-    for (const { kind, message } of all.filter((held) => held.message.account !== account)) {
-      this.#add(kind, message);
-    }
+    this.#addAll(this.#takeAll().filter((held) => held.message.account !== account));
   }
 
   /** Ends this hold in favour of another one for the same stream. */
   passTo(next: StreamHold): void {
-    for (const { kind, message } of this.#close()) {
-      next.#add(kind, message);
+    next.#addAll(this.#close());
+  }
+
+  #addAll(all: readonly Held[]): void {
+    for (const { kind, message } of all) {
+      this.#add(kind, message);
     }
   }
 

@@ -16,13 +16,13 @@ function addAndResume(replies: readonly string[]) {
   let [lookups, now] = [0, 0];
   const deps = {
     clock: { monotonicMillis: () => now },
-    connectionIdOf: () => 1,
-    isMeshLink: () => false,
+    meshPeerOf: () => "",
     self: () => ({ id: "SELF" }),
   } as unknown as HoldingDeps;
   const hasInterest = (reply: string): boolean => ++lookups > 0 && !reply.startsWith("none.");
   const client = {
     hasInterest,
+    connectionIdAt: () => 1,
     isImportedReply: () => false,
     fabric: { match: (_: number, reply: string) => (hasInterest(reply) ? [{ slot: 1 }] : []) },
     openTally: (reply: string) => {
