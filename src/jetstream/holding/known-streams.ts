@@ -9,7 +9,7 @@ import { collide } from "../../subjects/overlap.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
-import { Failovers } from "./failovers.ts";
+import { Failovers, graceMillis } from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -120,6 +120,8 @@ export class KnownStreams implements Disposable {
       }
     }
     const isCurrent = (): boolean => known.outages === outages;
+    const resume = (): unknown =>
+      isCurrent() && this.#deps.recover(stream.account, () => this.#resumePulls(known, isCurrent));
     const proceed = (): void => {
       const { loss, pulls } = known;
       if (loss !== null && isCurrent() && known.tenure === tenure) {
@@ -130,8 +132,11 @@ export class KnownStreams implements Disposable {
         known.hold?.forward();
       } else if (loss?.onRepeated) {
         loss.onRepeated = proceed;
-      } else if (isCurrent()) {
-        this.#deps.recover(stream.account, () => this.#resumePulls(known, isCurrent));
+      } else if (loss?.delayMillis && this.#isFar(known)) {
+        // The gateway may end at the frozen leader, which has only now passed the requests on to its successor.
+        this.#deps.timers.after(graceMillis, resume);
+      } else {
+        resume();
       }
     };
     return hold === null && known.loss === null ? null : proceed;

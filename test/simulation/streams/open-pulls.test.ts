@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../src/jetstream/holding/refusals.ts";
-import { seeds } from "../../support/seeds.ts";
+import { pickedSeeds } from "../../support/seeds.ts";
 import { isStatus, type Received } from "../host/simulated-client.ts";
 import { clientsAt, leaderOf, prepare, stream } from "./maintained-stream.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -179,7 +179,10 @@ const events: Record<string, Event> = {
   },
 };
 
-const cases = Object.keys(events).flatMap((name) => seeds(4).map((seed) => [name, seed] as const));
+// With seed 20, the gateway of the other cluster ends at the frozen leader.
+const cases = Object.keys(events).flatMap((name) =>
+  pickedSeeds([1, 2, 3, 4, 20]).map((seed) => [name, seed] as const),
+);
 
 test.each(cases)(
   "pull requests are served or ended through %s: seed %d",
