@@ -179,9 +179,9 @@ const events: Record<string, Event> = {
   },
 };
 
-// With seed 20, the gateway of the other cluster ends at the frozen leader.
+// With the last two seeds, the gateway of the other cluster ends at the frozen leader.
 const cases = Object.keys(events).flatMap((name) =>
-  pickedSeeds([1, 2, 3, 4, 20]).map((seed) => [name, seed] as const),
+  pickedSeeds([1, 2, 3, 4, 20, 110]).map((seed) => [name, seed] as const),
 );
 
 test.each(cases)(

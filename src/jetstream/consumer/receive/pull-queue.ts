@@ -8,6 +8,7 @@ import {
   type PullOrigin,
   type PullPriority,
   type Reportable,
+  unknownEntry,
   unknownOrigin,
 } from "../../stream/receiver-state.ts";
 import type { PullSpec } from "./pull-request.ts";
@@ -75,9 +76,12 @@ export class PullRequest implements Reportable {
     this.pinId = wanted.priority?.id ?? "";
   }
 
-  /** Whether the followers need a change at once. An entry server counts deliveries itself, but does not report a request's end. */
+  /**
+   * Whether the followers need a change at once. An entry server counts deliveries itself, but does not report a request's end. If its
+   * gateway ends at this server, it also reaches the next leader too late to correct a copy.
+   */
   get isUrgent(): boolean {
-    return this.isMixed || !(this.isForwarded && this.isOpen);
+    return this.isMixed || this.origin.entry === unknownEntry || !(this.isForwarded && this.isOpen);
   }
 
   get hasState(): boolean {
