@@ -55,12 +55,11 @@ export class Election {
   }
 
   /**
-   * True for the leader of this term if it has uncommitted entries. When it has stepped down and its quorum returns, it campaigns before
-   * the other voters, whose logs may lack those entries.
+   * True for the leader of this term. When it has stepped down and its quorum returns, it campaigns before the other voters, which may
+   * lack its uncommitted entries and the requests that it has received since.
    */
-  get hasOwnUncommitted(): boolean {
-    const { state, log, committed } = this.#store;
-    return this.#wonTerm === state.term && committed < log.lastIndex;
+  get hasWonTerm(): boolean {
+    return this.#wonTerm === this.#store.state.term;
   }
 
   /**

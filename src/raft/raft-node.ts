@@ -233,7 +233,7 @@ export class RaftNode {
   onPeerActive(id: MemberId): void {
     this.#silent.delete(id);
     this.#leadership?.probe(id);
-    if (this.#leader === noMember && this.#election.hasOwnUncommitted) {
+    if (this.#leader === noMember && this.#election.hasWonTerm) {
       this.campaign();
     }
   }

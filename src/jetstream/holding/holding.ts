@@ -67,12 +67,14 @@ export class Holding implements NoticeListener, Disposable {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
   }
 
-  /** See `LedStreams.serving`. */
-  serving(stream: HeldStream): void {
-    this.led.serving(stream);
-    if (this.#reopening.delete(idOf(stream))) {
-      this.known.reopened(idOf(stream), true);
+  /** See `LedStreams.serving`. With `isReelected`, no other server can have stored what this one has received since it stepped down. */
+  serving(stream: HeldStream, isReelected: boolean): void {
+    if (isReelected && this.#holds.get("mesh", idOf(stream))?.adoptStrays()) {
+      this.known.reopening(stream);
     }
+    this.led.serving(stream);
+    this.#reopening.delete(idOf(stream));
+    this.known.reopened(idOf(stream), true);
   }
 
   /** See `LedStreams.stopped`. */

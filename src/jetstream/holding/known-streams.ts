@@ -217,6 +217,7 @@ export class KnownStreams implements Disposable {
     const known = this.#known.get(id);
     if (known?.tenure.leader.id === leader.id) {
       this.#failed(known, "replaced");
+      leader.id === this.#deps.self().id && known.hold?.keepStrays();
     }
   }
 

@@ -16,6 +16,7 @@ import type { Backlog } from "../../broker/subscriber.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
+import { noEntry } from "../stream/receiver-state.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
@@ -38,10 +39,13 @@ const maxSliceBytes = 1024 * 1024;
 const maxSlicePulls = 512;
 
 type HeldKind = "publish" | "ack" | "pull" | "get";
+type GateName = HeldKind | `stray ${HeldKind}`;
 
 interface HeldMessage extends KeptMessage {
   /** For a repeated acknowledgement, when it was first sent. */
   readonly sentMillis?: number;
+  /** No gate has taken it, so another leader may have a copy. It is dropped without a response unless it is adopted. */
+  readonly isStray?: boolean;
 }
 
 interface Held {
@@ -62,12 +66,10 @@ const nextStates: Readonly<Record<State, readonly State[]>> = {
   ended: [],
 };
 
-/** The gates that close when a hold enters each state. */
-const closedGates: Readonly<Record<State, readonly HeldKind[]>> = {
-  holding: [],
-  forwarding: ["get"],
-  refusing: ["get", "ack"],
-  ended: ["get", "ack", "pull", "publish"],
+/** The gates that stay open when a hold is no longer holding. */
+const lastingGates: Readonly<Partial<Record<State, readonly GateName[]>>> = {
+  forwarding: ["publish", "pull", "ack"],
+  refusing: ["publish", "pull"],
 };
 
 export interface HoldSpec {
@@ -99,7 +101,7 @@ export class StreamHold implements Backlog {
   /** Shared by all holds of the server. */
   readonly #total: { bytes: number };
   readonly #onEnded: () => void;
-  readonly #gates: Map<HeldKind, Disposable> = new Map();
+  readonly #gates: Map<GateName, Disposable> = new Map();
   /** Repeated acknowledgements go first. They are older than the held pull requests, which would get their messages again. */
   readonly #repeats: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
@@ -149,9 +151,11 @@ export class StreamHold implements Backlog {
   #enter(state: State): void {
     assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
     this.#state = state;
-    for (const kind of closedGates[state]) {
-      this.#gates.get(kind)?.[Symbol.dispose]();
-      this.#gates.delete(kind);
+    for (const [name, gates] of state === "holding" ? [] : this.#gates) {
+      if (!lastingGates[state]?.includes(name)) {
+        gates[Symbol.dispose]();
+        this.#gates.delete(name);
+      }
     }
     if (state === "ended") {
       assert(this.#bytes === 0, "a hold ends without messages");
@@ -209,32 +213,51 @@ export class StreamHold implements Backlog {
     const patterns = getPatternsOf(stream);
     const isServed = (): boolean => this.#client.hasListener(patterns[0] ?? "", reservedQueue);
     if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !isServed())) {
-      this.#openGates("get", patterns, reservedQueue);
+      this.#openGates("get", patterns);
     }
   }
 
-  /** A member of a queue group needs no key, because no other member gets its messages. */
-  #openGates(kind: HeldKind, patterns: readonly string[], queue = ""): void {
-    if (!this.#gates.has(kind)) {
+  /** On a leader that has just stepped down: keeps its subscription interest, for the servers that cannot hold or do not know yet. */
+  keepStrays(): void {
+    const { stream } = this.spec;
+    if (this.#state === "holding") {
+      this.#openGates("publish", stream.subjects, true);
+      this.#openGates("ack", ackPatternsOf(stream), true);
+      this.#openGates("pull", [pullPatternOf(stream)], true);
+    }
+  }
+
+  /** Turns the stray messages into held ones, and returns whether there were any. */
+  adoptStrays(): boolean {
+    const all = this.#takeAll();
+    this.#addAll(all.map((held) => ({ ...held, message: { ...held.message, isStray: false } })));
+    return all.some(({ message }) => message.isStray);
+  }
+
+  /** Gets go to one member of a queue group, so their gate needs no key. */
+  #openGates(kind: HeldKind, patterns: readonly string[], isStray = false): void {
+    const name: GateName = isStray ? `stray ${kind}` : kind;
+    const deliver = (message: PassingMessage): void => this.#take(kind, message, isStray);
+    const holding = { role: isStray ? holdRole.stream : holdRole.gate, key: this.spec.key };
+    const [gate, queue] = kind === "get" ? [{ deliver }, reservedQueue] : [{ deliver, holding }];
+    if (!this.#gates.has(name)) {
       const gates = new DisposableStack();
-      const subscriber = {
-        deliver: (message: PassingMessage): void => this.#take(kind, message),
-        ...(queue === "" && { holding: { role: holdRole.gate, key: this.spec.key } }),
-      };
       for (const pattern of patterns) {
-        gates.use(this.#client.subscribeAsGate(pattern, subscriber, this.isReopening, queue));
+        gates.use(this.#client.subscribeAsGate(pattern, gate, this.isReopening || isStray, queue));
       }
-      this.#gates.set(kind, gates);
+      this.#gates.set(name, gates);
     }
   }
 
-  #take(kind: HeldKind, passing: PassingMessage): void {
-    if (this.spec.skips?.(passing)) {
+  #take(kind: HeldKind, passing: PassingMessage, isStray: boolean): void {
+    // The servers of the mesh repeat their acknowledgements and pull requests.
+    const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
+    if (isStray ? isRepeated || this.isHigh : this.spec.skips?.(passing)) {
       return;
     }
     // The row has the subject as it was published, which a stream import may have renamed.
-    this.#add(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row) });
-    if (this.isHigh) {
+    this.#add(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row), isStray });
+    if (this.isHigh && !isStray) {
       this.#client.slowPublisher(this);
     }
   }
@@ -244,7 +267,7 @@ export class StreamHold implements Backlog {
     this.#add("ack", { ...message, sentMillis });
   }
 
-  #add(kind: HeldKind, message: HeldMessage): void {
+  #add(kind: HeldKind, message: HeldMessage, heldMillis?: number): void {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
     const { clock } = this.#deps;
@@ -260,7 +283,7 @@ export class StreamHold implements Backlog {
     ) {
       this.#refuse(kind, message);
     } else {
-      const sinceMillis = clock.monotonicMillis();
+      const sinceMillis = heldMillis ?? clock.monotonicMillis();
       const keptUntilMillis = isLate ? sinceMillis + maxLateHoldMillis : 0;
       const queue = message.sentMillis === undefined ? this.#queue : this.#repeats;
       queue.add({ kind, message, bytes, keptUntilMillis, sinceMillis });
@@ -270,7 +293,10 @@ export class StreamHold implements Backlog {
   }
 
   /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
-  #refuse(kind: HeldKind, message: KeptMessage, mayBeStored = false): void {
+  #refuse(kind: HeldKind, message: HeldMessage, mayBeStored = false): void {
+    if (message.isStray) {
+      return;
+    }
     const { stream, onPullRefused } = this.spec;
     const needsStatus =
       kind === "publish"
@@ -364,8 +390,8 @@ export class StreamHold implements Backlog {
   #send(held: Held, now: number): boolean {
     const { kind, message, sinceMillis } = held;
     const isStalePull = kind === "pull" && now - sinceMillis >= maxNoWaitMillis;
-    const isExpired = isStalePull && expireNoWait(this.#client, message);
-    const receivers = isExpired ? 1 : this.#release(held);
+    const isDone = message.isStray || (isStalePull && expireNoWait(this.#client, message));
+    const receivers = isDone ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
@@ -402,8 +428,8 @@ export class StreamHold implements Backlog {
   }
 
   #addAll(all: readonly Held[]): void {
-    for (const { kind, message } of all) {
-      this.#add(kind, message);
+    for (const { kind, message, sinceMillis } of all) {
+      this.#add(kind, message, sinceMillis);
     }
   }
 

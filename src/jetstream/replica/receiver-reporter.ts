@@ -51,7 +51,8 @@ function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
   return hasFeature(group.levelOf(peer), "handover");
 }
 
-function termBefore({ log, term }: ReplicaGroup): number {
+/** The term of the last entry before the current term, or 0 if it is compacted. */
+export function termBefore({ log, term }: ReplicaGroup): number {
   for (let index = log.lastIndex; index >= log.snapshotPoint.index; index--) {
     if (log.termAt(index) < term) {
       return log.termAt(index);

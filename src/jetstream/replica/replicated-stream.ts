@@ -40,6 +40,7 @@ import {
 } from "./kept-definitions.ts";
 import { LateReplies } from "./late-replies.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
+import { termBefore } from "./receiver-reporter.ts";
 import {
   noTier,
   type SavedProgress,
@@ -105,6 +106,8 @@ export class ReplicatedStream implements ReplicatedState {
   durableIndex = 0;
   /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
   hasLostRemovals = false;
+  /** Whether the log shows that no other server has led the stream since this one last served it. */
+  isReelected = false;
   readonly #deps: ReplicatedStreamDeps;
   readonly #committer: LogCommitter;
   readonly #file: ReplacedFile | null;
@@ -113,8 +116,9 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
   readonly #lateReplies: LateReplies = new LateReplies();
-  /** The term in which this replica last led. */
+  /** The terms in which this replica was last elected, and in which it last served clients. */
   #term = 0;
+  #servedTerm = -1;
   /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
   #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   #applied = 0;
@@ -230,7 +234,11 @@ export class ReplicatedStream implements ReplicatedState {
   #log(): ReplicatedLog {
     const refusalNow = (): CommitRefusal | null => {
       const refusal = this.group?.refusal ?? null;
-      return refusal === null || refusal === "full" ? refusal : "leaving";
+      if (refusal === null || refusal === "full") {
+        return refusal;
+      }
+      // A leader votes only for its transferee, which is not serving yet.
+      return this.group?.term !== this.#term && !this.group?.vote ? "replaced" : "leaving";
     };
     const commonLevel = (): number => this.group?.commonLevel ?? 0;
     return {
@@ -373,6 +381,8 @@ export class ReplicatedStream implements ReplicatedState {
     this.#isStarting = false;
     // Until now, the replicas of the consumers have kept the messages that they need.
     this.replica.isLocalLeader = true;
+    this.isReelected = this.group !== null && termBefore(this.group) === this.#servedTerm;
+    this.#servedTerm = this.#term;
     this.stream.start();
     if (this.#configuration === null) {
       // Each replica was opened with the assignment that its server had then, and those may differ.

@@ -12,8 +12,8 @@ import type { RetentionView } from "./stream-view.ts";
 /** Called once the entry is applied. */
 export type OnCommitted = (removed: Removed) => void;
 
-/** "full": too many entries are uncommitted. "leaving": leadership is being transferred to another server. */
-export type CommitRefusal = "full" | "leaving";
+/** "full": too many entries are uncommitted. "leaving": leadership is being transferred to another server. "replaced": another server may be leading. */
+export type CommitRefusal = "full" | "leaving" | "replaced";
 
 export interface Committer {
   /** The reason why no new work should be proposed now. Entries that result from a committed entry are proposed regardless. */

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
 import { succeeded } from "./stored-files.ts";
-import { StreamCluster } from "./stream-cluster.ts";
+import { addressOf, StreamCluster } from "./stream-cluster.ts";
 
 type Event = (cluster: StreamCluster, leader: number) => Promise<void>;
 
@@ -17,10 +17,13 @@ async function play(seed: number, config: object, story: Event): Promise<void> {
   });
 }
 
+const followersOf = (cluster: StreamCluster, leader: number): readonly number[] =>
+  cluster.alive.slice(-3).filter((at) => at !== leader);
+
 const freeze =
-  (millis: number, distances: readonly number[] = [1, 2]): Event =>
+  (millis: number): Event =>
   async (cluster, leader) => {
-    const machines = distances.map((distance) => cluster.machine((leader + distance) % 3));
+    const machines = followersOf(cluster, leader).map((at) => cluster.machine(at));
     for (const machine of machines) {
       machine.freeze("running");
     }
@@ -31,7 +34,7 @@ const freeze =
   };
 
 const restartFollowers: Event = async (cluster, leader) => {
-  const followers = cluster.alive.filter((at) => at !== leader);
+  const followers = followersOf(cluster, leader);
   for (const at of followers) {
     cluster.kill(at);
   }
@@ -46,9 +49,15 @@ const cutOff: Event = async (cluster, leader) => {
   cluster.simulation.network.healAll();
 };
 
-/** Publishes at the leader around the event. Returns the bodies that were sent, those that are stored, and the stored body for each reply. */
-async function publishDuring(cluster: StreamCluster, leader: number, event: Event, bytes = 0) {
-  const client = cluster.client(leader);
+/** Publishes around the event. Returns the bodies that were sent, those that are stored, and the stored body for each reply. */
+async function publishDuring(
+  cluster: StreamCluster,
+  leader: number,
+  event: Event,
+  bytes = 0,
+  at = leader,
+) {
+  const client = cluster.client(at);
   const sent: string[] = [];
   const replies: [string, number][] = [];
   client.subscribe("reply.*", ({ subject, body }) =>
@@ -69,6 +78,8 @@ async function publishDuring(cluster: StreamCluster, leader: number, event: Even
   const acks = replies.filter(([, sequence]) => sequence !== undefined);
   const acknowledged = acks.map(([name]) => name);
   expect(acks.map(([, sequence]) => stored[sequence - 1])).toEqual(acknowledged);
+  // Clients retry after "no responders".
+  expect(replies.filter(([name, sequence]) => !sequence && stored.includes(name))).toEqual([]);
   return { sent, acknowledged, stored: stored.filter((body) => body.startsWith("m")) };
 }
 
@@ -86,6 +97,83 @@ test.each(outages)(
       cluster.client(leader).subscribe("copy", ({ body }) => copies.push(body));
       const { sent, stored, acknowledged } = await publishDuring(cluster, leader, event);
       expect([stored, acknowledged, copies]).toEqual([sent, sent, sent]);
+    }),
+);
+
+const links = (["gateways", "leafnodes"] as const).flatMap((joint) =>
+  [1, 2, 3].flatMap((leader) => seeds(1).map((seed) => [joint, leader, seed] as const)),
+);
+
+/** The stream is on the last three servers. The first is their hub, or another cluster. */
+async function playLinked(
+  joint: "gateways" | "leafnodes",
+  leader: number,
+  seed: number,
+  story: Event,
+): Promise<void> {
+  const cluster = new StreamCluster(seed, [0, 1, 2, 3], {}, ["H", "C", "C", "C"], joint);
+  await cluster.play(async () => {
+    clientsAt(cluster, cluster.alive);
+    cluster.delay(10);
+    await prepare(cluster, {}, { ack_wait: 60e9 });
+    const placement = { preferred: cluster.options(leader).serverName };
+    await cluster
+      .client(0)
+      .request("$JS.API.STREAM.LEADER.STEPDOWN.S", JSON.stringify({ placement }));
+    await cluster.pause(2000);
+    await story(cluster, await leaderOf(cluster));
+  });
+}
+
+test.each(links)(
+  "publishes through %s outlast a freeze of the followers of server %d: seed %d",
+  (joint, at, seed) =>
+    playLinked(joint, at, seed, async (cluster, leader) => {
+      const run = await publishDuring(cluster, leader, freeze(2500), 0, 0);
+      expect([run.stored, run.acknowledged]).toEqual([run.sent, run.sent]);
+    }),
+);
+
+test.each(links)(
+  "so do acknowledgements and pull requests through %s: server %d, seed %d",
+  (joint, at, seed) =>
+    playLinked(joint, at, seed, async (cluster, leader) => {
+      const counts = await acknowledgeDuring(cluster, leader, freeze(2500), 0);
+      expect(counts).toEqual({ sent: 200, confirmed: 200, pending: 0 });
+    }),
+);
+
+test.each(seeds(2))(
+  "a leader that is cut off from its followers stores no copy of the hub's publishes: seed %d",
+  (seed) =>
+    playLinked("leafnodes", 1, seed, async (cluster, leader) => {
+      const event: Event = async () => {
+        for (const at of followersOf(cluster, leader)) {
+          cluster.simulation.network.cut(addressOf(leader), addressOf(at));
+        }
+        await cluster.pause(3000);
+        cluster.simulation.network.healAll();
+        await cluster.pause(1000);
+        const placement = { preferred: cluster.options(leader).serverName };
+        await cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", { placement }, succeeded);
+      };
+      const { sent, stored } = await publishDuring(cluster, leader, event, 0, 0);
+      expect(stored.length).toBeGreaterThan(50);
+      expect(stored).toEqual(sent.filter((name) => stored.includes(name)));
+    }),
+);
+
+test.each([0, 1, 2].flatMap((at) => seeds(3).map((seed) => [at, seed] as const)))(
+  "a leader that was frozen refuses no publish through server %d that its successor stores: seed %d",
+  (at, seed) =>
+    play(seed, {}, async (cluster, leader) => {
+      const event: Event = async () => {
+        cluster.machine(leader).freeze("running");
+        await cluster.pause(2600);
+        cluster.machine(leader).thaw();
+      };
+      const { sent, stored } = await publishDuring(cluster, leader, event, 0, at);
+      expect(stored).toEqual(sent.filter((name) => stored.includes(name)));
     }),
 );
 
@@ -125,29 +213,40 @@ test.each(seeds(2))("a former leader republishes nothing after its successor: se
   }),
 );
 
-/** A worker at the leader pulls and acknowledges a job every 20 ms. Returns how often it has asked for a confirmation, and got one. */
-async function acknowledgeDuring(cluster: StreamCluster, leader: number, event: Event) {
-  const worker = cluster.client(leader);
+/** A worker acknowledges a job every 20 ms, and requests 200 in all. Returns how often it has asked for a confirmation, and got one. */
+async function acknowledgeDuring(
+  cluster: StreamCluster,
+  leader: number,
+  event: Event,
+  at = leader,
+) {
+  const worker = cluster.client(at);
   const jobs: string[] = [];
-  const counts = { sent: 0, confirmed: 0 };
+  const confirmed = new Set<string>();
+  let sent = 0;
   for (let count = 0; count < 200; count++) {
     worker.publish("s.a", "job");
   }
   worker.subscribe("jobs", ({ reply }) => reply !== "" && jobs.push(reply));
-  worker.subscribe("confirmed.*", ({ headers }) => headers === "" && counts.confirmed++);
-  worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "50", "jobs");
+  worker.subscribe(
+    "confirmed.*",
+    ({ subject, headers }) => headers === "" && confirmed.add(subject),
+  );
+  worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "130", "jobs");
   await cluster.pause(500);
   using _work = cluster.simulation.time.every(20, () => {
     for (const job of jobs.splice(0, 1)) {
-      worker.publish(job, "+ACK", `confirmed.${counts.sent++}`);
-      worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+      worker.publish(job, "+ACK", `confirmed.${sent++}`);
+      if (sent > 60 && sent <= 130) {
+        worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+      }
     }
   });
   await cluster.pause(300);
   await event(cluster, leader);
   await cluster.pause(10_000);
   const info = await cluster.ask(leader, "$JS.API.CONSUMER.INFO.S.w", "", succeeded);
-  return { ...counts, pending: JSON.parse(info).num_ack_pending };
+  return { sent, confirmed: confirmed.size, pending: JSON.parse(info).num_ack_pending };
 }
 
 test.each([0, 30].flatMap((millis) => outages.map((outage) => [millis, ...outage] as const)))(
@@ -164,7 +263,6 @@ test.each(seeds(2))("an acknowledgement that was lost is not confirmed: seed %d"
   play(seed, {}, async (cluster, leader) => {
     const { confirmed, pending } = await acknowledgeDuring(cluster, leader, cutOff);
     expect(pending).toBeGreaterThan(0);
-    // The successor has stored one more job.
-    expect(confirmed + pending).toBe(201);
+    expect(confirmed + pending).toBe(200);
   }),
 );

@@ -329,7 +329,7 @@ export const noRoutes: Partial<Options> = {
   cluster: { ...defaultClusterOptions, listen: { host: "0.0.0.0", port: routePort } },
 };
 
-function addressOf(at: number): string {
+export function addressOf(at: number): string {
   return `10.0.0.${at + 1}`;
 }
 

@@ -192,7 +192,10 @@ export class ReplicaRegistry {
       if (stream.ingest.isListening) {
         batches.restore(stream);
         local?.consumerSet.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
-        holding.serving(heldStreamOf(stream));
+        holding.serving(
+          heldStreamOf(stream),
+          "replicated" in state && state.replicated.isReelected,
+        );
       } else {
         holding.stopped(nameOf(stream), stream.isReplicated);
       }

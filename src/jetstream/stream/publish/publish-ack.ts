@@ -83,11 +83,14 @@ export class AckQueue implements Disposable {
     this.#accountClient.deliver(outgoing(to, headers, this.#refusalBody(error)));
   }
 
-  /** Refuses a publish that is not stored because the stream stops here. After "no responders", some clients retry on their own. */
-  refuseUnavailable(to: Uint8Array): void {
+  /**
+   * Refuses a publish because the stream stops here. After "no responders", some clients retry on their own, so there is no response
+   * if a successor may have received the message too.
+   */
+  refuseUnavailable(to: Uint8Array, mayBeStored: boolean): void {
     if (reportsOutageAsError(this.#name)) {
       this.refuseNow(to, apiErrors.clusterNotAvail);
-    } else {
+    } else if (!mayBeStored) {
       this.#accountClient.deliver(outgoing(to, noResponders, none));
     }
   }

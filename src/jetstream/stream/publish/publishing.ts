@@ -82,7 +82,7 @@ export class Publishing implements Backlog {
       store: stream.store,
       scans: stream.scans,
       publish: (draft) => this.#isBuffered(draft) && this.#admit(draft, null, 0),
-      reject: (draft) => this.#wantsReply(draft) && queue.refuseUnavailable(replyOf(draft)),
+      reject: (draft) => this.#replyUnavailable(draft),
     });
   }
 
@@ -290,7 +290,7 @@ export class Publishing implements Backlog {
     ) {
       return 0;
     }
-    if (refusal === "leaving") {
+    if (refusal !== null) {
       // A publisher that expects no reply would not retry.
       return this.#wantsReply(draft) ? 0 : 1;
     }
@@ -301,21 +301,29 @@ export class Publishing implements Backlog {
   #replyBusy(draft: MessageDraft): void {
     const { failure, committer, events, settings } = this.#stream;
     const isExhausted = settings.memory.isExhausted || this.#growth.isExceeded;
-    if (failure === null && committer.refusal !== "leaving") {
+    if (committer.refusal === "leaving" || committer.refusal === "replaced") {
+      this.#replyUnavailable(draft);
+      return;
+    }
+    if (failure === null) {
       events.onRejected?.(isExhausted ? "serverMemory" : "publishBacklog");
     }
     if (!this.#wantsReply(draft)) {
       return;
     }
-    if (committer.refusal === "leaving") {
-      this.#queue.refuseUnavailable(replyOf(draft));
-    } else if (failure === null) {
+    if (failure === null) {
       this.#queue.refuseNow(
         replyOf(draft),
         isExhausted ? apiErrors.memoryResourcesExceeded : apiErrors.streamTooManyRequests,
       );
     } else {
       this.#queue.refuseNow(replyOf(draft), apiErrors.streamStoreFailed(failure));
+    }
+  }
+
+  #replyUnavailable(draft: MessageDraft): void {
+    if (this.#wantsReply(draft)) {
+      this.#queue.refuseUnavailable(replyOf(draft), this.#stream.committer.refusal === "replaced");
     }
   }
 

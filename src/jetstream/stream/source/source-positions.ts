@@ -195,7 +195,7 @@ export class SourcePositions {
 
   stop(): void {
     this.#timer.stop();
-    if (this.#isDirty && this.#core.committer.refusal !== "leaving") {
+    if (this.#isDirty && (this.#core.committer.refusal ?? "full") === "full") {
       this.#propose();
     }
     this.#ahead = null;

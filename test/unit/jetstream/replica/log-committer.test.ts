@@ -57,6 +57,8 @@ test("a publish is rejected while the log is full, and gets no responders during
   rig.log.refusal = "leaving";
   const [unheard] = rig.ask("s.a");
   expect(unheard).toMatchObject({ status: "503 ", body: "" });
+  rig.log.refusal = "replaced";
+  expect(rig.ask("s.a")).toEqual([]);
   rig.log.refusal = null;
   const taken = rig.ask("s.a");
   rig.commit();
