@@ -22,6 +22,8 @@ const reviewMillis = 1000;
 /** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
 const maxReopenMillis = 30_000;
 
+type Step = () => void;
+
 export class Holding implements NoticeListener, Disposable {
   readonly led: LedStreams;
   readonly known: KnownStreams;
@@ -90,21 +92,19 @@ export class Holding implements NoticeListener, Disposable {
    */
   reopen(stream: HeldStream): Disposable {
     const id = idOf(stream);
-    const resources = new DisposableStack();
-    const timer = resources.use(
-      this.#deps.timers.after(maxReopenMillis, () => resources.dispose()),
-    );
-    this.#reopening.set(id, timer);
-    this.known.reopening(stream);
-    this.led.resume(stream, "reopening");
-    resources.defer(() => {
+    const end = (): void => {
+      timer[Symbol.dispose]();
       if (this.#reopening.get(id) === timer) {
         this.#reopening.delete(id);
         this.known.reopened(id, false);
         this.led.stopped(stream, false);
       }
-    });
-    return resources;
+    };
+    const timer = this.#deps.timers.after(maxReopenMillis, end);
+    this.#reopening.set(id, timer);
+    this.known.reopening(stream);
+    this.led.resume(stream, "reopening");
+    return { [Symbol.dispose]: end };
   }
 
   // --- events of the server
@@ -156,8 +156,8 @@ export class Holding implements NoticeListener, Disposable {
       : this.#deps.flushLinks(scope === "domain" ? scope : from, proceed);
   }
 
-  /** Returns the step that follows the flush, if any. */
-  #take(scope: Scope, from: Sender, notice: Notice): (() => void) | null {
+  /** Returns the steps that follow the flush, if any. */
+  #take(scope: Scope, from: Sender, notice: Notice): Step | Step[] | null {
     const response =
       (id: string, round: number, agrees = true) =>
       (): void =>
@@ -202,17 +202,11 @@ export class Holding implements NoticeListener, Disposable {
     }
   }
 
-  #onLeading(from: Sender, stream: HeldStream, tenure: number): (() => void) | null {
+  #onLeading(from: Sender, stream: HeldStream, tenure: number): Step[] {
     // The stream's own notice is early if it only resumes in order to be reopened.
     const isEarly = this.#reopening.has(idOf(stream)) && from.id === this.#deps.self().id;
     const proceed = isEarly ? null : this.known.leading(from, stream, tenure);
-    return (
-      proceed &&
-      (() => {
-        this.orphanedPulls.onLeading(stream);
-        proceed();
-      })
-    );
+    return proceed === null ? [] : [() => this.orphanedPulls.onLeading(stream), proceed];
   }
 
   /** Returns the stream's id in the scope. */
@@ -228,7 +222,7 @@ export class Holding implements NoticeListener, Disposable {
     return id;
   }
 
-  #release(scope: Scope, id: string): (() => void) | null {
+  #release(scope: Scope, id: string): Step | null {
     const forward = this.#holds.get(scope, id)?.prepareToForward() ?? null;
     if (scope === "domain" && forward !== null) {
       // As a round, the flush also ends if one of the many links closes.

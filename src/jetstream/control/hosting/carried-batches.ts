@@ -60,25 +60,21 @@ export class CarriedBatches implements Disposable {
 
   listen(self: PeerId): void {
     this.#subscription = this.#systemClient.subscribe(prefix + self, {
-      deliver: ({ body }) => this.#keep(decode(codec, body)),
+      deliver: ({ body }) => this.#keep(body),
     });
   }
 
-  send(stream: Stream, replicas: readonly ReplicaId[]): void {
-    const carried = carriedOf(stream);
-    if (carried !== null) {
-      const body = encode(codec, carried);
-      // This server may be elected again if the next leader stops.
-      this.#keep(decode(codec, body));
+  /** This server keeps a copy, because it may reopen the stream or be elected again. */
+  carry(stream: Stream, replicas: readonly ReplicaId[] = []): void {
+    const { atomic, fast } = stream.batches.unfinished(maxCarriedBytes);
+    if (atomic.length + fast.length > 0) {
+      const { lastSequence } = stream.view;
+      const body = encode(codec, { stream: idOf(nameOf(stream)), lastSequence, atomic, fast });
+      this.#keep(body);
       for (const replica of replicas) {
         this.#systemClient.publish(prefix + peerOf(replica), body);
       }
     }
-  }
-
-  /** For a stream that is about to stop and to start again on this server. */
-  keep(stream: Stream): void {
-    this.#keep(carriedOf(stream));
   }
 
   /** Call when the stream starts to serve here. */
@@ -89,7 +85,8 @@ export class CarriedBatches implements Disposable {
     }
   }
 
-  #keep(carried: Carried | null): void {
+  #keep(body: Uint8Array): void {
+    const carried = decode(codec, body);
     if (carried !== null) {
       this.#kept.add(carried.stream, carried, this.#timers, keepMillis);
     }
@@ -99,11 +96,4 @@ export class CarriedBatches implements Disposable {
     this.#subscription?.[Symbol.dispose]();
     this.#kept.takeAll();
   }
-}
-
-function carriedOf(stream: Stream): Carried | null {
-  const { atomic, fast } = stream.batches.unfinished(maxCarriedBytes);
-  return atomic.length + fast.length === 0
-    ? null
-    : { stream: idOf(nameOf(stream)), lastSequence: stream.view.lastSequence, atomic, fast };
 }

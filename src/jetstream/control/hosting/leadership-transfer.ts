@@ -66,18 +66,11 @@ export class LeadershipTransfer {
   begin(replica: LocalReplica, to?: ReplicaId, isOptional = false): boolean {
     const { group } = replica.replicated;
     const transferee = to !== undefined && group?.canTransferLeadership(to) ? to : undefined;
-    if (
-      group === null ||
-      replica.local.stream === null ||
-      !group.canTransferLeadership(transferee)
-    ) {
+    if (replica.local.stream === null || !group?.canTransferLeadership(transferee)) {
       return false;
     }
-    this.whenQuiet(
-      replica,
-      () => group.transferLeadership(transferee) || group.transferLeadership(),
-      isOptional,
-    );
+    const act = (): boolean => group.transferLeadership(transferee) || group.transferLeadership();
+    this.whenQuiet(replica, act, isOptional);
     return true;
   }
 
@@ -132,8 +125,8 @@ export class LeadershipTransfer {
     const isCurrent = (): boolean => this.#isCurrent(replica, handover);
     const hold = (): void => {
       const millis = maxQuietMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
-      this.#deps.timers.after(millis, () => this.#abandon(replica, handover));
       const onLate = (): void => this.#abandon(replica, handover);
+      this.#deps.timers.after(millis, onLate);
       const handOver = (): unknown =>
         isCurrent() &&
         replica.local.leaderConsumers?.handOver(() => this.#proceed(replica, handover));
@@ -192,7 +185,7 @@ export class LeadershipTransfer {
     if (this.#isCurrent(replica, handover)) {
       assert(handover.stage === "preparing", "a stream becomes quiet once in a handover");
       handover.stage = "quiet";
-      this.#deps.batches.send(stream, group?.peers ?? []);
+      this.#deps.batches.carry(stream, group?.peers);
       handover.onQuiet();
       this.#deps.timers.after(transferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
     }

@@ -212,7 +212,7 @@ export class ReplicaRegistry {
       const hold = this.deps.holding.reopen(heldStreamOf(stream));
       const receivers = [...local.consumerSet.detachReceivers()];
       this.#held.set(id, { stream: nameOf(stream), hold, receivers });
-      this.deps.batches.keep(stream);
+      this.deps.batches.carry(stream);
     }
     stream?.stop();
     // Gets that wait for a read index are then passed on to the hold.
