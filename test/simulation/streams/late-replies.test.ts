@@ -1,6 +1,8 @@
 // Tests the replies of a leader that steps down before its entries are committed. It must confirm exactly those that are committed later.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { required } from "../../../src/base/assert.ts";
+import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { seeds } from "../../support/seeds.ts";
 import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
 import { succeeded } from "./stored-files.ts";
@@ -163,19 +165,21 @@ test.each(seeds(2))(
     }),
 );
 
-test.each([0, 1, 2].flatMap((at) => seeds(3).map((seed) => [at, seed] as const)))(
-  "a leader that was frozen refuses no publish through server %d that its successor stores: seed %d",
-  (at, seed) =>
-    play(seed, {}, async (cluster, leader) => {
-      const event: Event = async () => {
-        cluster.machine(leader).freeze("running");
-        await cluster.pause(2600);
-        cluster.machine(leader).thaw();
-      };
-      const { sent, stored } = await publishDuring(cluster, leader, event, 0, at);
-      expect(stored).toEqual(sent.filter((name) => stored.includes(name)));
-    }),
-);
+test("a leader does not refuse a publish that it reads together with the term of its successor", () =>
+  play(1, {}, async (cluster, leader) => {
+    const server = required(cluster.server(leader), "the leader runs");
+    const client = server.broker.internalClient(server.accounts.global);
+    const replies: string[] = [];
+    cluster.client(leader).subscribe("reply", ({ headers, body }) => replies.push(headers + body));
+    using appends = spyOn(ReplicaGroup.prototype, "append");
+    await cluster.ask(leader, "s.a", "first", succeeded);
+    const group = appends.mock.contexts[0] as ReplicaGroup;
+    const peer = required(group.peers[0], "the leader has a follower");
+    group.receiveMessage(peer, { kind: "vote", term: group.term + 1, isGranted: false });
+    client.publish("s.a", "second", { reply: "reply" });
+    await cluster.pause(3000);
+    expect(replies).toEqual([]);
+  }));
 
 const configs = [{}, { storage: "memory" }, { metadata: { "midge.write_caching": "true" } }];
 
