@@ -464,6 +464,12 @@ export class ReplicaGroup {
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * this.#node.turnTicks;
   }
 
+  /** Reports that a member is down. A leader may step down now, so it first appends the changes that it has accepted. */
+  silent(id: MemberId): void {
+    this.isLeading && this.#flushState(false);
+    this.withNode((node) => node.silent(id));
+  }
+
   /** Passes an event to the Raft node and schedules the resulting work. An exception halts the replica, as in `guard`. */
   withNode(event: (node: RaftNode) => void): void {
     try {

@@ -448,7 +448,7 @@ export class Replicator {
 
   silent(peer: PeerId): void {
     this.#snapshots.peerLost(peer);
-    this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.silent(id)));
+    this.#notifyGroups(peer, (group, id) => group.silent(id));
   }
 
   onPeerActive(peer: PeerId): void {
@@ -725,7 +725,7 @@ export class Replicator {
     this.#peers.know(peer);
     // A member that rejoins the group may have been marked as silent when it left.
     if (this.#peers.isSilent(peer)) {
-      group.withNode((node) => node.silent(id));
+      group.silent(id);
     } else {
       group.connected(id);
     }

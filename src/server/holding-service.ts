@@ -112,7 +112,8 @@ export class HoldingService implements Service {
       return;
     }
     this.holding.listen(broker.internalClient(accounts.system));
-    this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host));
+    const flush = (onFlushed: () => void): void => flushAll(this.#linksTo("cluster"), onFlushed);
+    this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host, flush));
     cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
     broker.silentPeers.listeners.add(({ serverName, isSilent }) => {
       const server = [...cluster.mesh.servers].find(({ info }) => info.serverName === serverName);

@@ -10,7 +10,9 @@ import type { SlotIndex } from "../../wasm/fabric.ts";
 const watchMillis = 1000;
 /** After this long without input or a timer, other servers may have changed a stream's leader without this one. */
 const minFreezeMillis = 1200;
-/** The time in which a server that was frozen reads what its links have buffered. */
+/** A server that was frozen waits this long for its routes to confirm that it has read their buffered input. */
+const maxCatchUpMillis = 1000;
+/** The time that it then gets to act on that input, and to read its other links. */
 const catchUpMillis = 50;
 
 interface Pausable {
@@ -23,12 +25,16 @@ type Sender = { readonly account: Account | null } & (
   | { readonly waitsForMoves: boolean }
 );
 
+interface Pause extends Disposable {
+  readonly linked: Account | null;
+}
+
 type SenderAt = (slot: SlotIndex) => Sender | undefined;
 
 export class InputPauses {
   readonly #senderAt: SenderAt;
   readonly #work: JobQueue;
-  readonly #pauses: Set<{ readonly linked: Account | null }> = new Set();
+  readonly #pauses: Set<Pause> = new Set();
   readonly #waiting: Set<Pausable> = new Set();
   #runningAt: number = Number.POSITIVE_INFINITY;
   #onFreezeEnded: (() => void) | null = null;
@@ -39,10 +45,9 @@ export class InputPauses {
   }
 
   /** Pauses the senders that can reach the account, or those of all accounts with null, until the result is disposed of. */
-  begin(linked: Account | null): Disposable {
-    const pause = { linked };
-    this.#pauses.add(pause);
-    return {
+  begin(linked: Account | null): Pause {
+    const pause = {
+      linked,
       [Symbol.dispose]: (): void => {
         this.#pauses.delete(pause);
         for (const connection of this.#waiting) {
@@ -53,20 +58,27 @@ export class InputPauses {
         }
       },
     };
+    this.#pauses.add(pause);
+    return pause;
   }
 
   /** Pauses all senders briefly after each freeze. Their messages would follow subscription interest that is out of date. */
-  watchFreezes({ clock, timers }: Pick<Host, "clock" | "timers">): Disposable {
+  watchFreezes(
+    { clock, timers }: Pick<Host, "clock" | "timers">,
+    flushRoutes: (onFlushed: () => void) => void,
+  ): Disposable {
     const resources = new DisposableStack();
     const timer = new Timer();
     this.#onFreezeEnded = (): void => {
       if (!(timer.isRunning || resources.disposed)) {
         const pause = this.begin(null);
-        timer.start(timers, catchUpMillis, () => {
+        const resume = (): void => {
           // Otherwise a server whose turns are all long would never read its clients.
           this.#runningAt = clock.monotonicMillis();
           pause[Symbol.dispose]();
-        });
+        };
+        timer.start(timers, maxCatchUpMillis, resume);
+        flushRoutes(() => this.#pauses.has(pause) && timer.start(timers, catchUpMillis, resume));
       }
     };
     resources.use(timers.every(watchMillis, () => this.noteRunning(clock.monotonicMillis())));

@@ -71,8 +71,11 @@ export class Holding implements NoticeListener, Disposable {
 
   /** See `LedStreams.serving`. With `isReelected`, no other server can have stored what this one has received since it stepped down. */
   serving(stream: HeldStream, isReelected: boolean): void {
-    if (isReelected && this.#holds.get("mesh", idOf(stream))?.adoptStrays()) {
+    const strays = this.#holds.get("mesh", idOf(stream))?.takeStrays() ?? [];
+    if (isReelected && strays.length > 0) {
+      // These gates also take the later messages of hubs and other servers, which keeps the order.
       this.known.reopening(stream);
+      this.#holds.get("mesh", idOf(stream))?.addAll(strays);
     }
     this.led.serving(stream);
     this.#reopening.delete(idOf(stream));
@@ -195,8 +198,8 @@ export class Holding implements NoticeListener, Disposable {
         this.known.gone(from, notice.id);
         return null;
       case "wanted":
-        this.led.onWanted(from.id, notice.id);
-        return null;
+        // During the flush, a leader that was frozen learns whether it has been replaced.
+        return this.led.has(notice.id) ? (): void => this.led.onWanted(from.id, notice.id) : null;
       default:
         return unreachable(notice);
     }

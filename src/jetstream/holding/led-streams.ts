@@ -227,6 +227,10 @@ export class LedStreams {
     }
   }
 
+  has(id: string): boolean {
+    return this.#led.has(id);
+  }
+
   /** During a handover, the response renews the server's hold. */
   onWanted(server: string, id: string): void {
     const led = this.#led.get(id);

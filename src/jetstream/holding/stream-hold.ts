@@ -44,8 +44,6 @@ type GateName = HeldKind | `stray ${HeldKind}`;
 interface HeldMessage extends KeptMessage {
   /** For a repeated acknowledgement, when it was first sent. */
   readonly sentMillis?: number;
-  /** No gate has taken it, so another leader may have a copy. It is dropped without a response unless it is adopted. */
-  readonly isStray?: boolean;
 }
 
 interface Held {
@@ -105,6 +103,8 @@ export class StreamHold implements Backlog {
   /** Repeated acknowledgements go first. They are older than the held pull requests, which would get their messages again. */
   readonly #repeats: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
+  /** No gate has taken these, so another leader may have copies. They are never refused, and count only towards the total. */
+  #strays: Held[] = [];
   #bytes = 0;
   #state: State = "holding";
   /** Counts the calls of `hold`. */
@@ -157,6 +157,9 @@ export class StreamHold implements Backlog {
         this.#gates.delete(name);
       }
     }
+    if (state === "forwarding" || state === "ended") {
+      this.takeStrays();
+    }
     if (state === "ended") {
       assert(this.#bytes === 0, "a hold ends without messages");
       this.#onEnded();
@@ -203,7 +206,7 @@ export class StreamHold implements Backlog {
     this.#limitMillis = maxHoldMillis;
     if (!this.#hasLeaderFailed) {
       this.#hasLeaderFailed = true;
-      this.#addAll(this.#takeAll());
+      this.addAll(this.#takeAll());
     }
   }
 
@@ -227,11 +230,11 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Turns the stray messages into held ones, and returns whether there were any. */
-  adoptStrays(): boolean {
-    const all = this.#takeAll();
-    this.#addAll(all.map((held) => ({ ...held, message: { ...held.message, isStray: false } })));
-    return all.some(({ message }) => message.isStray);
+  takeStrays(isTaken: (held: Held) => boolean = () => true): readonly Held[] {
+    const taken = this.#strays.filter(isTaken);
+    this.#strays = this.#strays.filter((held) => !isTaken(held));
+    this.#total.bytes -= taken.reduce((sum, { bytes }) => sum + bytes, 0);
+    return taken;
   }
 
   /** Gets go to one member of a queue group, so their gate needs no key. */
@@ -252,51 +255,58 @@ export class StreamHold implements Backlog {
   #take(kind: HeldKind, passing: PassingMessage, isStray: boolean): void {
     // The servers of the mesh repeat their acknowledgements and pull requests.
     const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
-    if (isStray ? isRepeated || this.isHigh : this.spec.skips?.(passing)) {
+    if (
+      isStray
+        ? isRepeated || this.#total.bytes > this.#maxTotalBytes / 2
+        : this.spec.skips?.(passing)
+    ) {
       return;
     }
     // The row has the subject as it was published, which a stream import may have renamed.
-    this.#add(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row), isStray });
-    if (this.isHigh && !isStray) {
-      this.#client.slowPublisher(this);
+    const held = this.#heldOf(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row) });
+    if (isStray) {
+      this.#strays.push(held);
+      this.#total.bytes += held.bytes;
+    } else {
+      this.#add(held);
+      this.isHigh && this.#client.slowPublisher(this);
     }
   }
 
   /** Adds an acknowledgement that the former leader may have lost. */
   repeatAck(message: KeptMessage, sentMillis: number): void {
-    this.#add("ack", { ...message, sentMillis });
+    this.#add(this.#heldOf("ack", { ...message, sentMillis }));
   }
 
-  #add(kind: HeldKind, message: HeldMessage, heldMillis?: number): void {
+  #heldOf(kind: HeldKind, message: HeldMessage): Held {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
-    const { clock } = this.#deps;
+    const sinceMillis = this.#deps.clock.monotonicMillis();
+    const keptUntilMillis = this.#state === "refusing" ? sinceMillis + maxLateHoldMillis : 0;
+    return { kind, message, bytes, keptUntilMillis, sinceMillis };
+  }
+
+  #add(held: Held): void {
+    const { kind, message, bytes } = held;
     const total = this.#total;
-    const isLate = this.#state === "refusing";
-    const mayBeLate = kind === "publish" && reply !== "" && this.#bytes < maxSliceBytes;
+    const mayBeLate = kind === "publish" && message.reply !== "" && this.#bytes < maxSliceBytes;
     // A message of any size is held if it is the only one.
     if (
       this.#state === "ended" ||
-      (isLate && !mayBeLate) ||
+      (this.#state === "refusing" && !mayBeLate) ||
       (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) ||
       (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
     ) {
       this.#refuse(kind, message);
     } else {
-      const sinceMillis = heldMillis ?? clock.monotonicMillis();
-      const keptUntilMillis = isLate ? sinceMillis + maxLateHoldMillis : 0;
-      const queue = message.sentMillis === undefined ? this.#queue : this.#repeats;
-      queue.add({ kind, message, bytes, keptUntilMillis, sinceMillis });
+      (message.sentMillis === undefined ? this.#queue : this.#repeats).add(held);
       this.#bytes += bytes;
       total.bytes += bytes;
     }
   }
 
   /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
-  #refuse(kind: HeldKind, message: HeldMessage, mayBeStored = false): void {
-    if (message.isStray) {
-      return;
-    }
+  #refuse(kind: HeldKind, message: KeptMessage, mayBeStored = false): void {
     const { stream, onPullRefused } = this.spec;
     const needsStatus =
       kind === "publish"
@@ -318,6 +328,7 @@ export class StreamHold implements Backlog {
     }
     this.#waitedMillis += tickMillis;
     if (this.#state === "refusing") {
+      this.#waitedMillis >= maxPlannedHoldMillis && this.takeStrays();
       this.#work();
     } else if (this.#waitedMillis < this.#limitMillis) {
       this.#coverGets();
@@ -390,8 +401,8 @@ export class StreamHold implements Backlog {
   #send(held: Held, now: number): boolean {
     const { kind, message, sinceMillis } = held;
     const isStalePull = kind === "pull" && now - sinceMillis >= maxNoWaitMillis;
-    const isDone = message.isStray || (isStalePull && expireNoWait(this.#client, message));
-    const receivers = isDone ? 1 : this.#release(held);
+    const isExpired = isStalePull && expireNoWait(this.#client, message);
+    const receivers = isExpired ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
@@ -419,17 +430,18 @@ export class StreamHold implements Backlog {
 
   /** Drops the messages that were published in an account which is about to be closed. A stream import brought them here. */
   dropFrom(account: KeptMessage["account"]): void {
-    this.#addAll(this.#takeAll().filter((held) => held.message.account !== account));
+    this.takeStrays((held) => held.message.account === account);
+    this.addAll(this.#takeAll().filter((held) => held.message.account !== account));
   }
 
   /** Ends this hold in favour of another one for the same stream. */
   passTo(next: StreamHold): void {
-    next.#addAll(this.#close());
+    next.addAll(this.#close());
   }
 
-  #addAll(all: readonly Held[]): void {
-    for (const { kind, message, sinceMillis } of all) {
-      this.#add(kind, message, sinceMillis);
+  addAll(all: readonly Held[]): void {
+    for (const held of all) {
+      this.#add(held);
     }
   }
 

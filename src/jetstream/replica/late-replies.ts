@@ -6,6 +6,8 @@ import type { KeptReplies } from "../stream/committer.ts";
 
 /** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
 const maxLateReplyMillis = 20_000;
+/** The same for an object store, whose uploads then get an error at the same time as the held ones. */
+const maxLateErrorMillis = 4000;
 
 /** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
 export interface CommitWaiter {
@@ -66,7 +68,8 @@ export class LateReplies {
   /** Call this once a second. */
   maintain(): void {
     this.#keptMillis += 1000;
-    if (this.#keptMillis > maxLateReplyMillis) {
+    const endsWithError = this.#abandoned?.ofStream.endsWithError;
+    if (this.#keptMillis > (endsWithError ? maxLateErrorMillis : maxLateReplyMillis)) {
       this.#drop();
     }
   }

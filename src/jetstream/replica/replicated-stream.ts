@@ -146,6 +146,7 @@ export class ReplicatedStream implements ReplicatedState {
   #bytesUntilSave = 0;
   #isLeading = false;
   #isStarting = false;
+  #isTransferring = false;
 
   constructor(deps: ReplicatedStreamDeps) {
     const { definitions, openFile, isVolatile = false } = deps;
@@ -237,8 +238,8 @@ export class ReplicatedStream implements ReplicatedState {
       if (refusal === null || refusal === "full") {
         return refusal;
       }
-      // A leader votes only for its transferee, which is not serving yet.
-      return this.group?.term !== this.#term && !this.group?.vote ? "replaced" : "leaving";
+      // A transferee is not serving yet when this leader learns of its term.
+      return this.group?.term === this.#term || this.#isTransferring ? "leaving" : "replaced";
     };
     const commonLevel = (): number => this.group?.commonLevel ?? 0;
     return {
@@ -265,8 +266,9 @@ export class ReplicatedStream implements ReplicatedState {
 
   flush(mayWait: boolean): boolean {
     const group = this.#isLeading ? this.group : null;
+    this.#isTransferring = group?.refusal === "transferring";
     // A membership change may remove this leader, which then steps down without a transfer.
-    if (group !== null && (group.refusal === "transferring" || group.members.leaving.length > 0)) {
+    if (group !== null && (this.#isTransferring || group.members.leaving.length > 0)) {
       this.#committer.consumers.handOver();
       return this.#committer.appendChanges();
     }

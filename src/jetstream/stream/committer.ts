@@ -65,6 +65,8 @@ export interface CommitTarget {
 
 /** Disposing drops the replies that are left. */
 export interface KeptReplies extends Disposable {
+  /** Whether the publishers then get an error. */
+  readonly endsWithError: boolean;
   /** Sends those up to a ticket that has been committed after all. `isLeading` is true if this server has been elected again. */
   release(ticket: number, isLeading: boolean): void;
 }

@@ -181,6 +181,48 @@ test("a leader does not refuse a publish that it reads together with the term of
     expect(replies).toEqual([]);
   }));
 
+test("the publishes that a hub sent during the hold are stored after an outage that outlasts it", () =>
+  playLinked("leafnodes", 1, 1, async (cluster, leader) => {
+    const run = await publishDuring(cluster, leader, freeze(6500), 0, 0);
+    expect(run.acknowledged).toEqual(run.stored);
+    expect(run.stored.length).toBeGreaterThan(5000 / 20);
+  }));
+
+test.each(seeds(3))(
+  "publishes that wait for the journal at the step-down are kept: seed %d",
+  (seed) =>
+    play(seed, {}, async (cluster, leader) => {
+      const client = cluster.client(leader);
+      let sent = 0;
+      {
+        using _publisher = cluster.simulation.time.every(1, () =>
+          client.publish("s.a", `${++sent}`),
+        );
+        await cluster.pause(300);
+        await restartFollowers(cluster, leader);
+      }
+      await cluster.pause(3000);
+      const info = await cluster.ask(leader, "$JS.API.STREAM.INFO.S", "", succeeded);
+      expect(JSON.parse(info).state.messages).toBe(1 + sent);
+    }),
+);
+
+test.each([
+  ["is acknowledged when the quorum returns", freeze(2500), '"seq":1'],
+  ["fails when it is lost", cutOff, "10008"],
+])("a chunk of an object %s", (_, event, expected) =>
+  play(1, {}, async (cluster) => {
+    const config = { name: "OBJ_B", subjects: ["chunk"], num_replicas: 3 };
+    const info = await cluster.ask(0, "$JS.API.STREAM.CREATE.OBJ_B", config, succeeded);
+    const leader = cluster.at(JSON.parse(info).cluster.leader);
+    await cluster.pause(1000);
+    const outage = event(cluster, leader);
+    const reply = await cluster.client(leader).request("chunk", "data", "", 10_000);
+    await outage;
+    expect(reply?.body).toContain(expected);
+  }),
+);
+
 const configs = [{}, { storage: "memory" }, { metadata: { "midge.write_caching": "true" } }];
 
 test.each(configs.flatMap((config) => seeds(2).map((seed) => [config, seed] as const)))(

@@ -617,7 +617,7 @@ test("publishes beyond the memory limit get no responders, and the held ones are
   });
 }, 120_000);
 
-test('a leader that is deposed without a handover causes no "no responders"', async () => {
+test("a leader that is deposed without a handover and elected again causes no error", async () => {
   const cluster = new StreamCluster(579);
   await cluster.play(async () => {
     await prepare(cluster);
@@ -639,9 +639,7 @@ test('a leader that is deposed without a handover causes no "no responders"', as
     });
     const stored = await storedBodies(cluster, cluster.client(0));
     expect(new Set(stored).size).toBe(stored.length);
-    expect(new Set(applications.flatMap(({ errors }) => errors))).toEqual(
-      new Set(["publish timeout"]),
-    );
+    expect(applications.flatMap(({ errors }) => errors)).toEqual([]);
     expect(
       applications.flatMap(({ pauses }) => pauses).filter(({ millis }) => millis > 3000),
     ).toEqual([]);

@@ -179,9 +179,9 @@ const events: Record<string, Event> = {
   },
 };
 
-// With the last two seeds, the gateway of the other cluster ends at the frozen leader.
+// With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.
 const cases = Object.keys(events).flatMap((name) =>
-  pickedSeeds([1, 2, 3, 4, 20, 110]).map((seed) => [name, seed] as const),
+  pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map((seed) => [name, seed] as const),
 );
 
 test.each(cases)(

@@ -15,12 +15,14 @@ const none: Uint8Array = new Uint8Array(0);
 const busy = apiErrors.streamTooManyRequests.errCode;
 const tooManyRequests = utf8Bytes("NATS/1.0 429 Too Many Requests\r\n\r\n");
 const noResponders = utf8Bytes("NATS/1.0 503\r\n\r\n");
+/** Servers write these streams, and retry at once after an error. */
+const mqttStreamPrefix = "$MQTT_";
 
 export class AckQueue implements Disposable {
   readonly #accountClient: AccountClient;
   readonly #name: string;
   #answers: Answers;
-  #abandoned: Answers | null = null;
+  #abandoned: KeptReplies | null = null;
   #domain = "";
   /** The error response that replaces every acknowledgement, once the store has failed. */
   #failure: Uint8Array | null = null;
@@ -126,21 +128,28 @@ export class AckQueue implements Disposable {
    */
   abandon(republishes: boolean): KeptReplies {
     const answers = this.#answers;
-    if (reportsOutageAsError(this.#name)) {
-      // An upload must stop before its last message can be stored after a lost chunk.
-      answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
+    const endsWithError = reportsOutageAsError(this.#name);
+    const drop = (): void => {
+      if (endsWithError) {
+        answers.fail(this.#refusalBody(apiErrors.clusterNotAvail));
+      }
+      answers[Symbol.dispose]();
+    };
+    if (this.#name.startsWith(mqttStreamPrefix)) {
+      drop();
     }
     this.#abandoned?.[Symbol.dispose]();
-    this.#abandoned = answers;
     this.#answers = this.#accountClient.openAnswers();
     this.setDomain(this.#domain);
-    return {
+    this.#abandoned = {
+      endsWithError,
       release: (ticket, isLeading) => (isLeading || !republishes) && answers.release(ticket),
-      [Symbol.dispose]: () => answers[Symbol.dispose](),
+      [Symbol.dispose]: drop,
     };
+    return this.#abandoned;
   }
 
-  /** Closes the queue. Nothing more is sent. */
+  /** Closes the queue. Nothing is sent afterwards. */
   [Symbol.dispose](): void {
     this.#answers[Symbol.dispose]();
     this.#abandoned?.[Symbol.dispose]();
@@ -164,7 +173,7 @@ export class AckQueue implements Disposable {
  * sends a buffer again that the upload has reused. The MQTT streams are written by servers, which then retry at once.
  */
 export function reportsOutageAsError(stream: string): boolean {
-  return stream.startsWith("OBJ_") || stream.startsWith("$MQTT_");
+  return stream.startsWith("OBJ_") || stream.startsWith(mqttStreamPrefix);
 }
 
 /** The response to a publish that a stream does not acknowledge. */
