@@ -42,9 +42,11 @@ interface Listing {
   readonly onSent: (() => void) | null;
 }
 
-/** Whether all followers that are up can continue from the reports. */
+/** Whether all followers that are up can continue from the reports. One whose first heartbeat has not arrived gets none. */
 export function canHandOver(group: ReplicaGroup): boolean {
-  return group.peers.every((peer) => !lacksFeature(group.levelOf(peer), "handover"));
+  return group.peers.every((peer) =>
+    group.levelOf(peer) === null ? !group.canTransferLeadership(peer) : takesReports(group, peer),
+  );
 }
 
 function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
