@@ -90,6 +90,7 @@ export {
   answerWith,
   closeAnswers,
   failAnswers,
+  nextAnswer,
   openAnswers,
   releaseAnswers,
   setAnswerText,
@@ -131,6 +132,8 @@ export {
 export { setRemoteAccountName } from "./delivery/renamed-accounts";
 export { closeTally, openTally } from "./delivery/tallies";
 export {
+  payloadRingPosition,
+  payloadRingStart,
   setLogsTraffic,
   trafficLogBytes,
   trafficLogPosition,

@@ -31,6 +31,8 @@ export class Answers {
   last: u32;
   writePointer: u32;
   writeEnd: u32;
+  /** The chunk of the response that `nextAnswer` returned last. */
+  listed: u32;
 }
 
 /** A chunk of memory that holds consecutive responses. */
@@ -314,6 +316,22 @@ export function releaseAnswers(answers: Answers, account: Account, ticket: f64):
     }
   }
   return answers.count;
+}
+
+/** Returns the response after `previous`, or the first one for 0. It must exist. src/wasm/wasm-answers.ts reads it. */
+export function nextAnswer(answers: Answers, previous: usize): usize {
+  if (previous == 0) {
+    answers.listed = answers.first;
+    return answers.readPointer;
+  }
+  const answer = changetype<Answer>(previous);
+  const next = previous + sizeOf(answer.toLength + answer.headerLength + answer.bodyLength);
+  const piece = changetype<Piece>(answers.listed);
+  if (answers.listed == answers.last || next != piece.end) {
+    return next;
+  }
+  answers.listed = piece.next;
+  return answers.listed + offsetof<Piece>();
 }
 
 /** Empties the queue after a failure: rejections are sent unchanged, successes get `body` instead, and others are dropped. */

@@ -1,5 +1,6 @@
 // Logs the requests and acknowledgements that this server forwards to other servers, and the responses that may be a stream's.
 // TypeScript reads the log only after a stream has lost its leader. It has two halves, and a full half replaces the older one.
+// The payloads of requests that may be publishes are in a separate ring, so that large ones do not displace other entries.
 
 import { alloc } from "../memory/arena";
 import { copyBytes } from "../memory/copy";
@@ -12,7 +13,9 @@ import { message } from "./message";
 import { tallyArrived } from "./tallies";
 
 /** The size of one half. It must match `maxTrafficLogBytes` in src/base/holds.ts. */
-const HALF_BYTES: u32 = 1024 * 1024;
+const HALF_BYTES: u32 = 4 * 1024 * 1024;
+/** It must match `maxLoggedPayloadBytes` in src/base/holds.ts. A payload above half of it is not logged. */
+const PAYLOAD_RING_BYTES: u32 = 16 * 1024 * 1024;
 /** `copyBytes` may write this far beyond its range. */
 const SLACK_BYTES: u32 = 64;
 /** Longer subjects are not logged. */
@@ -28,6 +31,8 @@ const LOGS_MESH: u32 = 1;
 const LOGS_LEAF_GETS: u32 = 2;
 
 const KIND_BITS: u32 = 2;
+/** The body of such an entry is a `Payload`. */
+const KIND_WITH_PAYLOAD: u32 = 3;
 
 // Text as little-endian words.
 const STREAMS: u32 = 0x2e534a24; // $JS.
@@ -49,10 +54,20 @@ class Entry {
   subjectLength: u16;
   replyLength: u16;
   bodyLength: u32;
-  /** 0 for a request, 2 for a status, and 1 for any other response. Above `KIND_BITS`, the slot of a leaf node link. */
+  /** 0 or 3 for a request, 2 for a status, and 1 for any other response. Above `KIND_BITS`, the slot of a leaf node link. */
   kind: u32;
 }
 
+@unmanaged
+class Payload {
+  /** The value of `payloadTotal` at its first byte. */
+  position: f64;
+  headerLength: u32;
+  length: u32;
+}
+
+let payloads: usize = 0;
+let payloadTotal: u64 = 0;
 let current: usize = 0;
 let currentBytes: u32 = 0;
 let older: usize = 0;
@@ -93,6 +108,40 @@ export function trafficLogPosition(): f64 {
   return <f64>total;
 }
 
+export function payloadRingStart(): usize {
+  return payloads;
+}
+
+export function payloadRingPosition(): f64 {
+  return <f64>payloadTotal;
+}
+
+/** The ring is allocated on first use. */
+function takesPayload(): bool {
+  if (isForStreams() || message.payloadLength > PAYLOAD_RING_BYTES / 2) {
+    return false;
+  }
+  if (payloads == 0) {
+    payloads = alloc(PAYLOAD_RING_BYTES);
+  }
+  return payloads != 0;
+}
+
+/** A payload never wraps around, and is padded to the stride of `copyBytes`. */
+function addPayload(payload: Payload): void {
+  const bytes = (message.payloadLength + 16) & ~15;
+  let offset = <u32>payloadTotal & (PAYLOAD_RING_BYTES - 1);
+  if (offset + bytes > PAYLOAD_RING_BYTES) {
+    payloadTotal += PAYLOAD_RING_BYTES - offset;
+    offset = 0;
+  }
+  payload.position = <f64>payloadTotal;
+  payload.headerLength = message.headerLength;
+  payload.length = message.payloadLength;
+  copyBytes(payloads + offset, message.payload, message.payloadLength);
+  payloadTotal += bytes;
+}
+
 function add(replyLength: usize, bodyLength: u32, kind: u32): void {
   const subjectLength = message.subjectLength;
   if (subjectLength > MAX_SUBJECT_BYTES || replyLength > MAX_SUBJECT_BYTES) {
@@ -121,7 +170,9 @@ function add(replyLength: usize, bodyLength: u32, kind: u32): void {
   if (replyLength > 0) {
     copyBytes(subject + subjectLength, message.reply, replyLength);
   }
-  if (bodyLength > 0) {
+  if (kind == KIND_WITH_PAYLOAD) {
+    addPayload(changetype<Payload>(subject + subjectLength + replyLength));
+  } else if (bodyLength > 0) {
     const body = message.payload + message.headerLength;
     copyBytes(subject + subjectLength + replyLength, body, bodyLength);
   }
@@ -168,7 +219,11 @@ function logRequest(isGet: bool, link: u32): void {
       add(replyLength, bodyLength, link << KIND_BITS);
     }
   } else if (replyLength > 0 && (replyLength < 4 || load<u32>(message.reply) != STREAMS)) {
-    add(replyLength, isGet ? min(bodyLength, MAX_GET_BYTES) : 0, link << KIND_BITS);
+    if (takesPayload()) {
+      add(replyLength, <u32>offsetof<Payload>(), KIND_WITH_PAYLOAD);
+    } else {
+      add(replyLength, isGet ? min(bodyLength, MAX_GET_BYTES) : 0, link << KIND_BITS);
+    }
   }
 }
 

@@ -43,7 +43,10 @@ export function leafHoldKey(key: number, cluster: string): number {
 }
 
 /** The traffic log keeps between one and two times this many bytes of the latest messages. */
-export const maxTrafficLogBytes: number = 1024 * 1024;
+export const maxTrafficLogBytes: number = 4 * 1024 * 1024;
+
+/** The traffic log also keeps this many bytes of the latest payloads, except for those above half of it. */
+export const maxLoggedPayloadBytes: number = 16 * 1024 * 1024;
 
 /** The traffic log cuts the body of a direct get off at this length. */
 export const maxLoggedGetBytes = 256;
@@ -68,6 +71,12 @@ export interface LoggedMessage {
   readonly reply: string;
   /** Empty except for an acknowledgement or a direct get. */
   readonly body: string;
+  /** Locates the headers and body of a request outside `$JS.`, which may be a publish. */
+  readonly payload: {
+    readonly position: number;
+    readonly headerLength: number;
+    readonly length: number;
+  } | null;
 }
 
 /** A tally keeps this much of the end of an acknowledgement subject, which includes its sequences. */

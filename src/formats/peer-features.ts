@@ -2,7 +2,7 @@
 // compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
 
 /** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
-export const protocolLevel = 9;
+export const protocolLevel = 10;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -28,6 +28,8 @@ export const featureLevels = {
   continuedReplies: 8,
   /** Decodes the origins of reported pull requests, and sends its copy of the reports to a new leader that requests it. */
   pullOrigins: 9,
+  /** Keeps the receipts that its leader reports. */
+  receipts: 10,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -691,6 +691,7 @@ export class ReplicaGroup {
   #send(to: MemberId, message: Message): void {
     const allowed = this.#levels.outgoing(to, message);
     if (allowed !== null) {
+      this.state.beforeSend?.(to, allowed);
       this.#owner.send(this, to, allowed);
     }
   }

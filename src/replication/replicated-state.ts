@@ -2,10 +2,12 @@
 // interprets.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
+import type { MemberId } from "../raft/members.ts";
+import type { Message } from "../raft/message.ts";
 import type { CachePolicy } from "../raft/write-cache.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
-export type { SnapshotPoint };
+export type { Message, SnapshotPoint };
 
 export interface CommittedEntry {
   readonly index: number;
@@ -83,6 +85,8 @@ export interface ReplicatedState {
    * changes that nothing waits for; it then returns true, and is called again within a few milliseconds.
    */
   flush?(mayWait: boolean): boolean;
+  /** A request that the state sends to the member now arrives before this Raft message. It must not throw. */
+  beforeSend?(to: MemberId, message: Message): void;
   /** Called with applied entries that the log has dropped and that only the state may still refer to. It may free their bytes. */
   release?(entries: readonly CommittedEntry[]): void;
   /** True if reads on followers wait for the commit index without requesting it, so that a busy leader must not delay it. */

@@ -6,6 +6,7 @@ import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
+import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
 import type { Sender } from "../jetstream/holding/notice.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
@@ -15,7 +16,7 @@ import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll, type LinkSession } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
-import { linkKind } from "../wasm/fabric.ts";
+import { linkKind, type SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 
@@ -62,15 +63,7 @@ export class HoldingService implements Service {
       },
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
-      meshPeerOf: (slot) => {
-        const session = deps.broker.connections.at(slot)?.session;
-        const isRoute = session instanceof MeshSession && session.kind === "route";
-        return isRoute
-          ? session.info.serverId
-          : session?.kind === "gateway"
-            ? unknownEntry
-            : noEntry;
-      },
+      meshPeerOf: (slot) => this.#meshPeerOf(slot),
       leafLinkOf: ({ origin }) => {
         const session = deps.broker.connections.at(origin)?.session;
         return session instanceof LeafnodeSession ? session : null;
@@ -85,6 +78,10 @@ export class HoldingService implements Service {
           ...deps.gateways.mesh.outbound,
           ...deps.leafnodes.leafnodes.toHubs,
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
+      linkedSince: (to) =>
+        this.#linksTo(to).reduce((max, { connection }) => Math.max(max, connection.startMillis), 0),
+      awaitsReply: (client, reply) => this.#awaitsReply(client, reply),
+      pingRoutes: () => this.#pingRoutes(),
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) =>
         deps.cluster.mesh.routes.some(
@@ -147,6 +144,32 @@ export class HoldingService implements Service {
     if (account !== null && from !== null) {
       this.holding.lostGets.linkLost(account.name, connection.slot, from);
     }
+  }
+
+  #meshPeerOf(slot: SlotIndex): string {
+    const session = this.#deps.broker.connections.at(slot)?.session;
+    const isRoute = session instanceof MeshSession && session.kind === "route";
+    return isRoute ? session.info.serverId : session?.kind === "gateway" ? unknownEntry : noEntry;
+  }
+
+  #awaitsReply(
+    { fabric, account }: InternalClient,
+    reply: string,
+  ): ReturnType<HoldingDeps["awaitsReply"]> {
+    const areRemote = fabric.match(account, reply).map(({ slot }) => {
+      const session = this.#deps.broker.connections.at(slot)?.session;
+      return session instanceof LeafnodeSession ? session.isSpoke : session instanceof MeshSession;
+    });
+    return { isHere: areRemote.includes(false), isElsewhere: areRemote.includes(true) };
+  }
+
+  #pingRoutes(): (slot: SlotIndex) => boolean {
+    const { routes } = this.#deps.cluster.mesh;
+    const awaited = new Map([...routes].map(({ connection }) => [connection.slot, connection]));
+    for (const route of this.#deps.cluster.mesh.routes) {
+      route.flush(() => awaited.delete(route.connection.slot));
+    }
+    return (slot) => awaited.get(slot)?.isClosed === false;
   }
 
   #clientOf(name: string): InternalClient | null {

@@ -739,6 +739,8 @@ export interface Holds {
   readonly logPosition: number;
   /** The account's messages at or after a position that the log has at this call, oldest first. They are decoded as they are read. */
   readLog(account: AccountIndex, from: number): Iterable<LoggedMessage>;
+  /** Returns a copy, or null if the log does not have it. */
+  payloadOf(request: LoggedMessage): Pick<PublishOptions, "headers" | "body"> | null;
   /** The position of the first logged direct get that was sent on a leaf node link since this time. */
   firstGetOn(link: SlotIndex, sinceMillis: number): number | null;
 }

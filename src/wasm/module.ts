@@ -168,6 +168,7 @@ export interface FabricExports {
     via: number,
   ): number;
   openAnswers(): number;
+  nextAnswer(answers: number, previous: number): number;
   closeAnswers(answers: number): void;
   setAnswerText(answers: number, start: number, length: number): number;
   answerNumber(
@@ -285,6 +286,8 @@ export interface FabricExports {
   trafficLogStart(isOlder: number): number;
   trafficLogBytes(isOlder: number): number;
   trafficLogPosition(): number;
+  payloadRingStart(): number;
+  payloadRingPosition(): number;
   openTally(account: number, reply: number, length: number): number;
   closeTally(tally: number): void;
   subscribeInternal(

@@ -3,9 +3,13 @@
 
 import type { AnswerFate, Answers, ReplyRows } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
+import { byteTextAt } from "../base/byte-text.ts";
 import type { AccountIndex } from "./fabric.ts";
-import type { FabricExports } from "./module.ts";
+import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
+
+/** The layout of `Answer` in assembly/delivery/answers.ts. A numbered one has the fate 0. */
+const answerOffset = { number: 8, toLength: 16, fate: 28, to: 32 } as const;
 
 interface AnswerParts {
   readonly exports: FabricExports;
@@ -115,6 +119,20 @@ class WasmAnswers implements Answers {
     this.#stage.clear();
     assert(isAdded !== 0, "out of memory for a reply");
     this.#count += 1;
+  }
+
+  subjectsByNumber(maxCount: number): ReadonlyMap<number, string> {
+    const subjects: Map<number, string> = new Map();
+    const view = new DataView(this.#bytes.buffer);
+    for (let left = Math.min(maxCount, this.#count), at = 0; left > 0; left--) {
+      at = unsigned(this.#exports.nextAnswer(this.#handle, at | 0));
+      if (view.getUint32(at + answerOffset.fate, true) === 0) {
+        const length = view.getUint32(at + answerOffset.toLength, true);
+        const subject = byteTextAt(this.#bytes, at + answerOffset.to, length);
+        subjects.set(view.getFloat64(at + answerOffset.number, true), subject);
+      }
+    }
+    return subjects;
   }
 
   release(ticket: number): void {

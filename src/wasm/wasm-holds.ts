@@ -2,7 +2,12 @@
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { concatBytes } from "../base/bytes.ts";
-import type { HoldRole, LoggedMessage, Tally } from "../base/holds.ts";
+import {
+  type HoldRole,
+  type LoggedMessage,
+  maxLoggedPayloadBytes,
+  type Tally,
+} from "../base/holds.ts";
 import { lengthOfAll } from "../base/lists.ts";
 import type { AccountIndex, Holds, PublishOptions, SlotIndex, SubscriptionRef } from "./fabric.ts";
 import type { InternalMessages } from "./internal-messages.ts";
@@ -12,6 +17,7 @@ import type { Stage } from "./staged-text.ts";
 const entryHeadBytes = 24;
 const responseKind = 1;
 const statusKind = 2;
+const payloadKind = 3;
 const kindBits = 2;
 const tallyOffset = { messages: 0, bytes: 8, deliveredMillis: 16, ackLength: 24, ack: 44 } as const;
 
@@ -73,6 +79,19 @@ export class WasmHolds implements Holds {
     this.#copy = new WeakRef(bytes);
     this.#copiedEnd = end;
     return entriesOf(bytes, end - bytes.length, account, from);
+  }
+
+  payloadOf({ payload }: LoggedMessage): ReturnType<Holds["payloadOf"]> {
+    const { exports, bytes } = this.#deps;
+    if (
+      payload === null ||
+      exports.payloadRingPosition() - payload.position > maxLoggedPayloadBytes
+    ) {
+      return null;
+    }
+    const start = unsigned(exports.payloadRingStart()) + (payload.position % maxLoggedPayloadBytes);
+    const body = start + payload.headerLength;
+    return { headers: bytes.slice(start, body), body: bytes.slice(body, start + payload.length) };
   }
 
   firstGetOn(link: SlotIndex, sinceMillis: number): number | null {
@@ -149,6 +168,14 @@ function entryBytesAt(view: DataView, at: number): number {
   return (entryHeadBytes + subjectBytes + view.getUint32(at + 16, true) + 7) & ~7;
 }
 
+function payloadAt(view: DataView, at: number): LoggedMessage["payload"] {
+  return {
+    position: view.getFloat64(at, true),
+    headerLength: view.getUint32(at + 8, true),
+    length: view.getUint32(at + 12, true),
+  };
+}
+
 /** `origin` is the position of the first byte. */
 function* entriesOf(
   bytes: Uint8Array,
@@ -171,7 +198,8 @@ function* entriesOf(
         link: kind >>> kindBits,
         subject: byteTextAt(bytes, subject, reply - subject),
         reply: byteTextAt(bytes, reply, body - reply),
-        body: byteTextAt(bytes, body, view.getUint32(at + 16, true)),
+        body: kind === payloadKind ? "" : byteTextAt(bytes, body, view.getUint32(at + 16, true)),
+        payload: kind === payloadKind ? payloadAt(view, body) : null,
       };
     }
   }

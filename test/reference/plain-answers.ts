@@ -6,6 +6,7 @@ import {
   answerFate,
   type ReplyRows,
 } from "../../src/base/answers.ts";
+import { byteTextAt } from "../../src/base/byte-text.ts";
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 
 interface Waiting {
@@ -73,6 +74,16 @@ export class PlainAnswers implements Answers {
     }
     const kept = { to: to.slice(), headers: headers.slice(), body: body.slice() };
     this.#waiting.push({ ticket, isNumber: false, fate, ...kept });
+  }
+
+  subjectsByNumber(maxCount: number): ReadonlyMap<number, string> {
+    const numbered = this.#waiting.slice(0, maxCount).filter(({ isNumber }) => isNumber);
+    return new Map(
+      numbered.map(({ body, to }) => [
+        Number(byteTextAt(body, 0, body.length - 1)),
+        byteTextAt(to, 0, to.length),
+      ]),
+    );
   }
 
   release(ticket: number): void {

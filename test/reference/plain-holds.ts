@@ -22,6 +22,7 @@ export function plainHolds(
     },
     openTally: (account, reply) => state.trafficLog.tallies.open(account, reply),
     firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
+    payloadOf: (request) => state.trafficLog.payloadOf(request),
     readLog: (account, from) => state.trafficLog.read(account, from),
   };
 }

@@ -1,15 +1,19 @@
 // Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
 // entries take in the WASM fabric.
 
+import { byteTextBytes } from "../../src/base/byte-text.ts";
 import {
   isDirectGet,
   type LoggedMessage,
   maxLoggedGetBytes,
+  maxLoggedPayloadBytes,
   maxTrafficLogBytes,
 } from "../../src/base/holds.ts";
+import type { Holds } from "../../src/wasm/fabric.ts";
 import { PlainTallies } from "./plain-tallies.ts";
 
 const entryHeadBytes = 24;
+const payloadReferenceBytes = 16;
 const maxSubjectBytes = 1024;
 
 interface Seen {
@@ -19,6 +23,8 @@ interface Seen {
   readonly headers: string;
   readonly body: string;
   readonly link?: number;
+  /** The message whose payload is kept. */
+  readonly whole?: Seen | null;
 }
 
 type Entry = LoggedMessage & { readonly account: number };
@@ -26,6 +32,8 @@ type Entry = LoggedMessage & { readonly account: number };
 export class PlainTrafficLog {
   position = 0;
   readonly tallies: PlainTallies = new PlainTallies();
+  #payloadPosition = 0;
+  readonly #payloads: Map<number, Seen> = new Map();
   #older: Entry[] = [];
   #current: Entry[] = [];
   readonly #inboxInitials: Set<string> = new Set("_");
@@ -41,7 +49,9 @@ export class PlainTrafficLog {
       }
     } else if (reply !== "" && !reply.startsWith("$JS.")) {
       const logged = isDirectGet(subject) ? body : "";
-      this.#add({ ...message, body: logged.slice(0, maxLoggedGetBytes) }, millis, false);
+      const fits = message.headers.length + body.length <= maxLoggedPayloadBytes / 2;
+      const whole = fits && !subject.startsWith("$JS.") ? message : null;
+      this.#add({ ...message, body: logged.slice(0, maxLoggedGetBytes), whole }, millis, false);
     }
   }
 
@@ -68,8 +78,29 @@ export class PlainTrafficLog {
       .map(({ account: _, ...logged }) => logged);
   }
 
+  payloadOf({ payload }: LoggedMessage): ReturnType<Holds["payloadOf"]> {
+    const kept = this.#payloads.get(payload?.position ?? -1);
+    return kept ? { headers: byteTextBytes(kept.headers), body: byteTextBytes(kept.body) } : null;
+  }
+
+  #keep(message: Seen): LoggedMessage["payload"] {
+    const length = message.headers.length + message.body.length;
+    const bytes = 16 * (Math.floor(length / 16) + 1);
+    const left = maxLoggedPayloadBytes - (this.#payloadPosition % maxLoggedPayloadBytes);
+    const position = this.#payloadPosition + (bytes > left ? left : 0);
+    this.#payloadPosition = position + bytes;
+    this.#payloads.set(position, message);
+    for (const oldest of this.#payloads.keys()) {
+      if (this.#payloadPosition - oldest <= maxLoggedPayloadBytes) {
+        break;
+      }
+      this.#payloads.delete(oldest);
+    }
+    return { position, headerLength: message.headers.length, length };
+  }
+
   #add(
-    { account, subject, reply, body, link = 0 }: Seen,
+    { account, subject, reply, body, link = 0, whole = null }: Seen,
     millis: number,
     isResponse: boolean,
     isStatus = false,
@@ -79,7 +110,13 @@ export class PlainTrafficLog {
     }
     const { position } = this;
     this.position +=
-      Math.ceil((entryHeadBytes + subject.length + reply.length + body.length) / 8) * 8;
+      Math.ceil(
+        (entryHeadBytes +
+          subject.length +
+          reply.length +
+          (whole ? payloadReferenceBytes : body.length)) /
+          8,
+      ) * 8;
     if (this.position - (this.#current[0]?.position ?? position) > maxTrafficLogBytes) {
       this.#older = this.#current;
       this.#current = [];
@@ -94,6 +131,7 @@ export class PlainTrafficLog {
       subject,
       reply,
       body,
+      payload: whole && this.#keep(whole),
     });
   }
 }

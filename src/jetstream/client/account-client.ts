@@ -78,6 +78,7 @@ const noAnswers: Answers = {
   addNumber: ignore,
   addNumbers: ignore,
   add: ignore,
+  subjectsByNumber: () => new Map(),
   release: ignore,
   fail: ignore,
   [Symbol.dispose]: ignore,

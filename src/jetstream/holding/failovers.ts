@@ -1,5 +1,5 @@
-// Makes up for what failed stream leaders have lost, as the fabric's traffic log shows it. Publishes without a response are never
-// repeated, because they may be stored. Recent acknowledgements are repeated.
+// Makes up for what failed stream leaders have lost, as the fabric's traffic log shows it. Recent acknowledgements are repeated,
+// and publishes without a response are collected for the next leader.
 
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -8,16 +8,17 @@ import { Timer } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
+import { mqttAckPrefix } from "../../subjects/reserved.ts";
+import { isMqttStream } from "../stream/publish/publish-ack.ts";
 import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { LogReader, type LostPublishes, loggedPublishes, stepEntries } from "./lost-publishes.ts";
 import { failPublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
 export const graceMillis = 200;
-/** Acknowledgements and direct gets are repeated from this long before the failure was noticed, which takes up to three seconds. */
+/** Messages are repeated from this long before the failure was noticed, which takes up to three seconds. */
 export const maxRepeatedMillis = 4000;
-/** The entries of the traffic log that one step handles. */
-export const stepEntries = 512;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
 
@@ -31,7 +32,7 @@ export interface Failover {
   readonly isSettled: () => boolean;
   readonly repeat: (ack: KeptMessage, sentMillis: number, client: InternalClient) => void;
   /** Called afterwards, also if there was nothing to do. */
-  readonly onDone: () => void;
+  readonly onDone: (lost?: LostPublishes) => void;
 }
 
 export class Failovers implements Disposable {
@@ -85,25 +86,40 @@ function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradua
       wanted.add(pattern, [failover, acks.includes(pattern)]);
     }
   }
-  const answeredAt: Map<string, number> = new Map();
-  const requests: LoggedMessage[] = [];
-  const log = Number.isFinite(first) ? client.readLog(first) : [];
-  yield* forEachInBatches(log, stepEntries, (logged) =>
-    logged.isResponse ? answeredAt.set(logged.subject, logged.position) : requests.push(logged),
-  );
-  yield* forEachInBatches(requests, stepEntries, ({ subject, reply, body, millis, position }) => {
-    const found = (answeredAt.get(reply) ?? -1) < position ? wanted.match(subject) : [];
-    const lost = found.filter(([{ from, until }]) => from <= position && position < until);
-    for (const [{ stream, noticedMillis, repeat }, isAck] of lost) {
-      // Most messages of a fast batch get no response of their own.
-      if (!(isAck || reply.endsWith(".$FI"))) {
-        failPublish(client, stream, reply);
-      } else if (isAck && millis >= noticedMillis - maxRepeatedMillis && finalAcks.includes(body)) {
-        repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
+  const log = new LogReader(client, first);
+  const lost: Map<Failover, LoggedMessage[]> = new Map();
+  const onPublish = (failover: Failover, publish: LoggedMessage): void => {
+    const { stream } = failover;
+    if (publish.reply.startsWith(mqttAckPrefix) || isMqttStream(stream.name)) {
+      // The server of an MQTT client repeats its messages itself.
+      log.isAnswered(publish) || failPublish(client, stream, publish.reply);
+    } else if (lost.has(failover)) {
+      lost.get(failover)?.push(publish);
+    } else if (stream.acknowledges && !log.isAnswered(publish)) {
+      lost.set(failover, [publish]);
+    }
+  };
+  yield* log.update();
+  yield* forEachInBatches(log.requests, stepEntries, (request) => {
+    const { subject, reply, body, millis, position } = request;
+    const isOpen = !log.isAnswered(request);
+    // Most messages of a fast batch get no response of their own.
+    const found = (isOpen || lost.size > 0) && !reply.endsWith(".$FI") ? wanted.match(subject) : [];
+    const sent = found.filter(([{ from, until }]) => from <= position && position < until);
+    for (const [failover, isAck] of sent) {
+      if (!isAck) {
+        onPublish(failover, request);
+      } else if (
+        isOpen &&
+        millis >= failover.noticedMillis - maxRepeatedMillis &&
+        finalAcks.includes(body)
+      ) {
+        failover.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
       }
     }
   });
-  for (const { onDone } of failovers) {
-    onDone();
+  for (const failover of failovers) {
+    const publishes = lost.get(failover);
+    failover.onDone(publishes && loggedPublishes(failover.stream, log, publishes));
   }
 }

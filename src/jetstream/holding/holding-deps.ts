@@ -36,6 +36,15 @@ export interface HoldingDeps {
   readonly acceptsNoResponders: (request: KeptMessage) => boolean;
   /** The longest round trip of a route, a gateway or a link to a hub. */
   readonly maxRoundTripMillis: () => number;
+  /** When the newest of the links that lead to a server was opened. */
+  readonly linkedSince: (to: Sender) => number;
+  /** Where a reply subject has subscribers. This server's clients and leaf nodes count as here. */
+  readonly awaitsReply: (
+    client: InternalClient,
+    reply: string,
+  ) => { isHere: boolean; isElsewhere: boolean };
+  /** Sends a PING on every route. The result tells whether a connection is one of those that have not responded yet. */
+  readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;
   readonly isSilent: (server: string) => boolean;
   /**

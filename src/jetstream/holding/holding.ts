@@ -21,6 +21,9 @@ import { Rounds } from "./rounds.ts";
 const reviewMillis = 1000;
 /** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
 const maxReopenMillis = 30_000;
+/** A new leader waits this long and two round trips for the entry servers to hold, but at most `maxTakeoverMillis`. */
+const takeoverMillis = 100;
+const maxTakeoverMillis = 500;
 
 type Step = () => void;
 
@@ -30,6 +33,7 @@ export class Holding implements NoticeListener, Disposable {
   readonly leaves: LeafHolds;
   readonly lostGets: LostGets;
   readonly orphanedPulls: OrphanedPulls;
+  readonly pingRoutes: HoldingDeps["pingRoutes"];
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
@@ -40,6 +44,7 @@ export class Holding implements NoticeListener, Disposable {
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
+    this.pingRoutes = deps.pingRoutes;
     this.#notices = this.#resources.use(new Notices(deps, this));
     this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
     this.#holds = this.#resources.use(new Holds(deps));
@@ -67,6 +72,29 @@ export class Holding implements NoticeListener, Disposable {
   /** Whether no client would notice a handover of one of the account's streams, even without the help of a hub. */
   hidesHandovers(account: string): boolean {
     return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
+  }
+
+  /** On a new leader before it serves: has the entry servers hold, so that no publish overtakes those that they will repeat. */
+  takeOver(stream: StreamName, onHeld: () => void): void {
+    const id = idOf(stream);
+    const ended = this.known.failedTenure(id);
+    const servers = this.#notices.serversOf("mesh");
+    // All servers notice one whose links have closed.
+    if (
+      ended === null ||
+      !servers.slice(0, -1).includes(ended.former) ||
+      !this.#notices.isSupported("takeover")
+    ) {
+      onHeld();
+      return;
+    }
+    const parties = servers.filter((server) => server !== ended.former);
+    const notice = (round: number): Notice => ({ kind: "takeover", id, ...ended, round });
+    const timeoutMillis = Math.min(
+      maxTakeoverMillis,
+      takeoverMillis + 2 * this.#deps.maxRoundTripMillis(),
+    );
+    this.#rounds.ask({ scope: "mesh", notice, parties, timeoutMillis }, onHeld);
   }
 
   /** See `LedStreams.serving`. With `isReelected`, no other server can have stored what this one has received since it stepped down. */
@@ -172,6 +200,9 @@ export class Holding implements NoticeListener, Disposable {
         return response(this.#hold(scope, from, notice), notice.round);
       case "deposed":
         this.known.deposed(from, notice.id);
+        return response(notice.id, notice.round);
+      case "takeover":
+        this.known.takenOver(notice.id, notice.former, notice.tenure);
         return response(notice.id, notice.round);
       case "asking": {
         const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);

@@ -7,16 +7,18 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
+import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
-import { Failovers, graceMillis } from "./failovers.ts";
+import { Failovers, graceMillis, maxRepeatedMillis } from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
+import { type LostPublishes, ownPublishes } from "./lost-publishes.ts";
 import type { Sender } from "./notice.ts";
 import type { Notices } from "./notices.ts";
-import { type StreamHold, tickMillis } from "./stream-hold.ts";
+import { maxHoldMillis, type StreamHold, tickMillis } from "./stream-hold.ts";
 
 /** A server that holds messages asks for the stream's leader after this many ticks, in case a notice was lost. */
 const askTicks = 5;
@@ -26,6 +28,7 @@ const metaLagMillis = 1000;
 const maxNoticeMillis = 3000;
 /** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
 const maxLeaderlessMillis = 60_000;
+const never = Number.POSITIVE_INFINITY;
 
 /** One period in which a server leads a stream. */
 interface Tenure {
@@ -45,8 +48,10 @@ interface Loss extends NoticedFailure {
   replacedMillis: number;
   /** The leader has lost nothing if it continues. */
   isOnlySilent: boolean;
-  /** Null once the acknowledgements are repeated. Pull requests wait for that, or they would get those messages again. */
+  /** Set while the repeated messages are prepared, which must go before the held messages and the resumed pull requests. */
   onRepeated: (() => void) | null;
+  /** The publishes that wait for the next leader. */
+  lost: LostPublishes | null;
 }
 
 interface Known {
@@ -127,11 +132,17 @@ export class KnownStreams implements Disposable {
       if (loss !== null && isCurrent() && known.tenure === tenure) {
         loss.replacedMillis = Math.min(loss.replacedMillis, this.#deps.clock.monotonicMillis());
       }
-      if (pulls === null && isCurrent()) {
-        known.loss = null;
-        known.hold?.forward();
-      } else if (loss?.onRepeated) {
+      if (loss?.onRepeated) {
         loss.onRepeated = proceed;
+      } else if (loss?.lost && isCurrent()) {
+        loss.onRepeated = proceed;
+        // A gateway may end at the former leader, which has only now passed the publishes on. Their responses may be errors.
+        this.#deps.timers.after(this.#isFar(known) ? graceMillis : 0, () =>
+          this.#deps.recover(stream.account, () => this.#repeatPublishes(known, loss)),
+        );
+      } else if (pulls === null && isCurrent()) {
+        this.#endLoss(known);
+        known.hold?.forward();
       } else if (loss?.delayMillis && this.#isFar(known)) {
         // The gateway may end at the frozen leader, which has only now passed the requests on to its successor.
         this.#deps.timers.after(graceMillis, resume);
@@ -142,9 +153,46 @@ export class KnownStreams implements Disposable {
     return hold === null && known.loss === null ? null : proceed;
   }
 
+  /**
+   * A server that leads again gets the originals, unless a link to it has closed. Even then they may still arrive on the old link, so
+   * they are repeated only to another server, and only on the links that existed when they were sent.
+   */
+  *#repeatPublishes(known: Known, loss: Loss): Gradual<void> {
+    const { hold, tenure } = known;
+    const { lost, noticedMillis } = loss;
+    const isReplaced = tenure.leader.id !== loss.tenure.leader.id;
+    const mayRepeat = isReplaced && !hold?.isReopening && this.#notices.isSupported("takeover");
+    const sinceMillis = Math.max(
+      this.#deps.linkedSince(tenure.leader),
+      noticedMillis - maxRepeatedMillis,
+    );
+    loss.lost = null;
+    if (lost !== null && (isReplaced || sinceMillis >= noticedMillis)) {
+      const repeats = yield* lost(this.#deps, mayRepeat ? sinceMillis : never);
+      known.loss === loss && hold?.repeatPublishes(repeats);
+    }
+    endRepeating(loss);
+  }
+
+  #failPublishes({ stream }: Known, loss: Loss | null): void {
+    const steps = loss?.lost?.(this.#deps, never);
+    if (loss && steps) {
+      loss.lost = null;
+      this.#deps.recover(stream.account, function* () {
+        yield* steps;
+      });
+    }
+  }
+
+  #endLoss(known: Known): void {
+    this.#failPublishes(known, known.loss);
+    known.loss = null;
+    this.#watch(this.#known.get(known.id) ?? known);
+  }
+
   *#resumePulls(known: Known, isCurrent: () => boolean): Gradual<void> {
     const { pulls, loss, stream } = known;
-    known.loss = null;
+    this.#endLoss(known);
     const isLost =
       loss?.tenure.isSettled === false && !(loss.isOnlySilent && loss.tenure === known.tenure);
     yield* pulls?.resume(holdKeyOf(stream), isLost ? loss : null, this.#isFar(known)) ?? [];
@@ -221,6 +269,21 @@ export class KnownStreams implements Disposable {
     }
   }
 
+  /** The tenure that this server's election ends, unless a handover has already made the entry servers hold. */
+  failedTenure(id: string): { readonly former: string; readonly tenure: number } | null {
+    const known = this.#known.get(id);
+    return known && (known.hold === null || known.loss?.tenure.isSettled === false)
+      ? { former: known.tenure.leader.id, tenure: known.tenure.number }
+      : null;
+  }
+
+  takenOver(id: string, former: string, number: number): void {
+    const known = this.#known.get(id);
+    if (known?.tenure.leader.id === former && known.tenure.number === number) {
+      this.#failed(known, "replaced");
+    }
+  }
+
   #failed(known: Known, cause: LossCause): void {
     this.#hold(known, false);
     known.hold?.leaderFailed();
@@ -229,6 +292,15 @@ export class KnownStreams implements Disposable {
   }
 
   // --- streams of this server
+
+  /** Call it after this server has stepped down. It has lost no pull requests, so the tenure counts as settled. */
+  keepUncommitted(stream: StreamName, publishes: Iterable<UncommittedPublish>): void {
+    const known = this.#known.get(idOf(stream));
+    if (known?.hold && known.loss === null && known.tenure.leader.id === this.#deps.self().id) {
+      const loss = this.#lossOf({ ...known.tenure, isSettled: true }, "closed");
+      known.loss = { ...loss, onRepeated: null, lost: ownPublishes(known.stream, publishes) };
+    }
+  }
 
   /** Takes the stream's place until `reopened`. Call it before the stream stops. */
   reopening(stream: HeldStream): void {
@@ -294,7 +366,7 @@ export class KnownStreams implements Disposable {
       known.tenure = tenure;
     }
     known.stream = stream;
-    this.#watch(known, leader.id !== this.#deps.self().id);
+    this.#watch(known);
     return known;
   }
 
@@ -302,20 +374,25 @@ export class KnownStreams implements Disposable {
     return this.#deps.clientOf(stream.account)?.logPosition ?? 0;
   }
 
+  #lossOf(tenure: Tenure, cause: LossCause | null): Loss {
+    return {
+      tenure,
+      noticedMillis: this.#deps.clock.monotonicMillis(),
+      delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
+      replacedMillis: never,
+      isOnlySilent: cause === "silent",
+      onRepeated: () => undefined,
+      lost: null,
+    };
+  }
+
   #failOver(known: Known, cause: LossCause | null): void {
-    const { stream, tenure } = known;
+    const { stream, tenure, hold } = known;
     if (tenure.leader.id === this.#deps.self().id) {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
       return;
     }
-    const loss: Loss = {
-      tenure,
-      noticedMillis: this.#deps.clock.monotonicMillis(),
-      delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
-      replacedMillis: Number.POSITIVE_INFINITY,
-      isOnlySilent: cause === "silent",
-      onRepeated: () => undefined,
-    };
+    const loss = this.#lossOf(tenure, cause);
     if (known.loss?.tenure.isSettled === false) {
       known.loss.isOnlySilent &&= loss.isOnlySilent;
       known.loss.replacedMillis = loss.replacedMillis;
@@ -327,10 +404,13 @@ export class KnownStreams implements Disposable {
       from: tenure.logFrom,
       until: this.#logPosition(stream),
       noticedMillis: loss.noticedMillis,
-      onDone: () => {
-        const { onRepeated } = loss;
-        loss.onRepeated = null;
-        onRepeated?.();
+      onDone: (lost) => {
+        loss.lost = lost ?? null;
+        // Without a hold, later publishes have overtaken these.
+        if (hold === null || known.hold !== hold || known.loss !== loss) {
+          this.#failPublishes(known, loss);
+        }
+        endRepeating(loss);
       },
       isSettled: () => tenure.isSettled || this.#known.get(known.id) !== known,
       repeat: (ack, sentMillis, client) => {
@@ -342,8 +422,11 @@ export class KnownStreams implements Disposable {
     });
   }
 
-  /** An account's forwarded requests are tracked while another server leads one of its streams. */
-  #watch(known: Known, isRemote: boolean): void {
+  /** An account's forwarded requests are tracked while another server leads one of its streams, or may still respond. */
+  #watch(known: Known): void {
+    const isRemote =
+      this.#known.has(known.id) &&
+      (known.loss !== null || known.tenure.leader.id !== this.#deps.self().id);
     const { account, name } = known.stream;
     let watch = this.#watches.get(account);
     const client = this.#deps.clientOf(account);
@@ -404,6 +487,9 @@ export class KnownStreams implements Disposable {
     const millis = ticks * tickMillis;
     const isThere =
       millis < metaLagMillis || (exists(stream, tenure.leader) ?? millis < maxLeaderlessMillis);
+    if (millis >= maxHoldMillis) {
+      this.#failPublishes(known, known.loss);
+    }
     if (!(isThere && isSupported())) {
       this.#forget(known);
     } else if (ticks % askTicks === 0) {
@@ -413,7 +499,7 @@ export class KnownStreams implements Disposable {
 
   #forget(known: Known): void {
     this.#known.delete(known.id);
-    this.#watch(known, false);
+    this.#endLoss(known);
     known.hold?.abandon();
     this.#dropPulls(known);
   }
@@ -422,6 +508,12 @@ export class KnownStreams implements Disposable {
     this.#failovers[Symbol.dispose]();
     this.dropAccount();
   }
+}
+
+function endRepeating(loss: Loss): void {
+  const { onRepeated } = loss;
+  loss.onRepeated = null;
+  onRepeated?.();
 }
 
 function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "subjects">): boolean {

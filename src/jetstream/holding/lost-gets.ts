@@ -7,8 +7,9 @@ import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/h
 import { Timer, TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
-import { graceMillis, maxRepeatedMillis, stepEntries } from "./failovers.ts";
+import { graceMillis, maxRepeatedMillis } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { stepEntries } from "./lost-publishes.ts";
 import { sendNoResponders } from "./refusals.ts";
 
 /** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */

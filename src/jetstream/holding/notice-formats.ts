@@ -6,8 +6,11 @@ import { type Codec, flag, list, number, record, text, variants } from "../codec
 import { type HeldStream, heldStreamCodec as stream } from "./held-stream.ts";
 import type { LeafSite, Notice, Scope, Sender } from "./notice.ts";
 
-/** Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an isolated one. */
-export type Channel = Scope | "isolated";
+/**
+ * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an isolated one. Those before 1.4.0 lack
+ * "takeover", and would store a repeated publish twice.
+ */
+export type Channel = Scope | "isolated" | "takeover";
 
 interface Format {
   /** Followed by the receiver's server id. */
@@ -79,6 +82,10 @@ export const formats: Readonly<Record<Channel, Format>> = {
       wanted: [5, { id }],
       deposed: [6, { id, round }],
     }),
+  ),
+  takeover: batched(
+    "$MIDGE.TAKEOVER.",
+    variants<Kind<"takeover">>({ takeover: [0, { id, former: text(), tenure: number, round }] }),
   ),
   hub: ofHub("$MIDGE.LEAFHOLD.", false),
   isolated: ofHub("$MIDGE.LEAFHOLD.ISOLATED.", true),

@@ -58,6 +58,14 @@ export type Notice =
   | { readonly kind: "left"; readonly id: string; readonly tenure: number }
   /** The leader has stopped without a complete handover. */
   | { readonly kind: "deposed"; readonly id: string; readonly round: number }
+  /** The sender was elected in place of the server `former`, and serves once the entry servers hold. */
+  | {
+      readonly kind: "takeover";
+      readonly id: string;
+      readonly former: string;
+      readonly tenure: number;
+      readonly round: number;
+    }
   /** The sender no longer leads the stream, and its messages need not or cannot be held. */
   | { readonly kind: "gone"; readonly id: string }
   /** Repeated during a hold. The leader responds with its latest notice. */

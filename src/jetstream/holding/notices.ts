@@ -45,7 +45,7 @@ export class Notices implements Disposable {
       });
       this.#resources.use(watch);
     }
-    for (const channel of ["hub", "isolated", "mesh"] as const) {
+    for (const channel of ["hub", "isolated", "takeover", "mesh"] as const) {
       this.join(channel);
     }
   }
@@ -57,7 +57,7 @@ export class Notices implements Disposable {
       const message = decode(codec, body);
       if (message !== null) {
         this.#listener.onNotices(
-          channel === "isolated" ? "hub" : channel,
+          channel === "isolated" ? "hub" : channel === "takeover" ? "mesh" : channel,
           message.from,
           message.notices,
         );
@@ -103,7 +103,8 @@ export class Notices implements Disposable {
   send(scope: Scope, notice: Notice, servers: readonly string[] = this.serversOf(scope)): void {
     const self = this.#deps.self();
     const isIsolated = notice.kind === "leaving" && notice.site?.isIsolated;
-    const channel = isIsolated && this.isSupported("isolated") ? "isolated" : scope;
+    const usual = notice.kind === "takeover" ? notice.kind : scope;
+    const channel = isIsolated && this.isSupported("isolated") ? "isolated" : usual;
     for (const server of servers) {
       server === self.id
         ? this.#listener.onNotices(scope, self, [notice])

@@ -20,6 +20,7 @@ export interface RoundRequest {
   readonly parties?: readonly Party[];
   /** Identifies the round instead of its number. */
   readonly name?: string;
+  readonly timeoutMillis?: number;
 }
 
 export interface RoundResult {
@@ -62,7 +63,7 @@ export class Rounds implements Disposable {
       },
     };
     assert(round.awaited.size > 0 && !this.#open.get(name), "a round has a party and its own name");
-    const timeoutMillis = maxConfirmMillis + 2 * maxRoundTripMillis();
+    const timeoutMillis = request.timeoutMillis ?? maxConfirmMillis + 2 * maxRoundTripMillis();
     this.#open.add(name, round, timers, timeoutMillis, () => report("expired"));
     this.#notices.send(
       scope,

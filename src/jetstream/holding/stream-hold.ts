@@ -16,6 +16,7 @@ import type { Backlog } from "../../broker/subscriber.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
+import { repeatedPublish } from "../stream/publish/repeated-publish.ts";
 import { noEntry } from "../stream/receiver-state.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -41,9 +42,11 @@ const maxSlicePulls = 512;
 type HeldKind = "publish" | "ack" | "pull" | "get";
 type GateName = HeldKind | `stray ${HeldKind}`;
 
-interface HeldMessage extends KeptMessage {
-  /** For a repeated acknowledgement, when it was first sent. */
+export interface HeldMessage extends KeptMessage {
+  /** For a repeated message, when it was last sent. */
   readonly sentMillis?: number;
+  /** For a repeated publish, the reply subject of the last one. */
+  readonly lastReply?: string;
 }
 
 interface Held {
@@ -278,6 +281,13 @@ export class StreamHold implements Backlog {
     this.#add(this.#heldOf("ack", { ...message, sentMillis }));
   }
 
+  /** Adds publishes that the former leader has not answered. They are older than all held ones. */
+  repeatPublishes(publishes: readonly HeldMessage[]): void {
+    const lastReply = publishes.at(-1)?.reply ?? "";
+    const repeats = publishes.map((one) => this.#heldOf("publish", { ...one, lastReply }));
+    this.addAll([...repeats, ...this.#takeAll()]);
+  }
+
   #heldOf(kind: HeldKind, message: HeldMessage): Held {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
@@ -299,14 +309,15 @@ export class StreamHold implements Backlog {
     ) {
       this.#refuse(kind, message);
     } else {
-      (message.sentMillis === undefined ? this.#queue : this.#repeats).add(held);
+      (kind === "ack" && message.sentMillis !== undefined ? this.#repeats : this.#queue).add(held);
       this.#bytes += bytes;
       total.bytes += bytes;
     }
   }
 
   /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
-  #refuse(kind: HeldKind, message: KeptMessage, mayBeStored = false): void {
+  #refuse(kind: HeldKind, message: HeldMessage, hasCopies = false): void {
+    const mayBeStored = hasCopies || message.sentMillis !== undefined;
     const { stream, onPullRefused } = this.spec;
     const needsStatus =
       kind === "publish"
@@ -420,9 +431,11 @@ export class StreamHold implements Backlog {
   }
 
   #release({ kind, message }: Held): number {
-    const { subject, reply, headers, body, sentMillis } = message;
+    const { subject, reply, headers, body, sentMillis, lastReply = "" } = message;
+    const repeated = kind === "ack" ? repeatedAck : repeatedPublish;
     const now = this.#deps.clock.monotonicMillis();
-    const released = sentMillis === undefined ? message : repeatedAck(message, now - sentMillis);
+    const released =
+      sentMillis === undefined ? message : repeated(message, now - sentMillis, lastReply);
     return kind === "get"
       ? this.#client.publish(subject, body, { reply, headers })
       : this.#client.release(released, this.spec.key, this.isReopening);

@@ -3,6 +3,7 @@
 
 import type { TicketQueue } from "../../base/ticket-queue.ts";
 import type { KeptReplies } from "../stream/committer.ts";
+import type { StreamEntry } from "../stream/stream-entry.ts";
 
 /** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
 const maxLateReplyMillis = 20_000;
@@ -15,10 +16,20 @@ export interface CommitWaiter {
   readonly onLate: (() => void) | undefined;
 }
 
+/** A log entry that is not applied yet. */
+export interface ProposedEntry {
+  readonly index: number;
+  readonly size: number;
+  /** The ticket of its last change. */
+  readonly ticket: number;
+  /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
+  readonly content: StreamEntry | Uint8Array | null;
+}
+
 /** The work that a leader has left. */
 export interface Abandoned {
-  /** In log order. The ticket is that of the entry's last change. */
-  readonly entries: readonly { readonly index: number; readonly ticket: number }[];
+  /** In log order. */
+  readonly entries: readonly ProposedEntry[];
   readonly ofStream: KeptReplies;
   readonly ofConsumers: TicketQueue<CommitWaiter>;
 }

@@ -15,7 +15,7 @@ import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
-import type { Abandoned, CommitWaiter } from "./late-replies.ts";
+import type { Abandoned, CommitWaiter, ProposedEntry } from "./late-replies.ts";
 import { olderLedgerEntry } from "./older-replicas.ts";
 import { ProposedView } from "./proposed-view.ts";
 
@@ -35,14 +35,7 @@ export interface ReplicatedLog {
   readonly memoryBytes?: () => number;
 }
 
-/** A log entry that is not applied yet. */
-interface Proposal {
-  readonly index: number;
-  readonly size: number;
-  /** The ticket of its last change. */
-  readonly ticket: number;
-  /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
-  readonly content: StreamEntry | Uint8Array | null;
+interface Proposal extends ProposedEntry {
   readonly onCommitted: OnCommitted | undefined;
 }
 
@@ -210,7 +203,16 @@ export class LogCommitter implements Committer {
 
   /** This server no longer leads the stream. Uncommitted entries may be lost, so their replies are returned instead of sent. */
   abandon(): Abandoned {
-    const entries = this.#proposals.map(({ index, ticket }) => ({ index, ticket }));
+    const unlogged = this.#changes.bytes.slice();
+    const entries: ProposedEntry[] = this.#proposals;
+    if (unlogged.length > 0) {
+      entries.push({
+        index: Number.POSITIVE_INFINITY,
+        size: unlogged.length,
+        ticket: this.#last,
+        content: unlogged,
+      });
+    }
     const ofConsumers = this.#waiting;
     const awaiting = this.#awaitingApply.takeAll();
     this.#proposals = [];

@@ -12,8 +12,10 @@ import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
 import type {
   CommittedEntry,
+  Message,
   ReplicatedState,
   SnapshotPoint,
   SnapshotSource,
@@ -40,6 +42,7 @@ import {
 } from "./kept-definitions.ts";
 import { LateReplies } from "./late-replies.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
+import { ReceiptReports } from "./receipt-reports.ts";
 import { termBefore } from "./receiver-reporter.ts";
 import {
   noTier,
@@ -53,6 +56,7 @@ import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
+import { uncommittedPublishes } from "./uncommitted-publishes.ts";
 import { WriteCaching } from "./write-caching.ts";
 
 /** Runs a stream's consumers while this server is the stream leader. */
@@ -103,6 +107,10 @@ export class ReplicatedStream implements ReplicatedState {
   group: ReplicaGroup | null = null;
   /** Called when this replica has become the leader and its stream accepts messages. */
   onStarted: (() => void) | null = null;
+  /** Called after an election. The replica starts at `onHeld`. With `wasReplaced`, it has served before another leader. */
+  takeOver: (wasReplaced: boolean, onHeld: () => void) => void = (_, onHeld) => onHeld();
+  /** Set while the stream stops because the leadership has ended. */
+  uncommitted: ReturnType<typeof uncommittedPublishes> = null;
   durableIndex = 0;
   /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
   hasLostRemovals = false;
@@ -116,6 +124,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
   readonly #lateReplies: LateReplies = new LateReplies();
+  readonly #reports: ReceiptReports = new ReceiptReports();
   /** The terms in which this replica was last elected, and in which it last served clients. */
   #term = 0;
   #servedTerm = -1;
@@ -164,6 +173,7 @@ export class ReplicatedStream implements ReplicatedState {
       throw new TypeError("the stream did not create its committer");
     }
     this.#committer = committer;
+    this.stream.publishing.receipts = this.#reports.receipts;
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
@@ -209,6 +219,8 @@ export class ReplicatedStream implements ReplicatedState {
       return;
     }
     this.stream.ages.compareClocks();
+    this.#sampleSequence();
+    this.#reports.receipts.expire(this.stream.clock.monotonicMillis());
     this.caching.maintain();
     this.#definitions?.maintain();
     this.#keepDefinitions();
@@ -219,6 +231,11 @@ export class ReplicatedStream implements ReplicatedState {
     if (!this.#isLeading) {
       this.#reads.maintain(this.group);
     }
+  }
+
+  #sampleSequence(): void {
+    const { store, clock } = this.stream;
+    this.#reports.receipts.applied(store.state.lastSequence, clock.monotonicMillis());
   }
 
   /** Called at the end of each turn to append the consumers' changes to the log. */
@@ -275,6 +292,13 @@ export class ReplicatedStream implements ReplicatedState {
     return this.#committer.appendChanges(mayWait);
   }
 
+  beforeSend(to: ReplicaId, message: Message): void {
+    const { group, stream } = this;
+    if (group !== null && this.isLeading && stream.config.subjects.length > 0) {
+      this.#reports.beforeSend(group, to, message, stream.view.lastSequence);
+    }
+  }
+
   get needsCommitAtOnce(): boolean {
     return readModeOf(this.stream.config) === "stale";
   }
@@ -325,6 +349,7 @@ export class ReplicatedStream implements ReplicatedState {
       this.caching.configured();
       this.#deps.onConfigured?.();
     }
+    this.#sampleSequence();
     this.#reads.applied(index);
     this.#lateReplies.applied(index, this.group);
     this.durableIndex = this.isVolatile ? index : this.durableIndex;
@@ -371,19 +396,29 @@ export class ReplicatedStream implements ReplicatedState {
     this.#recoveredIndex = 0;
     this.#isLeading = true;
     this.#isStarting = true;
-    const lease = this.group?.lease ?? null;
+    const group = required(this.group, "the leader has a Raft group");
+    const { lease } = group;
     assert(lease !== null, "the leader has no lease");
     // Only the first leader of a log finds no configuration in it.
     const definitions = this.#configuration === null ? this.#deps.definitions : null;
     this.replica.forgotten = definitions ? consumersOf(definitions) : [];
-    this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease, () => this.#serve());
+    this.isReelected = termBefore(group) === this.#servedTerm;
+    const start = (): void =>
+      this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease, () =>
+        this.#serve(group),
+      );
+    this.takeOver(
+      this.#servedTerm >= 0 && !this.isReelected,
+      () => this.#isStarting && this.#term === term && group.guard(start),
+    );
   }
 
-  #serve(): void {
+  #serve(group: ReplicaGroup): void {
+    const { view, clock } = this.stream;
+    this.#reports.lead(group, view.lastSequence, clock.monotonicMillis());
     this.#isStarting = false;
     // Until now, the replicas of the consumers have kept the messages that they need.
     this.replica.isLocalLeader = true;
-    this.isReelected = this.group !== null && termBefore(this.group) === this.#servedTerm;
     this.#servedTerm = this.#term;
     this.stream.start();
     if (this.#configuration === null) {
@@ -401,8 +436,11 @@ export class ReplicatedStream implements ReplicatedState {
       this.#isLeading = false;
       this.#isStarting = false;
       this.replica.isLocalLeader = false;
-      this.#lateReplies.keep(this.#term, this.#committer.abandon());
+      const abandoned = this.#committer.abandon();
+      this.#lateReplies.keep(this.#term, abandoned);
+      this.uncommitted = uncommittedPublishes(this.stream, abandoned);
       this.stream.stop();
+      this.uncommitted = null;
       this.#deps.consumers.stopLeading();
       this.#reads.stopLeading();
       this.maintain();
@@ -565,7 +603,12 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   receive(received: ReplicaMessage): void {
-    if (this.#deps.consumers.receive?.(received) !== true) {
+    if (
+      !(
+        this.#reports.receive(received.bytes, this.isLeading) ||
+        this.#deps.consumers.receive?.(received)
+      )
+    ) {
       this.#repair?.receive(received);
     }
   }

@@ -67,6 +67,8 @@ export interface CommitTarget {
 export interface KeptReplies extends Disposable {
   /** Whether the publishers then get an error. */
   readonly endsWithError: boolean;
+  /** The reply subjects of the plain PubAcks among the oldest `maxCount` replies. */
+  repliesBySequence(maxCount: number): ReadonlyMap<number, string>;
   /** Sends those up to a ticket that has been committed after all. `isLeading` is true if this server has been elected again. */
   release(ticket: number, isLeading: boolean): void;
 }

@@ -21,10 +21,11 @@ const ofFormedClusters: readonly string[] = [
   "$MIDGE.META.>",
   "$MIDGE.MOVEHOLD.>",
   "$MIDGE.REPLICA.>",
+  "$MIDGE.TAKEOVER.>",
 ];
 
 /** The notices about stream leaders, which concern only servers joined by routes and gateways. */
-const ofMeshes: readonly string[] = ["$MIDGE.HOLD.>", "$MIDGE.LEAFHOLD.>"];
+const ofMeshes: readonly string[] = ["$MIDGE.HOLD.>", "$MIDGE.LEAFHOLD.>", "$MIDGE.TAKEOVER.>"];
 
 export interface StreamsLinked {
   readonly isSystem: boolean;

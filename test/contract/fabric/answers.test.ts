@@ -43,6 +43,21 @@ function scene(implementation: FabricImplementation): Scene {
 }
 
 describeFabrics("deferred replies", (implementation) => {
+  test("list the subjects of the numbered ones that are left", () => {
+    const { answers, number } = scene(implementation);
+    for (let at = 1; at <= 1000; at++) {
+      number(at, 2 * at, `in.${at}`);
+      answers.add(at, answerFate.refusal, bytes("in.b"), none, bytes("no"));
+    }
+    answers.release(10);
+    const left = Array.from({ length: 990 }, (_, at): [number, string] => [
+      2 * (at + 11),
+      `in.${at + 11}`,
+    ]);
+    expect([...answers.subjectsByNumber(5000)]).toEqual(left);
+    expect([...answers.subjectsByNumber(4)]).toEqual(left.slice(0, 2));
+  });
+
   test("are sent in order when their ticket is reached", () => {
     const { answers, client, number, leaving } = scene(implementation);
     number(1, 7, "in.a");

@@ -6,6 +6,7 @@ import {
   type HoldRole,
   holdRole,
   leafHoldKey,
+  maxLoggedPayloadBytes,
   maxTrafficLogBytes,
   moveHoldKey,
 } from "../../../src/base/holds.ts";
@@ -308,13 +309,38 @@ describeFabrics("holds", ({ create }) => {
     expect([...holds.readLog(here.account, position)]).toEqual(logged.slice(2));
   });
 
+  test("the log keeps the latest payloads of requests", () => {
+    const { holds } = here.fabric;
+    const [other, client] = [link(route, ">"), here.client()];
+    const payloads = () =>
+      Array.from(holds.readLog(here.account, 0), (request) => {
+        const payload = holds.payloadOf(request);
+        return (
+          payload && [payload.headers, payload.body].map((part) => new TextDecoder().decode(part))
+        );
+      });
+    holds.setLogsTraffic(here.account, true);
+    client.send(
+      "HPUB s r 12 13\r\nNATS/1.0\r\n\r\nx\r\nPUB s r 0\r\n\r\nPUB $JS.API.INFO r 1\r\nx\r\n",
+    );
+    expect(payloads()).toEqual([["NATS/1.0\r\n\r\n", "x"], ["", ""], null]);
+    const size = 60_000;
+    const bodies = Array.from({ length: 300 }, (_, at) => `${at}`.padEnd(size, `.${at}`));
+    for (const body of bodies) {
+      client.send(`PUB s r ${size}\r\n${body}\r\n`);
+      other.discard();
+    }
+    const kept = payloads().flatMap((payload) => payload?.[1] ?? []);
+    expect(kept).toEqual(bodies.slice(-Math.floor(maxLoggedPayloadBytes / size)));
+  });
+
   test("a full log drops its older half", () => {
     const { holds } = here.fabric;
     const [other, client] = [link(route), here.client()];
     holds.setLogsTraffic(here.account, true);
     const entries = maxTrafficLogBytes / 1024;
     for (let count = 0; count < 2 * entries + 1; count++) {
-      client.send(`PUB s ${`${count}`.padStart(999, "0")} 0\r\n\r\n`);
+      client.send(`PUB s ${`${count}`.padStart(983, "0")} 0\r\n\r\n`);
       other.discard();
     }
     const numbers = [...holds.readLog(here.account, 0)].map(({ reply }) => Number(reply));

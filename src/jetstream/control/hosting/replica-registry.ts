@@ -188,6 +188,14 @@ export class ReplicaRegistry {
     }
     const { holding, batches } = this.deps;
     stream.pullCluster = holding.orphanedPulls;
+    if ("replicated" in state) {
+      state.replicated.takeOver = (wasReplaced, onHeld): void => {
+        if (wasReplaced) {
+          stream.ingest.isStale = holding.pingRoutes();
+        }
+        holding.takeOver(nameOf(stream), onHeld);
+      };
+    }
     stream.ingest.onChanged = (): void => {
       if (stream.ingest.isListening) {
         batches.restore(stream);
@@ -198,6 +206,9 @@ export class ReplicaRegistry {
         );
       } else {
         holding.stopped(nameOf(stream), stream.isReplicated);
+        if ("replicated" in state && state.replicated.uncommitted !== null) {
+          holding.known.keepUncommitted(nameOf(stream), state.replicated.uncommitted);
+        }
       }
     };
     if (stream.ingest.isListening) {

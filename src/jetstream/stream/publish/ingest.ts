@@ -35,6 +35,8 @@ export class Ingest implements Subscriber {
   isListening = false;
   /** Called when the stream has started, stopped or been reconfigured. */
   onChanged: (() => void) | null = null;
+  /** Whether a link still carries messages from before another server led the stream. They may have been repeated to that server. */
+  isStale: ((origin: PassingMessage["origin"]) => boolean) | null = null;
 
   constructor(publishing: Publishing) {
     this.#publishing = publishing;
@@ -109,6 +111,9 @@ export class Ingest implements Subscriber {
 
   /** Publishes the message and up to `maxMessages - 1` after it. The router delivers those that are not taken in a later call. */
   #publish(message: PassingMessage, maxMessages: number): void {
+    if (this.isStale?.(message.origin)) {
+      return;
+    }
     const draft = this.#draft;
     const { rows, row } = message;
     const { bytes } = rows;

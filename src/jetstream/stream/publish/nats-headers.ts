@@ -39,6 +39,7 @@ const keys = {
   mqttOverdraft: "Nmqtt-Overdraft",
   mqttRetainedAt: "Nmqtt-RTime",
   restriction: "Midge-Restricted",
+  repeated: "Midge-Repeated",
 } as const;
 
 export const natsHeaderNames: readonly string[] = Object.values(keys);

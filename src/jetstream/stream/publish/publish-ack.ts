@@ -15,8 +15,6 @@ const none: Uint8Array = new Uint8Array(0);
 const busy = apiErrors.streamTooManyRequests.errCode;
 const tooManyRequests = utf8Bytes("NATS/1.0 429 Too Many Requests\r\n\r\n");
 const noResponders = utf8Bytes("NATS/1.0 503\r\n\r\n");
-/** Servers write these streams, and retry at once after an error. */
-const mqttStreamPrefix = "$MQTT_";
 
 export class AckQueue implements Disposable {
   readonly #accountClient: AccountClient;
@@ -135,7 +133,7 @@ export class AckQueue implements Disposable {
       }
       answers[Symbol.dispose]();
     };
-    if (this.#name.startsWith(mqttStreamPrefix)) {
+    if (isMqttStream(this.#name)) {
       drop();
     }
     this.#abandoned?.[Symbol.dispose]();
@@ -143,6 +141,7 @@ export class AckQueue implements Disposable {
     this.setDomain(this.#domain);
     this.#abandoned = {
       endsWithError,
+      repliesBySequence: (maxCount) => answers.subjectsByNumber(maxCount),
       release: (ticket, isLeading) => (isLeading || !republishes) && answers.release(ticket),
       [Symbol.dispose]: drop,
     };
@@ -173,7 +172,12 @@ export class AckQueue implements Disposable {
  * sends a buffer again that the upload has reused. The MQTT streams are written by servers, which then retry at once.
  */
 export function reportsOutageAsError(stream: string): boolean {
-  return stream.startsWith("OBJ_") || stream.startsWith(mqttStreamPrefix);
+  return stream.startsWith("OBJ_") || isMqttStream(stream);
+}
+
+/** Servers write these streams, and retry at once after an error. */
+export function isMqttStream(stream: string): boolean {
+  return stream.startsWith("$MQTT_");
 }
 
 /** The response to a publish that a stream does not acknowledge. */

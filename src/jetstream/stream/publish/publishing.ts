@@ -25,6 +25,8 @@ import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import type { AckQueue } from "./publish-ack.ts";
+import { type Receipts, receiptOf } from "./receipts.ts";
+import { resolveRepeated } from "./repeated-publish.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
 import { WaitingPublishes } from "./waiting-publishes.ts";
 
@@ -62,6 +64,8 @@ const maxUnheldSearchBytes = 4 * 1024 * 1024;
 export class Publishing implements Backlog {
   readonly admission: Admission;
   readonly waiting: WaitingPublishes;
+  /** Set in a replicated stream. */
+  receipts: Receipts | null = null;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
@@ -162,7 +166,7 @@ export class Publishing implements Backlog {
   }
 
   #admit(draft: MessageDraft, rows: ReplyRows | null, firstRow: number): void {
-    if (this.#isOfBatch(draft)) {
+    if (this.#isSettledRepeat(draft) || this.#isOfBatch(draft)) {
       return;
     }
     const { error, duplicateOf } = this.admission.admit(draft, this.#stream.view);
@@ -175,6 +179,14 @@ export class Publishing implements Backlog {
       return;
     }
     this.commit(draft);
+    if (rows === null) {
+      this.receipts?.add(
+        draft.sequence,
+        receiptOf(draft.replyBytes, draft.replyStart, draft.replyLength),
+      );
+    } else {
+      this.receipts?.addRows(draft.sequence, rows, firstRow, draft.total);
+    }
     const ticket = this.#stream.committer.proposed;
     if (draft.counterValue !== "") {
       this.#acknowledgeWith(draft, draft.sequence, `,"val":"${draft.counterValue}"`);
@@ -185,6 +197,17 @@ export class Publishing implements Backlog {
       this.#queue.acknowledge(ticket, draft.sequence, replyBytes, replyStart, replyLength);
     }
     this.#releaseIdle();
+  }
+
+  /** Returns true for a repeated publish that must not be stored. The value that a counter had is not known any more. */
+  #isSettledRepeat(draft: MessageDraft): boolean {
+    const sequence = isRepeated(draft) ? resolveRepeated(draft, this.receipts) : 0;
+    if (sequence === null || (sequence > 0 && this.#stream.config.allowCounter)) {
+      this.#replyUnavailable(draft, true);
+    } else if (sequence > 0) {
+      this.#acknowledgeWith(draft, sequence, "");
+    }
+    return sequence !== 0;
   }
 
   /** Assigns the sequence and timestamp of admitted messages, unless they are preset, and proposes them. Sends no reply. */
@@ -301,7 +324,7 @@ export class Publishing implements Backlog {
   #replyBusy(draft: MessageDraft): void {
     const { failure, committer, events, settings } = this.#stream;
     const isExhausted = settings.memory.isExhausted || this.#growth.isExceeded;
-    if (committer.refusal === "leaving" || committer.refusal === "replaced") {
+    if (committer.refusal === "leaving" || committer.refusal === "replaced" || isRepeated(draft)) {
       this.#replyUnavailable(draft);
       return;
     }
@@ -321,9 +344,12 @@ export class Publishing implements Backlog {
     }
   }
 
-  #replyUnavailable(draft: MessageDraft): void {
+  #replyUnavailable(draft: MessageDraft, mayBeStored = isRepeated(draft)): void {
     if (this.#wantsReply(draft)) {
-      this.#queue.refuseUnavailable(replyOf(draft), this.#stream.committer.refusal === "replaced");
+      this.#queue.refuseUnavailable(
+        replyOf(draft),
+        mayBeStored || this.#stream.committer.refusal === "replaced",
+      );
     }
   }
 
@@ -389,6 +415,10 @@ export class Publishing implements Backlog {
       this.#queue.release(settled);
     }
   }
+}
+
+function isRepeated({ headers }: MessageDraft): boolean {
+  return headers.has(natsHeader.repeated);
 }
 
 function replyOf(draft: MessageDraft): Uint8Array {

@@ -1,0 +1,80 @@
+// Rebuilds the publishes in a former leader's uncommitted entries, so that it can repeat those of its own clients to its successor. The
+// traffic log does not have them, because they were not forwarded.
+
+import { maxLoggedPayloadBytes } from "../../base/holds.ts";
+import type { MessageDraft } from "../stream/publish/message-draft.ts";
+import { type UncommittedPublish, withLowestSequence } from "../stream/publish/repeated-publish.ts";
+import type { Stream } from "../stream/stream.ts";
+import type { StreamEntry } from "../stream/stream-entry.ts";
+import { ChangesReader } from "./changes-reader.ts";
+import type { Abandoned } from "./late-replies.ts";
+
+/** A former leader repeats at most this many publishes for each stream. */
+const maxUncommittedPublishes = 32 * 1024;
+
+type Content = StreamEntry | Uint8Array;
+
+/**
+ * The result is decoded as it is read. It is null if the entries do not have the messages as they were published, or if the publishers
+ * get an error when the entries are replaced.
+ */
+export function uncommittedPublishes(
+  { config, store }: Stream,
+  { entries, ofStream }: Abandoned,
+): Iterable<UncommittedPublish> | null {
+  const isAsPublished = config.subjectTransform === null && !config.allowCounter;
+  const replies = ofStream.repliesBySequence(
+    isAsPublished && !ofStream.endsWithError ? maxUncommittedPublishes : 0,
+  );
+  if (replies.size === 0) {
+    return null;
+  }
+  const contents: Content[] = [];
+  let bytes = 0;
+  for (const { content, size } of entries) {
+    bytes += size;
+    if (content !== null && bytes <= maxLoggedPayloadBytes) {
+      // The buffer of a `changes` entry is used again once the log has dropped it.
+      contents.push(content instanceof Uint8Array ? content.slice() : content);
+    }
+  }
+  return publishesIn(contents, replies, store.state.lastSequence + 1);
+}
+
+function* publishesIn(
+  contents: readonly Content[],
+  replies: ReadonlyMap<number, string>,
+  lowestSequence: number,
+): Iterable<UncommittedPublish> {
+  const uses = Map.groupBy(replies.values(), (reply) => reply);
+  for (const draft of contents.values().flatMap(draftsIn)) {
+    for (const group = draft.groups(); !draft.isUnwanted && group.next(); ) {
+      for (let index = 0; index < group.count; index++) {
+        const reply = replies.get(draft.sequence + group.first + index) ?? "";
+        const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } =
+          group.select(index);
+        const headers = headerBytes.subarray(headerStart, headerStart + headerLength);
+        const body = bodyBytes.subarray(bodyStart, bodyStart + bodyLength);
+        if (uses.get(reply)?.length === 1) {
+          yield {
+            subject: group.subject.text,
+            reply,
+            headers: withLowestSequence(headers, lowestSequence),
+            body,
+          };
+        }
+      }
+    }
+  }
+}
+
+function* draftsIn(content: Content): Iterable<MessageDraft> {
+  if (content instanceof Uint8Array) {
+    const reader = new ChangesReader().open(content);
+    for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
+      yield* change.kind === "append" ? [change] : [];
+    }
+  } else if (content.kind === "append") {
+    yield content;
+  }
+}

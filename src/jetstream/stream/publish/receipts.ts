@@ -1,0 +1,196 @@
+// Remembers which publish each recent sequence of a replicated stream came from. A receipt is the hash of the publish's reply subject.
+// With the receipts of a failed leader, its successor can tell whether a repeated publish is stored (docs/internals/repeated-publishes.md).
+
+import type { ReplyRows } from "../../../base/answers.ts";
+import { assert } from "../../../base/assert.ts";
+
+/** The receipts that one replica keeps, at eight bytes each. It is a power of two. */
+export const maxReceipts: number = 2 ** 18;
+/** Receipts are kept for longer than an entry server may take to repeat a publish. */
+export const maxReceiptMillis = 10_000;
+/** The shortest time between two samples of the last sequence. */
+const sampleMillis = 50;
+const minCapacity = 16;
+/** Stands for a message without a reply subject. */
+const noReceipt = 0;
+const empty: Float64Array = new Float64Array(0);
+
+export class Receipts {
+  /** The sequences above `after`, up to `last`, are covered. */
+  after = 0;
+  last = 0;
+  /** No sequence above this one has a receipt. */
+  lastWithReceipt = 0;
+  /** When this replica last began to serve as the leader. */
+  #servedMillis = 0;
+  /** Indexed by the low bits of the sequence. */
+  #ring: Float64Array = empty;
+  /** Oldest first. A publish that was sent after `millis` cannot have `sequence` or a lower one. */
+  readonly #samples: { readonly millis: number; readonly sequence: number }[] = [];
+  /** The sequences of a range by their receipts. It exists only while repeated publishes arrive. */
+  #index: { readonly sequences: Map<number, number>; after: number; last: number } | null = null;
+
+  /** Forgets all receipts, and continues after this sequence. */
+  restart(sequence: number): void {
+    this.after = sequence;
+    this.last = sequence;
+    this.lastWithReceipt = 0;
+    this.#ring = empty;
+    this.#index = null;
+  }
+
+  /** Keeps the receipts of the committed messages, if they are complete and `areValid`. The later sequences will be assigned again. */
+  lead(lastSequence: number, areValid: boolean, nowMillis: number): void {
+    if (!areValid || lastSequence < this.after || lastSequence > this.last) {
+      this.restart(lastSequence);
+    }
+    this.last = lastSequence;
+    this.lastWithReceipt = Math.min(this.lastWithReceipt, lastSequence);
+    this.#servedMillis = nowMillis;
+    this.#index = null;
+  }
+
+  at(sequence: number): number {
+    return this.#ring[sequence & (this.#ring.length - 1)] ?? noReceipt;
+  }
+
+  /** Covers the sequences up to this one, as messages without a reply subject. */
+  extendTo(sequence: number): void {
+    const { last } = this;
+    if (sequence < last || sequence - last >= maxReceipts) {
+      this.restart(sequence);
+      return;
+    }
+    this.after = Math.max(this.after, sequence - maxReceipts);
+    if (sequence - this.after > this.#ring.length) {
+      this.#resize(sequence - this.after);
+    }
+    const ring = this.#ring;
+    for (let next = last + 1; next <= sequence; next++) {
+      ring[next & (ring.length - 1)] = noReceipt;
+    }
+    this.last = sequence;
+  }
+
+  /** The sequence must be covered, and above those that were set before. */
+  set(sequence: number, receipt: number): void {
+    this.#ring[sequence & (this.#ring.length - 1)] = receipt;
+    this.lastWithReceipt = sequence;
+  }
+
+  /** Records publishes with consecutive sequences. */
+  addRows(firstSequence: number, rows: ReplyRows, firstRow: number, count: number): void {
+    this.extendTo(firstSequence - 1);
+    this.extendTo(firstSequence + count - 1);
+    assert(firstSequence > this.after, "a run is longer than the receipts that are kept");
+    const { bytes } = rows;
+    for (let at = 0; at < count; at++) {
+      const length = rows.replyLength(firstRow + at);
+      if (length > 0) {
+        this.set(firstSequence + at, receiptOf(bytes, rows.replyStart(firstRow + at), length));
+      }
+    }
+  }
+
+  add(sequence: number, receipt: number): void {
+    this.extendTo(sequence - 1);
+    this.extendTo(sequence);
+    this.set(sequence, receipt);
+  }
+
+  /** Call this when the replica has applied the messages up to this sequence. */
+  applied(sequence: number, millis: number): void {
+    const last = this.#samples.at(-1);
+    if (last === undefined || (sequence > last.sequence && millis - last.millis >= sampleMillis)) {
+      this.#samples.push({ millis, sequence });
+    }
+  }
+
+  /** Call this once a second. */
+  expire(nowMillis: number): void {
+    const samples = this.#samples;
+    const oldest = samples.findLastIndex(({ millis }) => millis <= nowMillis - maxReceiptMillis);
+    if (oldest >= 0) {
+      samples.splice(0, oldest);
+      this.after = Math.min(this.last, Math.max(this.after, samples[0]?.sequence ?? 0));
+    }
+    this.#index = null;
+    if (4 * Math.max(minCapacity, this.last - this.after) <= this.#ring.length) {
+      this.#resize(this.last - this.after);
+    }
+  }
+
+  /**
+   * The lowest sequence that a publish of this age can have. The entry server has measured the age after this leader began to serve, so
+   * the publish is no older than that moment less the age, however long its way here was.
+   */
+  lowestSequenceFor(ageMillis: number): number {
+    const sentMillis = this.#servedMillis - ageMillis;
+    return 1 + (this.#samples.findLast(({ millis }) => millis < sentMillis)?.sequence ?? 0);
+  }
+
+  /** Returns the sequence of a publish, 0 if it is not stored, and null if that is unknown. */
+  find(receipt: number, lowestSequence: number): number | null {
+    const bound = lowestSequence - 1;
+    const after = Math.max(bound, this.after);
+    const sequence = this.#indexFrom(after).get(receipt) ?? 0;
+    return sequence > after ? sequence : bound < this.after ? null : 0;
+  }
+
+  #indexFrom(after: number): ReadonlyMap<number, number> {
+    if (this.#index === null || this.#index.last < this.after) {
+      this.#index = { sequences: new Map(), after: this.last, last: this.last };
+    }
+    const index = this.#index;
+    for (; index.after > after; index.after--) {
+      const receipt = this.at(index.after);
+      index.sequences.set(receipt, index.sequences.get(receipt) ?? index.after);
+    }
+    while (index.last < this.last) {
+      index.sequences.set(this.at(++index.last), index.last);
+    }
+    return index.sequences;
+  }
+
+  #resize(count: number): void {
+    const ring = new Float64Array(2 ** Math.ceil(Math.log2(Math.max(minCapacity, count))));
+    for (let sequence = this.after + 1; sequence <= this.last; sequence++) {
+      ring[sequence & (ring.length - 1)] = this.at(sequence);
+    }
+    this.#ring = ring;
+  }
+}
+
+/** `_GR_` as a little-endian word, and the length of the gateway prefix that it begins. */
+const gatewayWord = 0x5f52475f;
+const gatewayPrefixBytes = 19;
+// The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
+const primeOne: number = 0x85ebca6b | 0;
+const primeTwo: number = 0xc2b2ae35 | 0;
+
+let viewed: Uint8Array = new Uint8Array(0);
+let view: DataView = new DataView(viewed.buffer);
+
+/** Hashes a reply subject to 53 bits. It skips a gateway prefix, which only one of two copies of a publish may have. */
+export function receiptOf(bytes: Uint8Array, start: number, length: number): number {
+  if (bytes !== viewed) {
+    viewed = bytes;
+    view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+  const end = start + length;
+  let at = start;
+  while (end - at > gatewayPrefixBytes && view.getInt32(at, true) === gatewayWord) {
+    at += gatewayPrefixBytes;
+  }
+  let one = Math.imul(end - at, primeTwo);
+  let two = 0x27d4eb2f;
+  while (at < end) {
+    const isWhole = at + 4 <= end;
+    one = Math.imul(one ^ (isWhole ? view.getInt32(at, true) : view.getUint8(at)), primeOne);
+    one ^= one >>> 15;
+    two = Math.imul(two ^ one, primeTwo);
+    two ^= two >>> 13;
+    at += isWhole ? 4 : 1;
+  }
+  return 1 + (one >>> 11) * 2 ** 32 + (two >>> 0);
+}

@@ -1,0 +1,274 @@
+// Tests publishes that are in flight when their leader fails. Each must be stored once, in its publisher's order, and be acknowledged.
+
+import { expect, spyOn, test } from "bun:test";
+import { Holding } from "../../../src/jetstream/holding/holding.ts";
+import { ReceiptReports } from "../../../src/jetstream/replica/receipt-reports.ts";
+import { seeds } from "../../support/seeds.ts";
+import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
+import { succeeded } from "./stored-files.ts";
+import { addressOf, StreamCluster } from "./stream-cluster.ts";
+
+type Event = (cluster: StreamCluster, leader: number) => Promise<void>;
+
+async function play(cluster: StreamCluster, config: object, story: Event): Promise<void> {
+  await cluster.play(async () => {
+    clientsAt(cluster, cluster.alive);
+    await prepare(cluster, config);
+    cluster.delayAll(cluster.simulation.random.below(20));
+    await cluster.pause(1000);
+    await story(cluster, await leaderOf(cluster));
+  });
+}
+
+const kill: Event = async (cluster, leader) => {
+  cluster.kill(leader);
+  await cluster.pause(2500);
+};
+
+const losePower: Event = async (cluster, leader) => {
+  cluster.losePower(leader);
+  await cluster.pause(3000);
+};
+
+const freeze: Event = async (cluster, leader) => {
+  cluster.machine(leader).freeze("running");
+  await cluster.pause(1200 + cluster.simulation.random.below(2000));
+  cluster.machine(leader).thaw();
+};
+
+const cutOff: Event = async (cluster, leader) => {
+  cluster.cutOff(leader);
+  await cluster.pause(1200 + cluster.simulation.random.below(2000));
+  cluster.simulation.network.healAll();
+};
+
+async function elect(cluster: StreamCluster, at: number): Promise<void> {
+  const placement = { preferred: cluster.options(at).serverName };
+  await cluster
+    .client(at)
+    .request("$JS.API.STREAM.LEADER.STEPDOWN.S", JSON.stringify({ placement }));
+}
+
+const othersOf = (cluster: StreamCluster, leader: number): readonly number[] =>
+  cluster.alive.filter((at) => at !== leader);
+
+/** Publishes through each server during the event, and checks the replies and the stream. Returns the unacknowledged publishes. */
+async function publishDuring(
+  cluster: StreamCluster,
+  servers: readonly number[],
+  event: () => Promise<void>,
+): Promise<readonly string[]> {
+  const { time, random } = cluster.simulation;
+  const sent: string[] = [];
+  const replies: [name: string, sequence: number | undefined][] = [];
+  {
+    using publishers = new DisposableStack();
+    for (const at of servers) {
+      const client = cluster.client(at);
+      client.subscribe(`${at}.*`, ({ subject, body }) =>
+        replies.push([subject, JSON.parse(body || "{}").seq]),
+      );
+      const publish = (): void => {
+        const name = `${at}.${sent.length}`;
+        sent.push(name);
+        client.publish(
+          "s.a",
+          name,
+          name,
+          random.below(4) === 0 ? "Nats-Expected-Stream: S\r\n" : "",
+        );
+      };
+      publishers.use(time.every(5 + random.below(20), publish));
+    }
+    await cluster.pause(200 + random.below(1000));
+    await event();
+    await cluster.pause(500);
+  }
+  await cluster.pause(5000);
+  const stored = await storedBodies(cluster, cluster.client(servers[0] ?? 0));
+  const isStored = new Set(stored);
+  expect(
+    replies.filter(([name, sequence]) =>
+      sequence ? stored[sequence - 1] !== name : isStored.has(name),
+    ),
+  ).toEqual([]);
+  for (const at of servers) {
+    const isOwn = (name: string): boolean => name.startsWith(`${at}.`);
+    expect(stored.filter(isOwn)).toEqual(sent.filter((name) => isOwn(name) && isStored.has(name)));
+  }
+  const acknowledged = new Set(replies.flatMap(([name, sequence]) => (sequence ? name : [])));
+  return sent.filter((name) => !acknowledged.has(name));
+}
+
+const events = Object.entries({ kill, losePower, freeze, cutOff });
+const runs = (count: number) =>
+  events.flatMap(([name, event]) => seeds(count).map((seed) => [name, seed, event] as const));
+const configs = [{}, { storage: "memory" }, { metadata: { "midge.write_caching": "true" } }];
+
+test.each(runs(3))("no publish through another server fails in %s: seed %d", (_, seed, event) =>
+  play(new StreamCluster(seed, [0, 1, 2, 3]), configs[seed % 3] ?? {}, async (cluster, leader) => {
+    const failed = await publishDuring(cluster, othersOf(cluster, leader), () =>
+      event(cluster, leader),
+    );
+    expect(failed.length).toBe(0);
+  }),
+);
+
+test.each(runs(3).slice(-2 * seeds(3).length))(
+  "no publish through the leader itself fails in %s: seed %d",
+  (_, seed, event) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const failed = await publishDuring(cluster, [leader], () => event(cluster, leader));
+      expect(failed.length).toBe(0);
+    }),
+);
+
+const linked = (seed: number, joint: "gateways" | "leafnodes"): StreamCluster =>
+  new StreamCluster(seed, [0, 1, 2, 3], {}, ["H", "C", "C", "C"], joint);
+
+test.each(runs(3))(
+  "no publish through a gateway to a follower fails in %s: seed %d",
+  (_, seed, event) =>
+    play(linked(seed, "gateways"), {}, async (cluster) => {
+      const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+      await elect(cluster, (cluster.at(gateway?.remoteName ?? "") % 3) + 1);
+      await cluster.pause(1500);
+      const leader = await leaderOf(cluster);
+      expect(await publishDuring(cluster, [0], () => event(cluster, leader))).toEqual([]);
+    }),
+);
+
+test.each(runs(1))(
+  "publishes through a gateway to the leader are neither stored twice nor reordered in %s: seed %d",
+  (_, seed, event) =>
+    play(linked(seed, "gateways"), {}, async (cluster) => {
+      const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+      const leader = cluster.at(gateway?.remoteName ?? "");
+      await elect(cluster, leader);
+      await cluster.pause(1500);
+      await publishDuring(cluster, [0], () => event(cluster, leader));
+    }),
+);
+
+test.each(runs(1))(
+  "a hub's publishes are neither stored twice nor reordered in %s: seed %d",
+  (_, seed, event) =>
+    play(linked(seed, "leafnodes"), {}, async (cluster, leader) => {
+      cluster.client(leader).subscribe(">", () => undefined);
+      await publishDuring(cluster, [0], () => event(cluster, leader));
+    }),
+);
+
+test.each(runs(1))(
+  "a successor without receipts stores no repeated publish after %s: seed %d",
+  (_, seed, event) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      using _unreported = spyOn(ReceiptReports.prototype, "beforeSend").mockReturnValue();
+      await publishDuring(cluster, othersOf(cluster, leader), () => event(cluster, leader));
+    }),
+);
+
+test.each(seeds(3))("a late takeover notice does not reorder publishes: seed %d", (seed) =>
+  play(new StreamCluster(seed), {}, async (cluster, leader) => {
+    const { takeOver } = Holding.prototype;
+    using _hasty = spyOn(Holding.prototype, "takeOver").mockImplementation(function (
+      this: Holding,
+      stream,
+      onHeld,
+    ) {
+      takeOver.call(this, stream, () => undefined);
+      onHeld();
+    });
+    for (const client of clientsAt(cluster, cluster.alive)) {
+      client.subscribe("s.a", () => undefined);
+    }
+    cluster.delayAll(150);
+    await publishDuring(cluster, othersOf(cluster, leader), () => losePower(cluster, leader));
+  }),
+);
+
+test.each(seeds(2))(
+  "a server that leads again drops the originals that a route still had: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const { network } = cluster.simulation;
+      cluster.start(3);
+      cluster.client(3);
+      await cluster.pause(3000);
+      await publishDuring(cluster, [3], async () => {
+        cluster.cutOff(leader);
+        await cluster.pause(3000);
+        for (const at of [0, 1, 2]) {
+          network.heal(addressOf(leader), addressOf(at));
+        }
+        await cluster.pause(2000);
+        await elect(cluster, leader);
+        await cluster.pause(1000);
+        expect(await leaderOf(cluster)).toBe(leader);
+        network.healAll();
+      });
+    }),
+);
+
+test.each(seeds(4))(
+  "publishes are stored once and in order through a series of failures: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed, [0, 1, 2, 3]), {}, async (cluster) => {
+      const { random } = cluster.simulation;
+      await publishDuring(cluster, cluster.alive, async () => {
+        for (let round = 0; round < 5; round++) {
+          const leader = await leaderOf(cluster);
+          await (random.below(2) === 0 ? freeze : cutOff)(cluster, leader);
+          await cluster.pause(random.below(600));
+          await (random.below(2) === 0 && elect(cluster, leader));
+        }
+      });
+    }),
+);
+
+test.each(runs(2))(
+  "a compare-and-set does not conflict with itself in %s: seed %d",
+  (_, seed, event) =>
+    play(new StreamCluster(seed), { max_msgs_per_subject: 1 }, async (cluster, leader) => {
+      const writers = Array.from({ length: 8 }, async (_value, key) => {
+        const client = cluster.client((leader + 1 + (key % 2)) % 3);
+        for (let count = 0, revision = 0; count < 30; count++) {
+          await cluster.pause(cluster.simulation.random.below(20));
+          const headers = `Nats-Expected-Last-Subject-Sequence: ${revision}\r\n`;
+          const ack = JSON.parse(
+            (await client.request(`s.${key}`, "x", headers, 5000))?.body ?? "{}",
+          );
+          expect(ack).toEqual({ stream: "S", seq: expect.any(Number) });
+          revision = ack.seq;
+        }
+      });
+      await Promise.all([...writers, cluster.pause(150).then(() => event(cluster, leader))]);
+    }),
+);
+
+test("only publishes with a reply subject of their own and a waiting client are repeated, and they are stored unchanged", () =>
+  play(new StreamCluster(1), { allow_atomic: true }, async (cluster, leader) => {
+    const client = cluster.client((leader + 1) % 3);
+    const replies: string[] = [];
+    const largest = "x".repeat(cluster.options(0).maxPayload);
+    client.subscribe("reply.*", ({ subject }) => replies.push(subject));
+    cluster.losePower(leader);
+    client.publish("s.a", "shared", "reply.shared");
+    client.publish("s.a", "shared", "reply.shared");
+    client.publish("s.a", "abandoned", "nowhere");
+    client.publish(
+      "s.a",
+      "batch",
+      "reply.batch",
+      "Nats-Batch-Id: b\r\nNats-Batch-Sequence: 2\r\nNats-Batch-Commit: 1\r\n",
+    );
+    client.publish("s.a", "own", "reply.own", "Key: value\r\n");
+    client.publish("s.a", largest, "reply.largest");
+    await cluster.pause(4000);
+    expect(replies).toEqual(["reply.own", "reply.largest"]);
+    expect(await storedBodies(cluster, client)).toEqual(["fixed", "own", largest]);
+    const { message } = JSON.parse(
+      await cluster.ask(client, "$JS.API.STREAM.MSG.GET.S", { seq: 2 }, succeeded),
+    );
+    expect(atob(message.hdrs)).toBe("NATS/1.0\r\nKey: value\r\n\r\n");
+  }));
