@@ -295,8 +295,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.fabric.holds.logPosition;
   }
 
-  readLog(from: number): Iterable<LoggedMessage> {
-    return this.#delivery.fabric.holds.readLog(this.account, from);
+  readLog(from: number, sinceMillis = 0): Iterable<LoggedMessage> {
+    return this.#delivery.fabric.holds.readLog(this.account, from, sinceMillis);
   }
 
   onEnd(subscription: InternalSubscription): void {

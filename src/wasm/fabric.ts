@@ -737,8 +737,8 @@ export interface Holds {
   openTally(account: AccountIndex, reply: string): Tally | null;
   /** The position of the next logged message. */
   readonly logPosition: number;
-  /** The account's messages at or after a position that the log has at this call, oldest first. They are decoded as they are read. */
-  readLog(account: AccountIndex, from: number): Iterable<LoggedMessage>;
+  /** The account's messages that the log has at this call, from a position and a time on, oldest first. They are decoded as they are read. */
+  readLog(account: AccountIndex, from: number, sinceMillis?: number): Iterable<LoggedMessage>;
   /** Returns a copy, or null if the log does not have it. */
   payloadOf(request: LoggedMessage): Pick<PublishOptions, "headers" | "body"> | null;
   /** The position of the first logged direct get that was sent on a leaf node link since this time. */

@@ -72,13 +72,13 @@ export class WasmHolds implements Holds {
     return this.#deps.exports.trafficLogPosition();
   }
 
-  readLog(account: AccountIndex, from: number): Iterable<LoggedMessage> {
+  readLog(account: AccountIndex, from: number, sinceMillis = 0): Iterable<LoggedMessage> {
     const end = this.logPosition;
     // After a failure the log is read once for each account, and they share one copy.
     const bytes = (this.#copiedEnd === end && this.#copy?.deref()) || concatBytes(this.#halves());
     this.#copy = new WeakRef(bytes);
     this.#copiedEnd = end;
-    return entriesOf(bytes, end - bytes.length, account, from);
+    return entriesOf(bytes, end - bytes.length, account, from, sinceMillis);
   }
 
   payloadOf({ payload }: LoggedMessage): ReturnType<Holds["payloadOf"]> {
@@ -182,10 +182,15 @@ function* entriesOf(
   origin: number,
   account: AccountIndex,
   from: number,
+  sinceMillis: number,
 ): Iterable<LoggedMessage> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   for (let at = 0; at < bytes.length; at += entryBytesAt(view, at)) {
-    if (origin + at >= from && view.getUint32(at + 8, true) === account) {
+    if (
+      origin + at >= from &&
+      view.getUint32(at + 8, true) === account &&
+      view.getFloat64(at, true) >= sinceMillis
+    ) {
       const subject = at + entryHeadBytes;
       const reply = subject + view.getUint16(at + 12, true);
       const body = reply + view.getUint16(at + 14, true);

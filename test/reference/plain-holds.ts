@@ -23,6 +23,7 @@ export function plainHolds(
     openTally: (account, reply) => state.trafficLog.tallies.open(account, reply),
     firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
     payloadOf: (request) => state.trafficLog.payloadOf(request),
-    readLog: (account, from) => state.trafficLog.read(account, from),
+    readLog: (account, from, sinceMillis = 0) =>
+      state.trafficLog.read(account, from).filter(({ millis }) => millis >= sinceMillis),
   };
 }

@@ -19,6 +19,8 @@ import { failPublish } from "./refusals.ts";
 export const graceMillis = 200;
 /** Messages are repeated from this long before the failure was noticed, which takes up to three seconds. */
 export const maxRepeatedMillis = 4000;
+/** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
+export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
 
@@ -86,7 +88,7 @@ function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradua
       wanted.add(pattern, [failover, acks.includes(pattern)]);
     }
   }
-  const log = new LogReader(client, first);
+  const log = new LogReader(client, first, (failovers[0]?.noticedMillis ?? 0) - maxRepeatedMillis);
   const lost: Map<Failover, LoggedMessage[]> = new Map();
   const onPublish = (failover: Failover, publish: LoggedMessage): void => {
     const { stream } = failover;

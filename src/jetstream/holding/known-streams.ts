@@ -10,7 +10,7 @@ import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import type { OpenPull } from "../stream/receiver-state.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
-import { Failovers, graceMillis, maxRepeatedMillis } from "./failovers.ts";
+import { Failovers, graceMillis, maxRepeatedMillis, recentLogBytes } from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPrefix } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -399,10 +399,11 @@ export class KnownStreams implements Disposable {
     } else if (cause !== null) {
       known.loss = loss;
     }
+    const until = this.#logPosition(stream);
     this.#failovers.add({
       stream,
-      from: tenure.logFrom,
-      until: this.#logPosition(stream),
+      from: Math.max(tenure.logFrom, cause === "closed" ? until - recentLogBytes : 0),
+      until,
       noticedMillis: loss.noticedMillis,
       onDone: (lost) => {
         loss.lost = lost ?? null;

@@ -7,7 +7,7 @@ import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/h
 import { Timer, TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
-import { graceMillis, maxRepeatedMillis } from "./failovers.ts";
+import { graceMillis, maxRepeatedMillis, recentLogBytes } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { stepEntries } from "./lost-publishes.ts";
 import { sendNoResponders } from "./refusals.ts";
@@ -53,7 +53,10 @@ export class LostGets implements Disposable {
     const { clientOf, timers, maxRoundTripMillis } = this.#deps;
     const until = clientOf(account)?.logPosition ?? from;
     const losses: Losses = this.#losses.get(account) ?? new Map();
-    losses.set(link, { from: losses.get(link)?.from ?? from, until });
+    losses.set(link, {
+      from: losses.get(link)?.from ?? Math.max(from, until - recentLogBytes),
+      until,
+    });
     this.#losses.set(account, losses);
     this.#timer.ensure(timers, graceMillis + maxRoundTripMillis(), () => {
       const all = this.#losses;

@@ -28,10 +28,10 @@ export class LogReader {
   #end: number;
   #reading: Gradual<void>;
 
-  constructor(client: InternalClient, from: number) {
+  constructor(client: InternalClient, from: number, sinceMillis: number) {
     this.client = client;
     this.#end = from;
-    this.#reading = this.#read();
+    this.#reading = this.#read(sinceMillis);
   }
 
   /** Reads the entries that the log has now. Callers may run at the same time. */
@@ -47,8 +47,9 @@ export class LogReader {
     }
   }
 
-  #read(): Gradual<void> {
-    const entries = this.#end < this.client.logPosition ? this.client.readLog(this.#end) : [];
+  #read(sinceMillis = 0): Gradual<void> {
+    const entries =
+      this.#end < this.client.logPosition ? this.client.readLog(this.#end, sinceMillis) : [];
     this.#end = this.client.logPosition;
     return forEachInBatches(entries, stepEntries, (logged) => {
       const { isResponse, subject, reply, position } = logged;

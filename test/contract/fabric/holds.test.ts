@@ -307,6 +307,7 @@ describeFabrics("holds", ({ create }) => {
       [true, "_r", "", ""],
     ]);
     expect([...holds.readLog(here.account, position)]).toEqual(logged.slice(2));
+    expect([...holds.readLog(here.account, 0, 1e15)]).toEqual([]);
   });
 
   test("the log keeps the latest payloads of requests", () => {
