@@ -191,6 +191,10 @@ export class KnownStreams implements Disposable {
   }
 
   *#resumePulls(known: Known, isCurrent: () => boolean): Gradual<void> {
+    yield* (isCurrent() && known.hold?.forwardAcks()) || [];
+    if (!isCurrent()) {
+      return;
+    }
     const { pulls, loss, stream } = known;
     this.#endLoss(known);
     const isLost =

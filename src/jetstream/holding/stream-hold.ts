@@ -7,6 +7,7 @@
 //   refusing ---------+      at the time limit, in the mesh only, until it is renewed
 
 import { assert, required } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { holdRole } from "../../base/holds.ts";
 import { plural } from "../../base/plural.ts";
 import { Ring } from "../../base/ring.ts";
@@ -103,8 +104,8 @@ export class StreamHold implements Backlog {
   readonly #total: { bytes: number };
   readonly #onEnded: () => void;
   readonly #gates: Map<GateName, Disposable> = new Map();
-  /** Repeated acknowledgements go first. They are older than the held pull requests, which would get their messages again. */
-  readonly #repeats: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
+  /** After a failure, acknowledgements go first. Pull requests would otherwise get their messages again. */
+  readonly #urgentAcks: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   /** No gate has taken these, so another leader may have copies. They are never refused, and count only towards the total. */
   #strays: Held[] = [];
@@ -309,7 +310,8 @@ export class StreamHold implements Backlog {
     ) {
       this.#refuse(kind, message);
     } else {
-      (kind === "ack" && message.sentMillis !== undefined ? this.#repeats : this.#queue).add(held);
+      const goesFirst = this.#hasLeaderFailed || message.sentMillis !== undefined;
+      (kind === "ack" && goesFirst ? this.#urgentAcks : this.#queue).add(held);
       this.#bytes += bytes;
       total.bytes += bytes;
     }
@@ -372,6 +374,17 @@ export class StreamHold implements Backlog {
     }
   }
 
+  /** Forwards the acknowledgements that go first, for as long as the stream keeps its new leader. */
+  *forwardAcks(): Gradual<void> {
+    const requests = this.#requests;
+    for (let count = 1; this.#urgentAcks.size > 0 && requests === this.#requests; count++) {
+      this.#release(this.#shift());
+      if (count % maxSlicePulls === 0) {
+        yield;
+      }
+    }
+  }
+
   /** Forwards or refuses one slice. The gates close in the same step as the last message leaves, so that none can overtake it. */
   readonly #work = (): void => {
     const end = this.#bytes - maxSliceBytes;
@@ -398,11 +411,11 @@ export class StreamHold implements Backlog {
   }
 
   get #next(): Held | undefined {
-    return this.#repeats.oldest ?? this.#queue.oldest;
+    return this.#urgentAcks.oldest ?? this.#queue.oldest;
   }
 
   #shift(): Held {
-    const held = required(this.#repeats.take() ?? this.#queue.take(), "a message is held");
+    const held = required(this.#urgentAcks.take() ?? this.#queue.take(), "a message is held");
     this.#bytes -= held.bytes;
     this.#total.bytes -= held.bytes;
     return held;
@@ -466,7 +479,7 @@ export class StreamHold implements Backlog {
   }
 
   #takeAll(): readonly Held[] {
-    return Array.from({ length: this.#repeats.size + this.#queue.size }, () => this.#shift());
+    return Array.from({ length: this.#urgentAcks.size + this.#queue.size }, () => this.#shift());
   }
 
   /** Returns the messages that were left. */

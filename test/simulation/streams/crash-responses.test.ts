@@ -3,7 +3,9 @@
 import { expect, spyOn, test } from "bun:test";
 import { ChangeWriter } from "../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { maxHoldMillis } from "../../../src/jetstream/holding/stream-hold.ts";
+import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
+import { leaderOf, prepare } from "./maintained-stream.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -175,6 +177,39 @@ test.each([
     });
   },
   120_000,
+);
+
+test.each(seeds(8))(
+  "a resumed pull request gets no job that its worker has acknowledged: seed %d",
+  async (seed) => {
+    const cluster = new StreamCluster(seed);
+    await cluster.play(async () => {
+      await prepare(cluster);
+      // A new consumer restores no deliveries.
+      await cluster.pause(6000);
+      cluster.delayAll(2);
+      const leader = await leaderOf(cluster);
+      const client = cluster.client((leader + 1 + (seed % 2)) % 3);
+      const sent: string[] = [];
+      const jobs: string[] = [];
+      client.subscribe("jobs", ({ body, reply }) => {
+        jobs.push(body);
+        client.publish(reply, "+ACK");
+      });
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "5000", "jobs");
+      {
+        using _publisher = cluster.simulation.time.every(3, () => {
+          void client.request("s.a", `${sent.length}`);
+          sent.push(`${sent.length}`);
+        });
+        await cluster.pause(300 + (seed % 20));
+        cluster.kill(leader);
+        await cluster.pause(500);
+      }
+      await cluster.pause(5000);
+      expect(jobs.toSorted()).toEqual(sent.toSorted());
+    });
+  },
 );
 
 test.each([
