@@ -5,6 +5,7 @@ import type { Simulation } from "./simulation.ts";
 
 /** Within this time, the cluster has routed around a partial failure. */
 const rerouteMillis = 10_000;
+const distantMillis = 20;
 const probeMillis = 500;
 const checkedProbes = 4;
 /** A write that waits for no slow disk takes less than this, and these round trips. */
@@ -70,7 +71,7 @@ export function* checkMajority({
     write();
     yield probeMillis;
   }
-  const settled = terms();
+  let settled = terms();
   for (let left = checkedProbes; left > 0; left--) {
     const unserved = write();
     yield fastWriteMillis + writeRoundTrips * roundTripMillis;
@@ -78,6 +79,11 @@ export function* checkMajority({
       throw new Error(`the healthy majority does not serve ${unserved().join(", ")}`);
     }
     yield 2 * probeMillis;
+  }
+  if (terms() !== settled && roundTripMillis >= distantMillis) {
+    // A distant server gives its leaderships away once, regardless of the failure.
+    settled = terms();
+    yield rerouteMillis;
   }
   if (terms() !== settled) {
     throw new Error(`the leaders do not settle: the terms were ${settled}, and are ${terms()}`);

@@ -237,7 +237,8 @@ test.each(configs.flatMap((config) => seeds(2).map((seed) => [config, seed] as c
 test.each(seeds(3))(
   "a leader that was cut off acknowledges only the publishes that its successor has: seed %d",
   (seed) =>
-    play(seed, {}, async (cluster, leader) => {
+    // The transform keeps the leader from repeating the others.
+    play(seed, { subject_transform: { src: "s.a", dest: "s.b" } }, async (cluster, leader) => {
       cluster.delayAll(30);
       const { sent, stored, acknowledged } = await publishDuring(cluster, leader, cutOff);
       expect(stored.length).toBeLessThan(sent.length);

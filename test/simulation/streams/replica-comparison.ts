@@ -57,6 +57,7 @@ function told({ state, consumer_detail = [] }: StreamDetail): string {
     const { name, delivered, ack_floor: floor, num_ack_pending: open } = consumer;
     return { name, delivered: sequencesOf(delivered), floor: sequencesOf(floor), open };
   });
+  consumers.sort((one, other) => one.name.localeCompare(other.name));
   const { lost, ...others } = state;
   // Ignore damage that affected no message.
   const isLost = lost !== undefined && lost.msgs.length > 0;

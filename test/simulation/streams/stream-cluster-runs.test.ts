@@ -34,7 +34,7 @@ test.each([
 test("acknowledged messages survive faults of a busy leader that batches and delays changes", async () => {
   using taken = spyOn(ChangesWriter.prototype, "take");
   using expired = spyOn(Linger.prototype, "expire");
-  for (const seed of allSeeds(2)) {
+  for (const seed of allSeeds(4)) {
     await new ClusterRun(seed, "busy").run();
   }
   expect(taken.mock.calls.length).toBeGreaterThan(100);
