@@ -8,7 +8,7 @@ import { isWhitespace } from "../protocol/scan";
 import { Account, countOnLink } from "../subject/account";
 import { beginWalk } from "../subject/initial-interest";
 import { beginAdvertising, endAdvertising } from "../subject/link-advertising";
-import { clearCollector, collect, collector, findMatch } from "../subject/match";
+import { clearCollector, collect, collector, findMatch, releaseMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
 import {
   findQueueName,
@@ -54,6 +54,7 @@ import { noteAsked } from "./link-answers";
 import { compose, message } from "./message";
 import { beginInternal, route } from "./publish";
 import { hasStandby } from "./standby";
+import { isMuted, mutingCount } from "./tallies";
 import { follow, unfollow } from "./traced-links";
 import { logArrived } from "./traffic-log";
 
@@ -231,6 +232,10 @@ export function deliverMatch(
   queuesLength: usize,
   cluster: QueueName | null,
 ): u32 {
+  if (mutingCount != 0 && isMuted()) {
+    releaseMatch(changetype<usize>(match));
+    return 0;
+  }
   source.kind = slot.kind;
   source.count++;
   source.cluster = slot.kind == KIND_LEAF || slot.kind == KIND_HUB ? slot.cluster : cluster;
@@ -330,7 +335,7 @@ function checkReplyInterestFrom(slot: Slot): void {
 
 /** Handles a response with a gateway prefix. On the requester's server it continues like a local publish. */
 function takeWrappedResponse(slot: Slot): u32 {
-  if (takeWrapped(slot) == PASSED_ON) {
+  if (takeWrapped(slot) == PASSED_ON || (mutingCount != 0 && isMuted())) {
     return 0;
   }
   unwrapReply();

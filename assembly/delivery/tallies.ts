@@ -1,5 +1,6 @@
 // Counts what a consumer on another server still owes to the reply subject of forwarded pull requests, in the same way as the
 // client does. After a failure of the leader, the entry server therefore knows which requests were open.
+// A tally can also mute the failed leader's rejection of a publish that is repeated to its successor.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -15,6 +16,8 @@ const SPACE: u8 = 32;
 const COLON: u8 = 58;
 const ZERO: u32 = 48;
 const FOUR: u8 = 52;
+/** `{"error"` as a little-endian word. */
+export const REFUSED: u64 = 0x22726f727265227b;
 
 /** `ACK_BYTES` and the reply subject follow. src/wasm/wasm-holds.ts reads and writes the first four fields. */
 @unmanaged
@@ -27,17 +30,19 @@ export class Tally {
   hash: u32;
   account: u32;
   length: u32;
+  mutes: u32;
 }
 
 const tallies: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
 let count: u32 = 0;
+export let mutingCount: u32 = 0;
 
 function ackOf(tally: Tally): usize {
   return changetype<usize>(tally) + offsetof<Tally>();
 }
 
 /** Returns 0 when out of memory. */
-export function openTally(account: u32, reply: usize, length: u32): usize {
+export function openTally(account: u32, reply: usize, length: u32, mutes: u32): usize {
   const record = alloc(offsetof<Tally>() + ACK_BYTES + <usize>length);
   if (record == 0) {
     return 0;
@@ -53,11 +58,14 @@ export function openTally(account: u32, reply: usize, length: u32): usize {
     grow(tallies, offsetof<Tally>("next"), offsetof<Tally>("hash"));
   }
   count++;
+  tally.mutes = mutes;
+  mutingCount += mutes;
   return record;
 }
 
 export function closeTally(tally: Tally): void {
   count--;
+  mutingCount -= tally.mutes;
   unlink(tallies, tally.hash, changetype<usize>(tally), offsetof<Tally>("next"));
   free(changetype<usize>(tally), offsetof<Tally>() + ACK_BYTES + <usize>tally.length);
 }
@@ -77,12 +85,7 @@ export function tallyArrived(): void {
   while (record != 0) {
     const tally = changetype<Tally>(record);
     record = tally.next;
-    if (
-      tally.hash != hash ||
-      tally.account != account ||
-      <usize>tally.length != message.subjectLength ||
-      !equalBytes(ackOf(tally) + ACK_BYTES, message.subject, message.subjectLength)
-    ) {
+    if (!isOfMessage(tally, hash)) {
       continue;
     }
     if (isDelivery) {
@@ -91,6 +94,34 @@ export function tallyArrived(): void {
       subtract(tally, headerNumber(0), headerNumber(1));
     }
   }
+}
+
+function isOfMessage(tally: Tally, hash: u32): bool {
+  return (
+    tally.hash == hash &&
+    tally.account == message.account.index &&
+    <usize>tally.length == message.subjectLength &&
+    equalBytes(ackOf(tally) + ACK_BYTES, message.subject, message.subjectLength)
+  );
+}
+
+/** Whether the current message, which came from a link, must be dropped. */
+export function isMuted(): bool {
+  const isError =
+    message.payloadLength - message.headerLength >= 8 &&
+    load<u64>(message.payload + message.headerLength) == REFUSED;
+  if (!(isError || isFinalStatus())) {
+    return false;
+  }
+  const hash = hashBytes(message.subject, message.subjectLength, message.account.index);
+  for (let record: usize = load<u32>(headOf(tallies, hash)); record != 0; ) {
+    const tally = changetype<Tally>(record);
+    if (tally.mutes != 0 && isOfMessage(tally, hash)) {
+      return true;
+    }
+    record = tally.next;
+  }
+  return false;
 }
 
 function isFinalStatus(): bool {

@@ -10,7 +10,7 @@ import { Subscription } from "../subject/subscription";
 import { entersHere } from "./holds";
 import { KIND_GATEWAY, KIND_HUB, KIND_ROUTE } from "./hops";
 import { message } from "./message";
-import { tallyArrived } from "./tallies";
+import { REFUSED, tallyArrived } from "./tallies";
 
 /** The size of one half. It must match `maxTrafficLogBytes` in src/base/holds.ts. */
 const HALF_BYTES: u32 = 4 * 1024 * 1024;
@@ -39,7 +39,6 @@ const STREAMS: u32 = 0x2e534a24; // $JS.
 const GET_START: u64 = 0x5249442e4950412e; // .API.DIR
 const GET_END: u64 = 0x2e5445472e544345; // ECT.GET.
 const STORED: u64 = 0x6d6165727473227b; // {"stream
-const REFUSED: u64 = 0x22726f727265227b; // {"error"
 const UNDERSCORE: u32 = 95;
 const DOT: u8 = 46;
 const SPACE: u8 = 32;

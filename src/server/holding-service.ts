@@ -1,6 +1,7 @@
 // Connects the holding of messages for streams without a leader (jetstream/holding/) to the server's accounts and links. It also
 // runs on a server without JetStream, whose clients use the streams of the others.
 
+import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
 import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
@@ -32,6 +33,7 @@ export class HoldingService implements Service {
   readonly holding: Holding;
   readonly #deps: HoldingServiceDeps;
   readonly #resources: DisposableStack = new DisposableStack();
+  readonly #timers = new TimerSet();
 
   constructor(deps: HoldingServiceDeps) {
     const { clock, timers, log } = deps.host;
@@ -39,6 +41,7 @@ export class HoldingService implements Service {
     this.holding = new Holding({
       clock,
       timers,
+      later: (millis, action) => this.#timers.add(timers, millis, action),
       log,
       budgetBytes: () => deps.broker.memory.share("heldMessages"),
       self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
@@ -80,7 +83,7 @@ export class HoldingService implements Service {
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
       linkedSince: (to) =>
         this.#linksTo(to).reduce((max, { connection }) => Math.max(max, connection.startMillis), 0),
-      awaitsReply: (client, reply) => this.#awaitsReply(client, reply),
+      locateInbox: (client, reply) => this.#locateInbox(client, reply),
       pingRoutes: () => this.#pingRoutes(),
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) =>
@@ -121,6 +124,7 @@ export class HoldingService implements Service {
   }
 
   close(): void {
+    this.#timers.close();
     this.#resources.dispose();
     this.holding[Symbol.dispose]();
   }
@@ -152,15 +156,21 @@ export class HoldingService implements Service {
     return isRoute ? session.info.serverId : session?.kind === "gateway" ? unknownEntry : noEntry;
   }
 
-  #awaitsReply(
+  #locateInbox(
     { fabric, account }: InternalClient,
     reply: string,
-  ): ReturnType<HoldingDeps["awaitsReply"]> {
-    const areRemote = fabric.match(account, reply).map(({ slot }) => {
-      const session = this.#deps.broker.connections.at(slot)?.session;
-      return session instanceof LeafnodeSession ? session.isSpoke : session instanceof MeshSession;
-    });
-    return { isHere: areRemote.includes(false), isElsewhere: areRemote.includes(true) };
+  ): ReturnType<HoldingDeps["locateInbox"]> {
+    const matched = fabric.match(account, reply);
+    const longest = matched.reduce((max, { subject }) => Math.max(max, subject.length), 0);
+    const sessions = matched
+      .filter(({ subject }) => subject.length === longest)
+      .map(({ slot }) => this.#deps.broker.connections.at(slot)?.session);
+    const leaves = sessions.filter((one) => one instanceof LeafnodeSession);
+    if (longest <= ">".length || leaves.some(({ isSpoke }) => isSpoke)) {
+      return "elsewhere";
+    }
+    const isShared = sessions.some((one) => one instanceof MeshSession);
+    return isShared ? (leaves.length > 0 ? "leaf cluster" : "elsewhere") : "here";
   }
 
   #pingRoutes(): (slot: SlotIndex) => boolean {

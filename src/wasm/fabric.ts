@@ -733,8 +733,8 @@ export interface Holds {
   release(message: PublishOptions, key: number, isLocal: boolean): number;
   /** Turns the traffic log, and the observers, on or off for an account. */
   setLogsTraffic(account: AccountIndex, isOn: boolean): void;
-  /** It counts while the account's traffic is logged. Returns null when out of memory. */
-  openTally(account: AccountIndex, reply: string): Tally | null;
+  /** It counts while the account's traffic is logged. With `mutes`, links deliver no status or rejected PubAck to the subject. Null means out of memory. */
+  openTally(account: AccountIndex, reply: string, mutes?: boolean): Tally | null;
   /** The position of the next logged message. */
   readonly logPosition: number;
   /** The account's messages that the log has at this call, from a position and a time on, oldest first. They are decoded as they are read. */

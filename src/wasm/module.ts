@@ -288,7 +288,7 @@ export interface FabricExports {
   trafficLogPosition(): number;
   payloadRingStart(): number;
   payloadRingPosition(): number;
-  openTally(account: number, reply: number, length: number): number;
+  openTally(account: number, reply: number, length: number, mutes: number): number;
   closeTally(tally: number): void;
   subscribeInternal(
     account: number,

@@ -19,7 +19,7 @@ const responseKind = 1;
 const statusKind = 2;
 const payloadKind = 3;
 const kindBits = 2;
-const tallyOffset = { messages: 0, bytes: 8, deliveredMillis: 16, ackLength: 24, ack: 44 } as const;
+const tallyOffset = { messages: 0, bytes: 8, deliveredMillis: 16, ackLength: 24, ack: 48 } as const;
 
 export interface WasmHoldsDeps {
   readonly exports: FabricExports;
@@ -60,10 +60,10 @@ export class WasmHolds implements Holds {
     exports.setLogsTraffic(handleOf(account) | 0, isOn ? 1 : 0);
   }
 
-  openTally(account: AccountIndex, reply: string): Tally | null {
+  openTally(account: AccountIndex, reply: string, mutes = false): Tally | null {
     const { exports, stage } = this.#deps;
     const { start, length } = stage.text(reply);
-    const address = unsigned(exports.openTally(account, start | 0, length));
+    const address = unsigned(exports.openTally(account, start | 0, length, mutes ? 1 : 0));
     stage.clear();
     return address === 0 ? null : new WasmTally(this.#deps, this.#view, address);
   }

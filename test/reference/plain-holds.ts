@@ -20,7 +20,8 @@ export function plainHolds(
     get logPosition(): number {
       return state.trafficLog.position;
     },
-    openTally: (account, reply) => state.trafficLog.tallies.open(account, reply),
+    openTally: (account, reply, mutes = false) =>
+      state.trafficLog.tallies.open(account, reply, mutes),
     firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
     payloadOf: (request) => state.trafficLog.payloadOf(request),
     readLog: (account, from, sinceMillis = 0) =>

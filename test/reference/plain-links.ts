@@ -735,7 +735,7 @@ export function arrived(
   };
   const answer = state.gatewayReplies.name === null ? null : state.gatewayReplies.read(subject);
   const bare = answer === null ? subject : takeWrapped(state, slot, plain, answer);
-  if (bare === null) {
+  if (bare === null || state.trafficLog.tallies.isMuted({ ...plain, subject: bare })) {
     return null;
   }
   const asked = state.gatewayReplies.read(reply);

@@ -13,17 +13,29 @@ interface Arrived {
 
 export class PlainTallies {
   readonly #open: Map<Tally, string> = new Map();
+  readonly #muting: Set<Tally> = new Set();
 
-  open(account: number, reply: string): Tally {
+  open(account: number, reply: string, mutes: boolean): Tally {
     const tally: Tally = {
       messages: 0,
       bytes: 0,
       lastAck: "",
       deliveredMillis: 0,
-      close: () => void this.#open.delete(tally),
+      close: () => void (this.#open.delete(tally) && this.#muting.delete(tally)),
     };
     this.#open.set(tally, `${account} ${reply}`);
+    if (mutes) {
+      this.#muting.add(tally);
+    }
     return tally;
+  }
+
+  isMuted({ account, subject, headers, body }: Arrived): boolean {
+    const isRejection = body.startsWith('{"error"') || isFinalStatus(headers);
+    return (
+      isRejection &&
+      this.#muting.values().some((one) => this.#open.get(one) === `${account} ${subject}`)
+    );
   }
 
   arrived(message: Arrived, millis: number): void {
@@ -38,12 +50,16 @@ export class PlainTallies {
           lastAck: reply.slice(-maxTalliedAckBytes),
           deliveredMillis: millis,
         });
-      } else if (headers.charAt(8) === " " && headers.charAt(9) >= "4") {
+      } else if (isFinalStatus(headers)) {
         const values = headers.split(":");
         subtract(tally, numberOf(values[1]), numberOf(values[2]));
       }
     }
   }
+}
+
+function isFinalStatus(headers: string): boolean {
+  return headers.charAt(8) === " " && headers.charAt(9) >= "4";
 }
 
 function numberOf(value = ""): number {

@@ -122,11 +122,13 @@ export class LeaderConsumers implements ConsumerHost {
 
   lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease, onStarted: () => void): void {
     const group = required(this.#deps.group(), "the leader's Raft group");
+    const pause = new LeaderPause(lease, () => consumers.wake());
+    replica.stream.publishing.whenLeading = (reject): void => pause.whenLeading(reject);
     const reporter = new ReceiverReporter({
       group,
       clock: this.#deps.clock,
       timers: replica.stream.timers,
-      pause: new LeaderPause(lease, () => consumers.wake()),
+      pause,
       ownCopy: this.receivers,
       all: () => consumers.reportables(),
     });

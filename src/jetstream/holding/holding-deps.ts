@@ -13,6 +13,8 @@ import type { NoticeLink, Sender } from "./notice.ts";
 export interface HoldingDeps {
   readonly clock: Clock;
   readonly timers: Timers;
+  /** Like `timers.after`, but cancelled when the server closes. */
+  readonly later: (millis: number, action: () => void) => void;
   readonly log: Log;
   /** The bytes that the memory budget now allows for held messages. */
   readonly budgetBytes: () => number;
@@ -38,11 +40,14 @@ export interface HoldingDeps {
   readonly maxRoundTripMillis: () => number;
   /** When the newest of the links that lead to a server was opened. */
   readonly linkedSince: (to: Sender) => number;
-  /** Where a reply subject has subscribers. This server's clients and leaf nodes count as here. */
-  readonly awaitsReply: (
+  /**
+   * Where the most specific subscriptions to a reply subject are, so that a catch-all does not count. A leaf cluster may also have links
+   * to other servers.
+   */
+  readonly locateInbox: (
     client: InternalClient,
     reply: string,
-  ) => { isHere: boolean; isElsewhere: boolean };
+  ) => "here" | "leaf cluster" | "elsewhere";
   /** Sends a PING on every route. The result tells whether a connection is one of those that have not responded yet. */
   readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;

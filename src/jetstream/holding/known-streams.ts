@@ -169,7 +169,7 @@ export class KnownStreams implements Disposable {
     loss.lost = null;
     if (lost !== null && (isReplaced || sinceMillis >= noticedMillis)) {
       const repeats = yield* lost(this.#deps, mayRepeat ? sinceMillis : never);
-      known.loss === loss && hold?.repeatPublishes(repeats);
+      known.loss === loss && hold?.repeatPublishes(repeats, tenure.leader.id);
     }
     endRepeating(loss);
   }

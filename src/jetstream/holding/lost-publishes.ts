@@ -2,10 +2,9 @@
 // (docs/internals/repeated-publishes.md).
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
-import { type LoggedMessage, maxTrafficLogBytes } from "../../base/holds.ts";
+import { type LoggedMessage, maxTrafficLogBytes, type Tally } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
-import { headerValue } from "../../protocol/headers.ts";
-import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
+import { isRepeatable, type UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { failPublish } from "./refusals.ts";
@@ -15,6 +14,8 @@ import type { HeldMessage } from "./stream-hold.ts";
 export const stepEntries = 512;
 /** The same for publishes whose payloads are copied. */
 const stepPublishes = 32;
+/** The failed leader's rejections are dropped for this long, by when the successor has responded. */
+const muteMillis = 10_000;
 
 /** Reads an account's part of the traffic log once, for any number of its streams. */
 export class LogReader {
@@ -86,19 +87,35 @@ export function loggedPublishes(
   log: LogReader,
   publishes: readonly LoggedMessage[],
 ): LostPublishes {
-  return function* ({ awaitsReply }, sinceMillis) {
+  return function* ({ locateInbox, later }, sinceMillis) {
     const { client } = log;
     const repeats: HeldMessage[] = [];
+    const mutes: Map<LoggedMessage, Tally | null> = new Map();
+    later(muteMillis, () => {
+      for (const [publish, mute] of mutes) {
+        mutes.delete(publish);
+        mute?.close();
+      }
+    });
+    // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
+    yield* forEachInBatches(publishes, stepPublishes, (publish) => {
+      const { reply, millis } = publish;
+      if (
+        millis > sinceMillis &&
+        log.hasOwnReply(publish) &&
+        locateInbox(client, reply) !== "elsewhere"
+      ) {
+        mutes.set(publish, client.fabric.holds.openTally(client.account, reply, true));
+      }
+    });
     yield* log.update();
     let isOvertaken = log.hasGap;
     yield* forEachInBatches(publishes.toReversed(), stepPublishes, (publish) => {
       const { subject, reply, millis } = publish;
       isOvertaken ||= log.isAnswered(publish);
-      const isSafe = !isOvertaken && millis > sinceMillis && log.hasOwnReply(publish);
       const payload =
-        isSafe && awaitsReply(client, reply).isHere ? client.fabric.holds.payloadOf(publish) : null;
-      // The log lacks the other messages of an atomic batch, which have no reply subject.
-      if (payload !== null && headerValue(payload.headers, "Nats-Batch-Id") === null) {
+        !isOvertaken && mutes.get(publish) ? client.fabric.holds.payloadOf(publish) : null;
+      if (payload !== null && isRepeatable(payload.headers)) {
         repeats.push({
           ...client.messageOf(subject, reply, payload.body),
           ...payload,
@@ -117,15 +134,15 @@ export function ownPublishes(
   { account }: HeldStream,
   publishes: Iterable<UncommittedPublish>,
 ): LostPublishes {
-  return function* ({ awaitsReply, clientOf, clock }, sinceMillis) {
+  return function* ({ locateInbox, clientOf, clock }, sinceMillis) {
     const client = clientOf(account);
     const sentMillis = clock.monotonicMillis();
     const repeats: HeldMessage[] = [];
     if (client !== null && sentMillis >= sinceMillis) {
-      yield* forEachInBatches(publishes, stepPublishes, ({ subject, reply, headers, body }) => {
-        const { isHere, isElsewhere } = awaitsReply(client, reply);
-        if (isHere && !isElsewhere) {
-          repeats.push({ ...client.messageOf(subject, reply, body), headers, sentMillis });
+      yield* forEachInBatches(publishes, stepPublishes, (publish) => {
+        const { subject, reply, body } = publish;
+        if (locateInbox(client, reply) === "here") {
+          repeats.push({ ...client.messageOf(subject, reply, body), ...publish, sentMillis });
         }
       });
     }

@@ -17,7 +17,7 @@ import type { Backlog } from "../../broker/subscriber.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
-import { repeatedPublish } from "../stream/publish/repeated-publish.ts";
+import { type Repetition, repeatedPublish } from "../stream/publish/repeated-publish.ts";
 import { noEntry } from "../stream/receiver-state.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -43,11 +43,9 @@ const maxSlicePulls = 512;
 type HeldKind = "publish" | "ack" | "pull" | "get";
 type GateName = HeldKind | `stray ${HeldKind}`;
 
-export interface HeldMessage extends KeptMessage {
+export interface HeldMessage extends KeptMessage, Repetition {
   /** For a repeated message, when it was last sent. */
   readonly sentMillis?: number;
-  /** For a repeated publish, the reply subject of the last one. */
-  readonly lastReply?: string;
 }
 
 interface Held {
@@ -283,9 +281,9 @@ export class StreamHold implements Backlog {
   }
 
   /** Adds publishes that the former leader has not answered. They are older than all held ones. */
-  repeatPublishes(publishes: readonly HeldMessage[]): void {
+  repeatPublishes(publishes: readonly HeldMessage[], leader: string): void {
     const lastReply = publishes.at(-1)?.reply ?? "";
-    const repeats = publishes.map((one) => this.#heldOf("publish", { ...one, lastReply }));
+    const repeats = publishes.map((one) => this.#heldOf("publish", { ...one, leader, lastReply }));
     this.addAll([...repeats, ...this.#takeAll()]);
   }
 
@@ -444,11 +442,10 @@ export class StreamHold implements Backlog {
   }
 
   #release({ kind, message }: Held): number {
-    const { subject, reply, headers, body, sentMillis, lastReply = "" } = message;
+    const { subject, reply, headers, body, sentMillis } = message;
     const repeated = kind === "ack" ? repeatedAck : repeatedPublish;
     const now = this.#deps.clock.monotonicMillis();
-    const released =
-      sentMillis === undefined ? message : repeated(message, now - sentMillis, lastReply);
+    const released = sentMillis === undefined ? message : repeated(message, now - sentMillis);
     return kind === "get"
       ? this.#client.publish(subject, body, { reply, headers })
       : this.#client.release(released, this.spec.key, this.isReopening);

@@ -1,5 +1,5 @@
 // Notices that a leader's process was paused, and may have been replaced meanwhile. Until a quorum confirms the leadership, its
-// consumers wait, because a successor may already have answered their pull requests.
+// consumers wait, because a successor may already have answered their pull requests. So do its rejections of publishes.
 
 import type { Lease } from "../../replication/lease.ts";
 
@@ -32,6 +32,13 @@ export class LeaderPause {
       this.#lease.whenConfirmed(now, () => this.#end());
     }
     return this.#since;
+  }
+
+  /** Calls back at once unless there was a pause, and never if the leadership has not outlasted it. */
+  whenLeading(onLeading: () => void): void {
+    this.since() === never
+      ? onLeading()
+      : this.#lease.whenConfirmed(this.#lease.nowMillis, onLeading);
   }
 
   /** Call this once a second. */

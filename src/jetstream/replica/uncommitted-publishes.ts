@@ -3,7 +3,7 @@
 
 import { maxLoggedPayloadBytes } from "../../base/holds.ts";
 import type { MessageDraft } from "../stream/publish/message-draft.ts";
-import { type UncommittedPublish, withLowestSequence } from "../stream/publish/repeated-publish.ts";
+import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import { ChangesReader } from "./changes-reader.ts";
@@ -59,7 +59,8 @@ function* publishesIn(
           yield {
             subject: group.subject.text,
             reply,
-            headers: withLowestSequence(headers, lowestSequence),
+            headers,
+            lowestSequence,
             body,
           };
         }

@@ -246,6 +246,20 @@ describeFabrics("holds", ({ create }) => {
     },
   );
 
+  test("a muting tally drops the rejections for its reply subject", () => {
+    const [other, client] = [link(route), here.client()];
+    client.send("SUB * 1\r\n");
+    const tally = here.fabric.holds.openTally(here.account, "r", true);
+    const rejection = 'RMSG A r 8\r\n{"error"\r\n';
+    other.send(`${rejection}${rejection}HMSG A r 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`);
+    other.send('RMSG A r 8\r\n{"stream\r\nRMSG A q 8\r\n{"error"\r\n');
+    tally?.close();
+    other.send(rejection);
+    expect(client.received()).toBe(
+      'MSG r 1 8\r\n{"stream\r\nMSG q 1 8\r\n{"error"\r\nMSG r 1 8\r\n{"error"\r\n',
+    );
+  });
+
   test("a tally counts the deliveries and final statuses of its reply subject", () => {
     const { holds } = here.fabric;
     holds.setLogsTraffic(here.account, true);

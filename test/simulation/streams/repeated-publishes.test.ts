@@ -246,13 +246,66 @@ test.each(runs(2))(
     }),
 );
 
+/** The leader still receives, but its output is delayed. */
+const stallOutput: Event = async (cluster, leader) => {
+  for (const at of othersOf(cluster, leader)) {
+    cluster.delayFrom(leader, at, 3000);
+  }
+  await cluster.pause(3000);
+  cluster.delayAll(5);
+};
+
+test.each(
+  Object.entries({ freeze, stallOutput }).flatMap(([name, event]) =>
+    seeds(3).map((seed) => [name, seed, event] as const),
+  ),
+)(
+  "an attempt to take an expiring lock is never both rejected and stored in %s: seed %d",
+  (_, seed, event) =>
+    play(
+      new StreamCluster(seed),
+      { max_age: 7e8, duplicate_window: 1e8 },
+      async (cluster, leader) => {
+        const client = cluster.client((leader + 1) % 3);
+        const [rejected, stored] = [new Set<string>(), new Set<string>()];
+        client.subscribe("reply.*", ({ subject, body }) =>
+          (body.includes("10071") ? rejected : stored).add(subject),
+        );
+        let count = 0;
+        {
+          using _attempts = cluster.simulation.time.every(20, () =>
+            client.publish(
+              `s.${count % 4}`,
+              "",
+              `reply.${count++}`,
+              "Nats-Expected-Last-Subject-Sequence: 0\r\n",
+            ),
+          );
+          await cluster.pause(300);
+          await event(cluster, leader);
+        }
+        await cluster.pause(5000);
+        expect([...rejected.intersection(stored)]).toEqual([]);
+        expect(rejected.size + stored.size).toBe(count);
+      },
+    ),
+);
+
 test("only publishes with a reply subject of their own and a waiting client are repeated, and they are stored unchanged", () =>
   play(new StreamCluster(1), { allow_atomic: true }, async (cluster, leader) => {
     const client = cluster.client((leader + 1) % 3);
     const replies: string[] = [];
     const largest = "x".repeat(cluster.options(0).maxPayload);
     client.subscribe("reply.*", ({ subject }) => replies.push(subject));
+    const sharing = clientsAt(cluster, othersOf(cluster, leader));
+    for (const one of sharing) {
+      one.subscribe("common", ({ subject }) => replies.push(subject));
+    }
+    await cluster.pause(100);
     cluster.losePower(leader);
+    for (const one of sharing) {
+      one.publish("s.a", "common", "common");
+    }
     client.publish("s.a", "shared", "reply.shared");
     client.publish("s.a", "shared", "reply.shared");
     client.publish("s.a", "abandoned", "nowhere");

@@ -77,6 +77,11 @@ export class AckQueue implements Disposable {
     this.#answers.add(ticket, fate, to, headers, this.#refusalBody(error));
   }
 
+  /** The entry server of a repeated publish drops responses that begin with the error, because they may be from the failed leader. */
+  refuseRepeated(ticket: number, to: Uint8Array, error: ApiError): void {
+    this.acknowledgeWith(ticket, 0, to, `,"error":${errorJson(error)}`);
+  }
+
   /** Sends an error immediately, bypassing the queue. Used when the queue must not grow. */
   refuseNow(to: Uint8Array, error: ApiError): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
@@ -181,9 +186,12 @@ export function isMqttStream(stream: string): boolean {
 }
 
 /** The response to a publish that a stream does not acknowledge. */
-export function refusalBody(stream: string, { code, errCode, description }: ApiError): Uint8Array {
-  const error = `{"code":${code},"err_code":${errCode},"description":${goJson(description)}}`;
-  return utf8Bytes(`{"error":${error},"stream":${JSON.stringify(stream)},"seq":0}`);
+export function refusalBody(stream: string, error: ApiError): Uint8Array {
+  return utf8Bytes(`{"error":${errorJson(error)},"stream":${JSON.stringify(stream)},"seq":0}`);
+}
+
+function errorJson({ code, errCode, description }: ApiError): string {
+  return `{"code":${code},"err_code":${errCode},"description":${goJson(description)}}`;
 }
 
 function outgoing(to: Uint8Array, headers: Uint8Array, body: Uint8Array): OutgoingMessage {

@@ -24,7 +24,7 @@ import type { MessageClock } from "./message-clock.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
-import type { AckQueue } from "./publish-ack.ts";
+import { type AckQueue, reportsOutageAsError } from "./publish-ack.ts";
 import { type Receipts, receiptOf } from "./receipts.ts";
 import { resolveRepeated } from "./repeated-publish.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
@@ -66,6 +66,8 @@ export class Publishing implements Backlog {
   readonly waiting: WaitingPublishes;
   /** Set in a replicated stream. */
   receipts: Receipts | null = null;
+  /** Delays a rejection while this server may have been replaced, because the successor may accept its own copy of the publish. */
+  whenLeading: (reject: () => void) => void = (reject) => reject();
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
@@ -166,12 +168,13 @@ export class Publishing implements Backlog {
   }
 
   #admit(draft: MessageDraft, rows: ReplyRows | null, firstRow: number): void {
-    if (this.#isSettledRepeat(draft) || this.#isOfBatch(draft)) {
+    const isRepeat = isRepeated(draft);
+    if ((isRepeat && this.#isSettledRepeat(draft)) || this.#isOfBatch(draft)) {
       return;
     }
     const { error, duplicateOf } = this.admission.admit(draft, this.#stream.view);
     if (error !== null) {
-      this.replyError(draft, error);
+      this.replyError(draft, error, isRepeat);
       return;
     }
     if (duplicateOf > 0) {
@@ -201,10 +204,11 @@ export class Publishing implements Backlog {
 
   /** Returns true for a repeated publish that must not be stored. The value that a counter had is not known any more. */
   #isSettledRepeat(draft: MessageDraft): boolean {
-    const sequence = isRepeated(draft) ? resolveRepeated(draft, this.receipts) : 0;
-    if (sequence === null || (sequence > 0 && this.#stream.config.allowCounter)) {
-      this.#replyUnavailable(draft, true);
-    } else if (sequence > 0) {
+    const { accountClient, config, name } = this.#stream;
+    const sequence = resolveRepeated(draft, this.receipts, accountClient.serverId);
+    if (sequence === "unsafe" && reportsOutageAsError(name)) {
+      this.replyError(draft, apiErrors.clusterNotAvail, true);
+    } else if (typeof sequence === "number" && sequence > 0 && !config.allowCounter) {
       this.#acknowledgeWith(draft, sequence, "");
     }
     return sequence !== 0;
@@ -286,11 +290,16 @@ export class Publishing implements Backlog {
     }
   }
 
-  replyError(draft: MessageDraft, error: ApiError): void {
+  replyError(draft: MessageDraft, error: ApiError, isRepeat = false): void {
     if (this.#wantsReply(draft)) {
-      const { proposed, inFlight } = this.#stream.committer;
-      this.#queue.refuse(proposed, replyOf(draft), error, inFlight !== null);
-      this.#releaseIdle();
+      const to = replyOf(draft).slice();
+      this.whenLeading(() => {
+        const { proposed, inFlight } = this.#stream.committer;
+        isRepeat
+          ? this.#queue.refuseRepeated(proposed, to, error)
+          : this.#queue.refuse(proposed, to, error, inFlight !== null);
+        this.#releaseIdle();
+      });
     }
   }
 
@@ -344,11 +353,11 @@ export class Publishing implements Backlog {
     }
   }
 
-  #replyUnavailable(draft: MessageDraft, mayBeStored = isRepeated(draft)): void {
+  #replyUnavailable(draft: MessageDraft): void {
     if (this.#wantsReply(draft)) {
       this.#queue.refuseUnavailable(
         replyOf(draft),
-        mayBeStored || this.#stream.committer.refusal === "replaced",
+        isRepeated(draft) || this.#stream.committer.refusal === "replaced",
       );
     }
   }

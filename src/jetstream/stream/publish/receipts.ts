@@ -5,7 +5,7 @@ import type { ReplyRows } from "../../../base/answers.ts";
 import { assert } from "../../../base/assert.ts";
 
 /** The receipts that one replica keeps, at eight bytes each. It is a power of two. */
-export const maxReceipts: number = 2 ** 18;
+export const maxReceipts: number = 256 * 1024;
 /** Receipts are kept for longer than an entry server may take to repeat a publish. */
 export const maxReceiptMillis = 10_000;
 /** The shortest time between two samples of the last sequence. */

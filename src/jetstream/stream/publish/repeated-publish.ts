@@ -1,49 +1,60 @@
 // Marks a publish that its entry server sends again after the stream's leader has failed, and decides whether the next leader stores it.
-// The header has three numbers: the publish's age in milliseconds, the receipt of the last publish that is repeated with it, and the lowest
-// sequence that it can have, or 0 if only the age tells that.
+// The header has that leader's server id, the age in milliseconds, the receipt of `lastReply`, and `lowestSequence`.
 
 import { byteTextBytes } from "../../../base/byte-text.ts";
 import type { KeptMessage } from "../../../broker/message.ts";
-import { headerValue, withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
+import { headerValue, withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader, natsHeaderNames } from "./nats-headers.ts";
 import { type Receipts, receiptOf } from "./receipts.ts";
 
 const headerName: string = natsHeaderNames[natsHeader.repeated] ?? "";
 
-export type UncommittedPublish = Pick<KeptMessage, "subject" | "reply" | "headers" | "body">;
-
-export function withLowestSequence(headers: Uint8Array, sequence: number): Uint8Array {
-  return withOnlyHeader(headers, headerName, `0 0 ${sequence}`);
+export interface Repetition {
+  /** The failed leader may get the publish too, and must not respond. */
+  readonly leader?: string;
+  /** The reply subject of the last publish that is repeated with this one. */
+  readonly lastReply?: string;
+  /** The lowest sequence that the publish can have. Without it, the age tells. */
+  readonly lowestSequence?: number;
 }
 
-function numbersIn(value: string): readonly number[] {
-  return value.split(" ", 3).map(Number);
+export type UncommittedPublish = Pick<KeptMessage, "subject" | "reply" | "headers" | "body"> &
+  Repetition;
+
+/** A publish is repeated only once. The other messages of an atomic batch are lost, because they have no reply subject. */
+export function isRepeatable(headers: Uint8Array): boolean {
+  return [headerName, "Nats-Batch-Id"].every((name) => headerValue(headers, name) === null);
 }
 
-/** If the publish was repeated before, the ages add up. */
-export function repeatedPublish(
-  publish: KeptMessage,
-  ageMillis: number,
-  lastReply: string,
-): KeptMessage {
-  const [earlierMillis = 0, , lowest = 0] = numbersIn(
-    headerValue(publish.headers, headerName) ?? "",
-  );
+export function repeatedPublish(publish: KeptMessage & Repetition, ageMillis: number): KeptMessage {
+  const { leader, lastReply = "", lowestSequence = 0 } = publish;
   const last = receiptOf(byteTextBytes(lastReply), 0, lastReply.length);
-  const value = `${earlierMillis + Math.ceil(ageMillis)} ${last} ${lowest}`;
-  return { ...publish, headers: withOnlyHeader(publish.headers, headerName, value) };
+  const value = `${leader} ${Math.ceil(ageMillis)} ${last} ${lowestSequence}`;
+  return { ...publish, headers: withHeader(publish.headers, headerName, value) };
 }
 
 /**
- * Removes the header. Returns the sequence at which the publish is stored, or 0 if it may be stored now. Returns null if the receipts
+ * Removes the header. Returns the sequence at which the publish is stored, or 0 if it may be stored now. It is "unsafe" if the receipts
  * do not tell, or if a later publish has overtaken it.
  */
-export function resolveRepeated(draft: MessageDraft, receipts: Receipts | null): number | null {
-  const [ageMillis = 0, last = 0, given = 0] = numbersIn(draft.headers.text(natsHeader.repeated));
-  const lowest = given || (receipts?.lowestSequenceFor(ageMillis) ?? 1);
+export function resolveRepeated(
+  draft: MessageDraft,
+  receipts: Receipts | null,
+  serverId: string,
+): number | "unsafe" | "misdirected" {
+  const [leader, ...numbers] = draft.headers.text(natsHeader.repeated).split(" ", 4);
+  if (receipts === null || leader !== serverId) {
+    return leader === serverId ? "unsafe" : "misdirected";
+  }
+  const [ageMillis = 0, last = 0, given = 0] = numbers.map(Number);
+  const lowest = given || receipts.lowestSequenceFor(ageMillis);
+  const sequence = receipts.find(
+    receiptOf(draft.replyBytes, draft.replyStart, draft.replyLength),
+    lowest,
+  );
   draft.setHeaders(withoutHeader(draft.headerBlock, headerName));
-  const own = receiptOf(draft.replyBytes, draft.replyStart, draft.replyLength);
-  const sequence = receipts?.find(own, lowest) ?? null;
-  return sequence === 0 && receipts?.find(last, lowest) !== 0 ? null : sequence;
+  return sequence === null || (sequence === 0 && receipts.find(last, lowest) !== 0)
+    ? "unsafe"
+    : sequence;
 }
