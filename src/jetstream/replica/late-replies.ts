@@ -71,7 +71,8 @@ export class LateReplies {
         onLate?.();
       }
     }
-    if (log.termAt(index) > this.#term) {
+    // An error now could overtake the PubAck of a successor that has the message too.
+    if (log.termAt(index) > this.#term && !ofStream.endsWithError) {
       this.#drop();
     }
   }

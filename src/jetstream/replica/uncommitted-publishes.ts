@@ -14,18 +14,13 @@ const maxUncommittedPublishes = 32 * 1024;
 
 type Content = StreamEntry | Uint8Array;
 
-/**
- * The result is decoded as it is read. It is null if the entries do not have the messages as they were published, or if the publishers
- * get an error when the entries are replaced.
- */
+/** The result is decoded as it is read. It is null if the entries do not have the messages as they were published. */
 export function uncommittedPublishes(
   { config, store }: Stream,
   { entries, ofStream }: Abandoned,
 ): Iterable<UncommittedPublish> | null {
   const isAsPublished = config.subjectTransform === null && !config.allowCounter;
-  const replies = ofStream.repliesBySequence(
-    isAsPublished && !ofStream.endsWithError ? maxUncommittedPublishes : 0,
-  );
+  const replies = ofStream.repliesBySequence(isAsPublished ? maxUncommittedPublishes : 0);
   if (replies.size === 0) {
     return null;
   }

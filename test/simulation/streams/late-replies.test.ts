@@ -209,7 +209,8 @@ test.each(seeds(3))(
 
 test.each([
   ["is acknowledged when the quorum returns", freeze(2500), '"seq":1'],
-  ["fails when it is lost", cutOff, "10008"],
+  ["is repeated to the successor", cutOff, '"seq":1'],
+  ["fails when the quorum stays away", freeze(8000), "10008"],
 ])("a chunk of an object %s", (_, event, expected) =>
   play(1, {}, async (cluster) => {
     const config = { name: "OBJ_B", subjects: ["chunk"], num_replicas: 3 };

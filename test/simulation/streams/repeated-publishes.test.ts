@@ -291,6 +291,29 @@ test.each(
     ),
 );
 
+test.each(seeds(4))(
+  "a leader that was frozen fails no chunk that its successor stores: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster) => {
+      const config = { name: "OBJ_B", subjects: ["chunk"], num_replicas: 3 };
+      const info = await cluster.ask(0, "$JS.API.STREAM.CREATE.OBJ_B", config, succeeded);
+      const leader = cluster.at(JSON.parse(info).cluster.leader);
+      const replies: Promise<string | undefined>[] = [];
+      await cluster.pause(1000);
+      cluster.limitSyncs(100);
+      {
+        using _uploads = cluster.simulation.time.every(10, () => {
+          const client = cluster.client(replies.length % 3);
+          replies.push(client.request("chunk", "data", "", 5000).then((reply) => reply?.body));
+        });
+        await freeze(cluster, leader);
+      }
+      expect(
+        (await Promise.all(replies)).filter((body) => body?.includes("error") !== false),
+      ).toEqual([]);
+    }),
+);
+
 test("only publishes with a reply subject of their own and a waiting client are repeated, and they are stored unchanged", () =>
   play(new StreamCluster(1), { allow_atomic: true }, async (cluster, leader) => {
     const client = cluster.client((leader + 1) % 3);

@@ -93,7 +93,7 @@ export class AckQueue implements Disposable {
    * if a successor may have received the message too.
    */
   refuseUnavailable(to: Uint8Array, mayBeStored: boolean): void {
-    if (reportsOutageAsError(this.#name)) {
+    if (mayBeStored ? isMqttStream(this.#name) : reportsOutageAsError(this.#name)) {
       this.refuseNow(to, apiErrors.clusterNotAvail);
     } else if (!mayBeStored) {
       this.#accountClient.deliver(outgoing(to, noResponders, none));
