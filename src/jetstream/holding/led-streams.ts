@@ -231,6 +231,12 @@ export class LedStreams {
     return this.#led.has(id);
   }
 
+  /** Whether all entry servers hold, so that any further message is a copy of one that they have released to the successor. */
+  isHandedOver(stream: StreamName): boolean {
+    const state = this.#led.get(idOf(stream))?.state;
+    return state?.kind === "held" && state.isConfirmed && !this.#deps.isFedByHub(stream.account);
+  }
+
   /** During a handover, the response renews the server's hold. */
   onWanted(server: string, id: string): void {
     const led = this.#led.get(id);

@@ -3,6 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { Holding } from "../../../src/jetstream/holding/holding.ts";
 import { ReceiptReports } from "../../../src/jetstream/replica/receipt-reports.ts";
+import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { seeds } from "../../support/seeds.ts";
 import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
 import { succeeded } from "./stored-files.ts";
@@ -311,6 +312,27 @@ test.each(seeds(4))(
       expect(
         (await Promise.all(replies)).filter((body) => body?.includes("error") !== false),
       ).toEqual([]);
+    }),
+);
+
+test.each(seeds(3))(
+  "a leader that learns late of its completed transfer refuses nothing: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const { receiveMessage } = ReplicaGroup.prototype;
+      using _slow = spyOn(ReplicaGroup.prototype, "receiveMessage").mockImplementation(function (
+        this: ReplicaGroup,
+        from,
+        message,
+      ) {
+        if (!(this.refusal === "transferring" && message.term > this.term)) {
+          receiveMessage.call(this, from, message);
+        }
+      });
+      const failed = await publishDuring(cluster, othersOf(cluster, leader), () =>
+        elect(cluster, (leader + 1) % 3),
+      );
+      expect(failed).toEqual([]);
     }),
 );
 

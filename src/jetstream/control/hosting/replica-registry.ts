@@ -187,6 +187,7 @@ export class ReplicaRegistry {
       return;
     }
     const { holding, batches } = this.deps;
+    stream.publishing.isHandedOver = (): boolean => holding.led.isHandedOver(nameOf(stream));
     stream.pullCluster = holding.orphanedPulls;
     if ("replicated" in state) {
       state.replicated.takeOver = (wasReplaced, onHeld): void => {

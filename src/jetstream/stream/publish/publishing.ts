@@ -68,6 +68,8 @@ export class Publishing implements Backlog {
   receipts: Receipts | null = null;
   /** Delays a rejection while this server may have been replaced, because the successor may accept its own copy of the publish. */
   whenLeading: (reject: () => void) => void = (reject) => reject();
+  /** A slow leader may still be transferring its leadership when its successor already stores the same publishes. */
+  isHandedOver: () => boolean = () => false;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
   readonly #clock: MessageClock;
@@ -357,7 +359,7 @@ export class Publishing implements Backlog {
     if (this.#wantsReply(draft)) {
       this.#queue.refuseUnavailable(
         replyOf(draft),
-        isRepeated(draft) || this.#stream.committer.refusal === "replaced",
+        isRepeated(draft) || this.isHandedOver() || this.#stream.committer.refusal === "replaced",
       );
     }
   }
