@@ -22,7 +22,7 @@ const reviewMillis = 1000;
 /** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
 const maxReopenMillis = 30_000;
 /** A new leader waits this long and two round trips for the entry servers to hold, but at most `maxTakeoverMillis`. */
-const takeoverMillis = 100;
+const takeoverMillis = 300;
 const maxTakeoverMillis = 500;
 
 type Step = () => void;
