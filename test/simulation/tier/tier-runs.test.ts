@@ -5,7 +5,7 @@ import { allSeeds, scaled } from "../../support/seeds.ts";
 import type { Counts } from "./tier-faults.ts";
 import { TierRun } from "./tier-run.ts";
 
-const usualSeeds = 36;
+const usualSeeds = 54;
 const expectedEvents = [
   "kill",
   "power loss",
