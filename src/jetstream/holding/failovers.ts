@@ -105,7 +105,7 @@ function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradua
   yield* forEachInBatches(log.requests, stepEntries, (request) => {
     const { subject, reply, body, millis, position } = request;
     const isOpen = !log.isAnswered(request);
-    // Most messages of a fast batch get no response of their own.
+    // The leader does not acknowledge each message of a fast batch.
     const found = (isOpen || lost.size > 0) && !reply.endsWith(".$FI") ? wanted.match(subject) : [];
     const sent = found.filter(([{ from, until }]) => from <= position && position < until);
     for (const [failover, isAck] of sent) {

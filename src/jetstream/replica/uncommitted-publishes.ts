@@ -1,4 +1,4 @@
-// Rebuilds the publishes in a former leader's uncommitted entries, so that it can repeat those of its own clients to its successor. The
+// Rebuilds the publishes in a former leader's uncommitted entries, so that it can repeat those from local clients to its successor. The
 // traffic log does not have them, because they were not forwarded.
 
 import { maxLoggedPayloadBytes } from "../../base/holds.ts";
