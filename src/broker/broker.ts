@@ -389,10 +389,14 @@ export class Broker {
 
   // --- dependencies of connections
 
-  get #peerView(): Pick<InternalDelivery, "serverId" | "linkBacklogMillis" | "connectionIdAt"> {
+  get #peerView(): Pick<
+    InternalDelivery,
+    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sessionKindAt"
+  > {
     return {
       serverId: this.#deps.serverInfo.serverId,
       connectionIdAt: (slot) => this.connections.at(slot)?.connection.cid ?? 0,
+      sessionKindAt: (slot) => this.connections.at(slot)?.session.kind,
       linkBacklogMillis: (slot, sinceMillis) => this.connections.backlogMillisAt(slot, sinceMillis),
     };
   }

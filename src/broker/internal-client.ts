@@ -17,6 +17,7 @@ import {
   type Fabric,
   type InternalSource,
   interestSource,
+  linkKind,
   noSlot,
   type SlotIndex,
   type SubscriptionRef,
@@ -49,6 +50,7 @@ export interface InternalDelivery {
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly serverId?: string;
   readonly connectionIdAt?: (slot: SlotIndex) => number;
+  readonly sessionKindAt?: (slot: SlotIndex) => string | undefined;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
   readonly linkBacklogMillis?: (slot: SlotIndex | "longest", sinceMillis: number) => number;
 }
@@ -147,6 +149,23 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   /** Unlike a slot, the ID is never reused. It is 0 if the slot has no connection. */
   connectionIdAt(origin: SlotIndex): number {
     return this.#delivery.connectionIdAt?.(origin) ?? 0;
+  }
+
+  sourceOf({ origin, account }: PassingMessage): "local" | "route" | "indirect" {
+    const kind = this.#delivery.sessionKindAt?.(origin);
+    if (account !== this.account || kind === "gateway" || kind === "leafnode") {
+      return "indirect";
+    }
+    return kind === "route" ? kind : "local";
+  }
+
+  /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
+  get isFedByHub(): boolean {
+    return this.#delivery.fabric.linkCounters(this.account, linkKind.hub).inMessages > 0;
+  }
+
+  get logTurnover(): number {
+    return this.#delivery.fabric.holds.logTurnover;
   }
 
   /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */

@@ -219,9 +219,12 @@ export class RaftNode {
     }
   }
 
-  /** Reports that a member's server has missed its heartbeats. */
-  silent(id: MemberId): void {
+  /** Reports that a member's server has missed its heartbeats. With `keepsLeader`, only a later report can end the leadership. */
+  silent(id: MemberId, keepsLeader = false): void {
     this.#silent.add(id);
+    if (keepsLeader) {
+      return;
+    }
     if (this.#leader === id) {
       this.#loseLeader();
     }

@@ -16,6 +16,8 @@ const windowShare = 1 / 8;
 export const heartbeatTicks = 4;
 /** A peer is considered down after this long without a frame, plus two round trips, in which TCP repairs a loss. */
 const silentMillis = 1500;
+/** How long a group with an election grace keeps a silent leader. It is nats-server's shortest election timeout, plus the ticks of a server at rest. */
+const maxGraceMillis = 4300;
 /** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
 const maxInputGapMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
@@ -29,6 +31,8 @@ interface Peer {
   isLevelCurrent: boolean;
   lastSeenMillis: number;
   isSilent: boolean;
+  /** It is silent, but not overdue. */
+  mayReturn: boolean;
 }
 
 export interface Silence {
@@ -45,7 +49,8 @@ export interface PeersOwner {
   onDrained(group: string): void;
   /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
-  silent(peer: PeerId): void;
+  /** After a call with `mayReturn`, the peer becomes active or overdue: it reaches `maxGraceMillis`, or its connection closes. */
+  silent(peer: PeerId, mayReturn: boolean): void;
   onPeerActive(peer: PeerId): void;
 }
 
@@ -98,6 +103,7 @@ export class Peers {
       isLevelCurrent: false,
       lastSeenMillis: this.#tickMillis,
       isSilent: false,
+      mayReturn: false,
     });
     this.#channels.push(channel);
     return channel;
@@ -171,7 +177,7 @@ export class Peers {
         lateMillis > 0 &&
         lateMillis > (this.#transport.backlogMillis?.(id, nowMillis - maxInputGapMillis) ?? 0)
       ) {
-        this.lose(id);
+        this.lose(id, nowMillis - peer.lastSeenMillis < maxGraceMillis);
       }
       if (isDue) {
         this.postHeartbeat(id);
@@ -202,6 +208,7 @@ export class Peers {
       peer.lastSeenMillis = this.#tickMillis;
       if (peer.isSilent) {
         peer.isSilent = false;
+        peer.mayReturn = false;
         this.#owner.onPeerActive(id);
       }
     }
@@ -226,7 +233,7 @@ export class Peers {
       return;
     }
     if (peer.incarnation !== 0 && peer.incarnation !== incarnation) {
-      this.#owner.silent(id);
+      this.#owner.silent(id, false);
     }
     peer.incarnation = incarnation;
     peer.level = level;
@@ -236,14 +243,15 @@ export class Peers {
     this.#owner.onPeerActive(id);
   }
 
-  lose(id: PeerId): void {
+  lose(id: PeerId, mayReturn = false): void {
     const peer = this.#peers.get(id);
-    if (peer !== undefined && !peer.isSilent) {
+    if (peer !== undefined && (!peer.isSilent || (peer.mayReturn && !mayReturn))) {
       peer.isSilent = true;
+      peer.mayReturn = mayReturn;
       peer.isLevelCurrent = false;
       peer.channel.restart(false);
       this.#owner.fitness.receive(id, []);
-      this.#owner.silent(id);
+      this.#owner.silent(id, mayReturn);
     }
   }
 }

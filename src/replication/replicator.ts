@@ -446,9 +446,9 @@ export class Replicator {
     return peer === this.peer || this.#peers.isActive(peer);
   }
 
-  silent(peer: PeerId): void {
+  silent(peer: PeerId, mayReturn: boolean): void {
     this.#snapshots.peerLost(peer);
-    this.#notifyGroups(peer, (group, id) => group.silent(id));
+    this.#notifyGroups(peer, (group, id) => group.silent(id, mayReturn));
   }
 
   onPeerActive(peer: PeerId): void {

@@ -6,6 +6,7 @@ import {
   type HoldRole,
   type LoggedMessage,
   maxLoggedPayloadBytes,
+  maxTrafficLogBytes,
   type Tally,
 } from "../base/holds.ts";
 import { lengthOfAll } from "../base/lists.ts";
@@ -70,6 +71,11 @@ export class WasmHolds implements Holds {
 
   get logPosition(): number {
     return this.#deps.exports.trafficLogPosition();
+  }
+
+  get logTurnover(): number {
+    const payloadBytes = this.#deps.exports.payloadRingPosition();
+    return this.logPosition / maxTrafficLogBytes + payloadBytes / maxLoggedPayloadBytes;
   }
 
   readLog(account: AccountIndex, from: number, sinceMillis = 0): Iterable<LoggedMessage> {

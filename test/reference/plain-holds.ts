@@ -20,6 +20,9 @@ export function plainHolds(
     get logPosition(): number {
       return state.trafficLog.position;
     },
+    get logTurnover(): number {
+      return state.trafficLog.turnover;
+    },
     openTally: (account, reply, mutes = false) =>
       state.trafficLog.tallies.open(account, reply, mutes),
     firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),

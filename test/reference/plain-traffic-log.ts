@@ -38,6 +38,10 @@ export class PlainTrafficLog {
   #current: Entry[] = [];
   readonly #inboxInitials: Set<string> = new Set("_");
 
+  get turnover(): number {
+    return this.position / maxTrafficLogBytes + this.#payloadPosition / maxLoggedPayloadBytes;
+  }
+
   forwarded(message: Seen, millis: number): void {
     const { subject, reply, body } = message;
     if (reply !== "" && subject.startsWith("$JS.")) {

@@ -123,7 +123,7 @@ export class LeaderConsumers implements ConsumerHost {
   lead(replica: StreamReplica, entries: ConsumerLog, lease: Lease, onStarted: () => void): void {
     const group = required(this.#deps.group(), "the leader's Raft group");
     const pause = new LeaderPause(lease, () => consumers.wake());
-    replica.stream.publishing.whenLeading = (reject): void => pause.whenLeading(reject);
+    replica.stream.publishing.pause = pause;
     const reporter = new ReceiverReporter({
       group,
       clock: this.#deps.clock,

@@ -23,6 +23,12 @@ export interface AccountClient {
   linkBacklogMillis(origin: PassingMessage["origin"] | "longest"): number;
   /** Identifies the connection that a message came from; 0 if there is none. */
   connectionIdAt?(origin: PassingMessage["origin"]): number;
+  /** A message is "indirect" if it came through a gateway, a leaf node link or a stream import. */
+  sourceOf?(message: PassingMessage): "local" | "route" | "indirect";
+  /** Whether the account has received messages from a hub. */
+  readonly isFedByHub?: boolean;
+  /** See `Holds.logTurnover`. */
+  readonly logTurnover?: number;
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**

@@ -7,6 +7,8 @@ import type { Lease } from "../../replication/lease.ts";
 const minPauseMillis = 1500;
 /** A leader that has lasted this many seconds after a pause needs no confirmation. */
 const unconfirmedRounds = 4;
+/** The rejected publishes of one stream whose errors wait for a quorum after the leader was frozen. Further ones get no response. */
+const maxWaitingRejections = 65_536;
 const never: number = Number.POSITIVE_INFINITY;
 
 export class LeaderPause {
@@ -15,6 +17,7 @@ export class LeaderPause {
   #runningAt: number;
   #since: number = never;
   #rounds = 0;
+  #rejections = 0;
   #isAwaited = false;
 
   constructor(lease: Lease, onEnded: () => void) {
@@ -34,11 +37,19 @@ export class LeaderPause {
     return this.#since;
   }
 
-  /** Calls back at once unless there was a pause, and never if the leadership has not outlasted it. */
-  whenLeading(onLeading: () => void): void {
-    this.since() === never
-      ? onLeading()
-      : this.#lease.whenConfirmed(this.#lease.nowMillis, onLeading);
+  get isUnconfirmed(): boolean {
+    return this.since() !== never;
+  }
+
+  /** Never calls back if the leadership has not outlasted the pause. */
+  whenConfirmed(reject: () => void): void {
+    if (this.#rejections < maxWaitingRejections) {
+      this.#rejections++;
+      this.#lease.whenConfirmed(this.#lease.nowMillis, () => {
+        this.#rejections--;
+        reject();
+      });
+    }
   }
 
   /** Call this once a second. */

@@ -13,6 +13,8 @@ import { termBefore } from "./receiver-reporter.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc2);
+/** The prefix alone says that the stream needs an election grace. Release 1.4.0 ignores it. */
+export const graceReport: Uint8Array = prefix;
 const headValues = 3;
 /** A follower gets no reports while it lacks more committed entries than this. */
 const maxLagEntries = 64;
@@ -80,6 +82,8 @@ export class ReceiptReports {
     if (!isLeading && Number.isInteger(count) && count >= 0 && count <= maxReportReceipts) {
       report.set(bytes);
       this.#take(values[0] ?? 0, values[1] ?? 0, values[2] ?? 0, count);
+    } else if (bytes.length === graceReport.length) {
+      this.receipts.onUnrepeatable();
     }
     return true;
   }

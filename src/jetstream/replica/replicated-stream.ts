@@ -30,6 +30,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
+import { ElectionGrace } from "./election-grace.ts";
 import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
 import { loadForEntry } from "./entry-loads.ts";
 import { readEntry } from "./entry-reader.ts";
@@ -102,6 +103,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly stream: Stream;
   readonly replica: StreamReplica;
   readonly caching: WriteCaching;
+  readonly electionGrace: ElectionGrace;
   readonly isVolatile: boolean;
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
@@ -174,6 +176,8 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.#committer = committer;
     this.stream.publishing.receipts = this.#reports.receipts;
+    this.electionGrace = new ElectionGrace(this.stream);
+    this.#reports.receipts.onUnrepeatable = (): void => this.electionGrace.renew(this.group);
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
@@ -221,6 +225,7 @@ export class ReplicatedStream implements ReplicatedState {
     this.stream.ages.compareClocks();
     this.#sampleSequence();
     this.#reports.receipts.expire(this.stream.clock.monotonicMillis());
+    this.electionGrace.maintain();
     this.caching.maintain();
     this.#definitions?.maintain();
     this.#keepDefinitions();

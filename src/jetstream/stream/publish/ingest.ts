@@ -133,6 +133,7 @@ export class Ingest implements Subscriber {
     if (plain > 1) {
       extendRun(draft, message, plain);
     }
+    this.#publishing.checkRepeatable(message, draft);
     const offered = draft.total;
     this.#publishing.publish(draft, rows, row);
     const taken = draft.total;

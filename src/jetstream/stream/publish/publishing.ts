@@ -3,6 +3,7 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
 import type { Backlog, KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -67,7 +68,7 @@ export class Publishing implements Backlog {
   /** Set in a replicated stream. */
   receipts: Receipts | null = null;
   /** Delays a rejection while this server may have been replaced, because the successor may accept its own copy of the publish. */
-  whenLeading: (reject: () => void) => void = (reject) => reject();
+  pause: { readonly isUnconfirmed: boolean; whenConfirmed(reject: () => void): void } | null = null;
   /** A slow leader may still be transferring its leadership when its successor already stores the same publishes. */
   isHandedOver: () => boolean = () => false;
   #republisher: Republisher | null = null;
@@ -143,6 +144,20 @@ export class Publishing implements Backlog {
     const hasNoInterest =
       config.retention === "interest" && !this.#stream.isWanted(new TextBytes().set(kept));
     return { stream: config.name, subject: kept, hasNoInterest };
+  }
+
+  /** Call this for the first message of each run. The receipts show which of the others have no reply subject of their own. */
+  checkRepeatable(message: PassingMessage, draft: MessageDraft): void {
+    if (this.receipts === null) {
+      return;
+    }
+    const { accountClient, config } = this.#stream;
+    const source = accountClient.sourceOf?.(message);
+    const isChanged =
+      config.allowCounter || (source === "local" && config.subjectTransform !== null);
+    if (source === "indirect" || isChanged || !this.#wantsReply(draft) || mayBeOfBatch(draft)) {
+      this.receipts.onUnrepeatable();
+    }
   }
 
   /**
@@ -293,16 +308,22 @@ export class Publishing implements Backlog {
   }
 
   replyError(draft: MessageDraft, error: ApiError, isRepeat = false): void {
-    if (this.#wantsReply(draft)) {
-      const to = replyOf(draft).slice();
-      this.whenLeading(() => {
-        const { proposed, inFlight } = this.#stream.committer;
-        isRepeat
-          ? this.#queue.refuseRepeated(proposed, to, error)
-          : this.#queue.refuse(proposed, to, error, inFlight !== null);
-        this.#releaseIdle();
-      });
+    if (!this.#wantsReply(draft)) {
+      return;
     }
+    if (this.pause?.isUnconfirmed) {
+      this.pause.whenConfirmed(this.#reject.bind(this, replyOf(draft).slice(), error, isRepeat));
+    } else {
+      this.#reject(replyOf(draft), error, isRepeat);
+    }
+  }
+
+  #reject(to: Uint8Array, error: ApiError, isRepeat: boolean): void {
+    const { proposed, inFlight } = this.#stream.committer;
+    isRepeat
+      ? this.#queue.refuseRepeated(proposed, to, error)
+      : this.#queue.refuse(proposed, to, error, inFlight !== null);
+    this.#releaseIdle();
   }
 
   /** Returns how many leading messages may wait for the disk now. None may if the store has failed or leadership is being transferred. */
@@ -365,8 +386,7 @@ export class Publishing implements Backlog {
   }
 
   #isOfBatch(draft: MessageDraft): boolean {
-    const mayBe = isFastBatchReply(draft) || draft.headers.hasValue(natsHeader.batchId);
-    return mayBe && this.#stream.batches.take(draft);
+    return mayBeOfBatch(draft) && this.#stream.batches.take(draft);
   }
 
   #wantsReply(draft: MessageDraft): boolean {
@@ -437,7 +457,11 @@ function replyOf(draft: MessageDraft): Uint8Array {
   return replyBytes.subarray(replyStart, replyStart + replyLength);
 }
 
-function isFastBatchReply(draft: MessageDraft): boolean {
-  const { publisherReply, replyBytes, replyStart, replyLength } = draft;
-  return publisherReply !== "" || isFastBatchReplyAt(replyBytes, replyStart, replyLength);
+function mayBeOfBatch(draft: MessageDraft): boolean {
+  const { publisherReply, replyBytes, replyStart, replyLength, headers } = draft;
+  return (
+    publisherReply !== "" ||
+    isFastBatchReplyAt(replyBytes, replyStart, replyLength) ||
+    headers.hasValue(natsHeader.batchId)
+  );
 }

@@ -10,6 +10,8 @@ export const maxReceipts: number = 256 * 1024;
 export const maxReceiptMillis = 10_000;
 /** The shortest time between two samples of the last sequence. */
 const sampleMillis = 50;
+/** The latest receipts that are searched for a reply subject that is used again. */
+const comparedReceipts = 8;
 const minCapacity = 16;
 /** Stands for a message without a reply subject. */
 const noReceipt = 0;
@@ -21,6 +23,8 @@ export class Receipts {
   last = 0;
   /** No sequence above this one has a receipt. */
   lastWithReceipt = 0;
+  /** Called for a publish that its entry server could not have repeated. */
+  onUnrepeatable: () => void = () => undefined;
   /** When this replica last began to serve as the leader. */
   #servedMillis = 0;
   /** Indexed by the low bits of the sequence. */
@@ -84,12 +88,29 @@ export class Receipts {
     this.extendTo(firstSequence + count - 1);
     assert(firstSequence > this.after, "a run is longer than the receipts that are kept");
     const { bytes } = rows;
+    let haveReplies = true;
     for (let at = 0; at < count; at++) {
       const length = rows.replyLength(firstRow + at);
       if (length > 0) {
         this.set(firstSequence + at, receiptOf(bytes, rows.replyStart(firstRow + at), length));
+      } else {
+        haveReplies = false;
       }
     }
+    if (!haveReplies || this.#isLastReused) {
+      this.onUnrepeatable();
+    }
+  }
+
+  get #isLastReused(): boolean {
+    const receipt = this.at(this.last);
+    const first = Math.max(this.after + 1, this.last - comparedReceipts);
+    for (let sequence = first; sequence < this.last; sequence++) {
+      if (this.at(sequence) === receipt) {
+        return true;
+      }
+    }
+    return false;
   }
 
   add(sequence: number, receipt: number): void {

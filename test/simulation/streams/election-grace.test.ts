@@ -1,0 +1,173 @@
+// Tests the traffic that entry servers cannot repeat. As in nats-server, none of it is lost if the leader returns within four seconds.
+
+import { expect, test } from "bun:test";
+import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
+import { seeds } from "../../support/seeds.ts";
+import type { SimulatedClient } from "../host/simulated-client.ts";
+import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
+import {
+  clientsAt,
+  consumer,
+  leaderOf,
+  runDuring,
+  storedBodies,
+  stream,
+} from "./maintained-stream.ts";
+import { succeeded } from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+/** It outlasts the election of a stream without a grace. */
+const outage = (cluster: StreamCluster): Promise<void> =>
+  cluster.pause(2400 + cluster.simulation.random.below(1400));
+
+const freeze: Event = async (cluster, leader) => {
+  cluster.machine(leader).freeze("running");
+  await outage(cluster);
+  cluster.machine(leader).thaw();
+};
+
+const cutOff: Event = async (cluster, leader) => {
+  cluster.cutOff(leader);
+  await outage(cluster);
+  cluster.simulation.network.healAll();
+};
+
+const runs = (count: number) =>
+  Object.entries({ freeze, cutOff }).flatMap(([name, event]) =>
+    seeds(count).map((seed) => [name, seed, event] as const),
+  );
+
+type Publish = (client: SimulatedClient, body: string, count: number) => void;
+
+const withOwnReply: Publish = (client, body, count) =>
+  client.publish("s.a", body, `${client.name}.${count}`);
+
+const traffic: Readonly<Record<string, readonly [config: object, Publish]>> = {
+  "without a reply subject": [{}, (client, body) => client.publish("s.a", body)],
+  "with a fixed reply subject": [{}, (client, body) => withOwnReply(client, body, 0)],
+  "to a stream with no_ack": [{ no_ack: true }, withOwnReply],
+  "with a subject transform": [{ subject_transform: { src: "s.*", dest: "t.$1" } }, withOwnReply],
+  "in atomic batches": [
+    { allow_atomic: true },
+    (client, body, count) => {
+      const commit = count % 5 === 4 ? "Nats-Batch-Commit: 1\r\n" : "";
+      const id = `Nats-Batch-Id: ${client.name}${Math.floor(count / 5)}\r\n`;
+      const headers = `${id}Nats-Batch-Sequence: ${1 + (count % 5)}\r\n${commit}`;
+      client.publish("s.a", body, `${client.name}.${count}`, headers);
+    },
+  ],
+  "in a fast batch": [
+    { allow_batched: true },
+    (client, body, count) => {
+      const { name } = client;
+      client.publish("s.a", body, `${name}.${name}.10.fail.${count + 1}.${Math.min(count, 1)}.$FI`);
+    },
+  ],
+};
+
+for (const [kind, [config, publish]] of Object.entries(traffic)) {
+  test.each(runs(1))(`publishes ${kind} are stored in order in %s: seed %d`, (_, seed, event) =>
+    play(new StreamCluster(seed, [0, 1, 2, 3]), {}, async (cluster, leader) => {
+      await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...stream, ...config }, succeeded);
+      const publishers = clientsAt(cluster, cluster.alive).map(async (client) => {
+        const bodies = Array.from({ length: 150 }, (_value, count) => `${client.name} ${count}`);
+        client.subscribe(`${client.name}.>`, () => undefined);
+        for (const [count, body] of bodies.entries()) {
+          publish(client, body, count);
+          await cluster.pause(35);
+        }
+        return [client.name, bodies] as const;
+      });
+      await cluster.pause(500);
+      await event(cluster, leader);
+      const sent = await Promise.all(publishers);
+      const stored = (await storedBodies(cluster, cluster.client(0))).slice(1);
+      expect(Map.groupBy(stored, (body) => body.split(" ")[0])).toEqual(new Map(sent));
+    }),
+  );
+}
+
+test.each(runs(2))(
+  "applications on all servers notice only a pause in %s: seed %d",
+  (_, seed, event) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const config = { ...consumer, ack_wait: 6e9 };
+      await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.w", { stream_name: "S", config }, succeeded);
+      const all = await runDuring(cluster, clientsAt(cluster, cluster.alive), () =>
+        event(cluster, leader),
+      );
+      expect([...new Set(all.flatMap(({ errors }) => errors))]).toEqual([]);
+      expect(all.flatMap(({ jobs }) => jobs).sort()).toEqual(
+        all.flatMap(({ published }) => published).sort(),
+      );
+    }),
+);
+
+test.each(runs(2))(
+  "no publish through a gateway to the leader fails in %s: seed %d",
+  (_, seed, event) =>
+    play(linked(seed, "gateways"), {}, async (cluster) => {
+      const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+      const leader = cluster.at(gateway?.remoteName ?? "");
+      await elect(cluster, leader);
+      await cluster.pause(1500);
+      expect((await publishDuring(cluster, [0], () => event(cluster, leader))).length).toBe(0);
+    }),
+);
+
+test.each(runs(2))("no publish from a hub fails in %s: seed %d", (_, seed, event) =>
+  play(linked(seed, "leafnodes"), {}, async (cluster, leader) => {
+    expect((await publishDuring(cluster, [0], () => event(cluster, leader))).length).toBe(0);
+  }),
+);
+
+test("no publish fails if other requests displace it from the traffic log", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    const [entry = 0, other = 0] = othersOf(cluster, leader);
+    const large = "x".repeat(maxLoggedPayloadBytes / 32);
+    cluster.client(other).subscribe("service", () => undefined);
+    const failed = await publishDuring(cluster, [entry], async () => {
+      const frozen = freeze(cluster, leader);
+      for (let count = 0; count < 40; count++) {
+        await cluster.pause(20);
+        cluster.client(entry).publish("service", large, "response");
+      }
+      await frozen;
+    });
+    expect(failed.length).toBe(0);
+  }));
+
+test.each(seeds(3))(
+  "no request through another server fails if the leader's host dies: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const clients = clientsAt(cluster, othersOf(cluster, leader));
+      const all = await runDuring(cluster, clients, async () => {
+        cluster.losePower(leader);
+        await cluster.pause(5000);
+      });
+      expect([...new Set(all.flatMap(({ errors }) => errors))]).toEqual([]);
+    }),
+);
+
+/** The time until a publish is acknowledged that is sent directly after the failure. */
+async function pauseAfter(cluster: StreamCluster, failure: "kill" | "losePower"): Promise<number> {
+  const { time } = cluster.simulation;
+  const leader = await leaderOf(cluster);
+  const since = time.monotonicMillis();
+  cluster[failure](leader);
+  const ack = await cluster.client((leader + 1) % 3).request("s.a", "", "", 5000);
+  expect(ack?.body).toStartWith('{"stream":"S","seq"');
+  return time.monotonicMillis() - since;
+}
+
+test.each([
+  ["kill", 1000],
+  ["losePower", 5000],
+] as const)("a stream with a grace replaces its leader after %s within %d ms", (failure, millis) =>
+  play(new StreamCluster(1), {}, async (cluster) => {
+    cluster.client(0).publish("s.a", "");
+    await cluster.pause(500);
+    expect(await pauseAfter(cluster, failure)).toBeWithin(millis - 1500, millis);
+  }),
+);
