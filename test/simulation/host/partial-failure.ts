@@ -5,7 +5,6 @@ import type { Simulation } from "./simulation.ts";
 
 /** Within this time, the cluster has routed around a partial failure. */
 const rerouteMillis = 10_000;
-const distantMillis = 20;
 const probeMillis = 500;
 const checkedProbes = 4;
 /** A write that waits for no slow disk takes less than this, and these round trips. */
@@ -54,6 +53,8 @@ export interface ProbedCluster {
   readonly write: () => () => readonly string[];
   /** Changes with every election. Servers without leaders omit it. */
   readonly terms?: () => string;
+  /** Counts the leaderships that the balancer has moved. */
+  readonly balancerMoves?: () => number;
   /** Between the most distant servers. */
   readonly roundTripMillis: number;
 }
@@ -65,6 +66,7 @@ export interface ProbedCluster {
 export function* checkMajority({
   write,
   terms = (): string => "",
+  balancerMoves = (): number => 0,
   roundTripMillis,
 }: ProbedCluster): Generator<number> {
   for (let waited = 0; waited < rerouteMillis; waited += probeMillis) {
@@ -80,7 +82,7 @@ export function* checkMajority({
     }
     yield 2 * probeMillis;
   }
-  if (terms() !== settled && roundTripMillis >= distantMillis) {
+  if (terms() !== settled && balancerMoves() > 0) {
     // A distant server gives its leaderships away once, regardless of the failure.
     settled = terms();
     yield rerouteMillis;

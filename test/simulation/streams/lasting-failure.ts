@@ -1,5 +1,7 @@
 // Causes a partial failure in a cluster of complete servers, and checks that the clients of all servers are served while it lasts.
 
+import { spyOn } from "bun:test";
+import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
 import type { Server } from "../../../src/server/server.ts";
 import type { ConfiguredServers } from "../cluster/configured-servers.ts";
 import { ip } from "../cluster/configured-servers.ts";
@@ -76,7 +78,9 @@ export async function failLastingly(
     return publishThrough(cluster, servers);
   };
   const terms = (): string => servers.map((at) => termsAt(cluster.server(at), account)).join("; ");
-  for (const millis of checkMajority({ write, terms, roundTripMillis })) {
+  using balancing = spyOn(LeadershipTransfer.prototype, "beginBalancing");
+  const balancerMoves = (): number => balancing.mock.results.filter(({ value }) => value).length;
+  for (const millis of checkMajority({ write, terms, balancerMoves, roundTripMillis })) {
     await pause(millis);
   }
   const through = simulation.random.pick(
