@@ -16,8 +16,8 @@ const windowShare = 1 / 8;
 export const heartbeatTicks = 4;
 /** A peer is considered down after this long without a frame, plus two round trips, in which TCP repairs a loss. */
 const silentMillis = 1500;
-/** How long a group with an election grace keeps a silent leader. It is nats-server's shortest election timeout, plus the ticks of a server at rest. */
-const maxGraceMillis = 4300;
+/** How long a group with an election grace keeps a silent leader. It is nats-server's shortest election timeout. */
+const maxGraceMillis = 4000;
 /** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
 const maxInputGapMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
@@ -29,7 +29,9 @@ interface Peer {
   level: number | null;
   /** False from the time the peer was down until its next heartbeat, because it may have come back with another release. */
   isLevelCurrent: boolean;
+  /** The tick before the last frame, and the exact time of that frame. */
   lastSeenMillis: number;
+  lastFrameMillis: number;
   isSilent: boolean;
   /** It is silent, but not overdue. */
   mayReturn: boolean;
@@ -57,6 +59,8 @@ export interface PeersOwner {
 export class Peers {
   /** Counts the changes of any peer's protocol level. */
   levelChanges = 0;
+  /** Whether a silent peer was not overdue at the last tick. The end of its grace needs every tick. */
+  isInGrace = false;
   readonly #transport: PeerTransport;
   readonly #owner: PeersOwner;
   readonly #incarnation: number;
@@ -102,6 +106,7 @@ export class Peers {
       level: null,
       isLevelCurrent: false,
       lastSeenMillis: this.#tickMillis,
+      lastFrameMillis: this.#tickMillis,
       isSilent: false,
       mayReturn: false,
     });
@@ -166,10 +171,12 @@ export class Peers {
     const hasSlept = nowMillis - this.#tickMillis > sleptMillis;
     this.#tickMillis = nowMillis;
     this.#ticks++;
+    this.isInGrace = false;
     const isDue = this.#owner.fitness.review(nowMillis) || this.#ticks % heartbeatTicks === 0;
     for (const [id, peer] of this.#peers) {
       if (hasSlept) {
         peer.lastSeenMillis = nowMillis;
+        peer.lastFrameMillis = nowMillis;
       }
       const allowedMillis = silentMillis + 2 * Math.floor(peer.channel.roundTripMillis);
       const lateMillis = nowMillis - peer.lastSeenMillis - allowedMillis;
@@ -177,8 +184,9 @@ export class Peers {
         lateMillis > 0 &&
         lateMillis > (this.#transport.backlogMillis?.(id, nowMillis - maxInputGapMillis) ?? 0)
       ) {
-        this.lose(id, nowMillis - peer.lastSeenMillis < maxGraceMillis);
+        this.lose(id, nowMillis - peer.lastFrameMillis < maxGraceMillis);
       }
+      this.isInGrace ||= peer.mayReturn;
       if (isDue) {
         this.postHeartbeat(id);
       }
@@ -206,6 +214,7 @@ export class Peers {
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
       peer.lastSeenMillis = this.#tickMillis;
+      peer.lastFrameMillis = this.#owner.monotonicMillis;
       if (peer.isSilent) {
         peer.isSilent = false;
         peer.mayReturn = false;

@@ -120,7 +120,7 @@ export class Replicator {
       timers: storage.timers,
       tickMillis: raftTickMillis,
       restTicks: heartbeatTicks,
-      isAtRest: () => this.isAtRest && !this.fitness.isAlert,
+      isAtRest: () => this.isAtRest && !this.fitness.isAlert && !this.#peers.isInGrace,
       onTick: () => this.#tick(),
     });
     this.#snapshots = new SnapshotTransfers(this, storage);

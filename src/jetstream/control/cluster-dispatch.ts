@@ -23,8 +23,8 @@ import type { RequestRouting } from "./request-routing.ts";
 const peerPrefix = "$MIDGE.API.PEER.";
 /** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
 const ownerPrefix = "$MIDGE.API.OWNER.";
-/** How long a request waits for a leader. Most clients time out after five seconds. */
-const leaderWaitMillis = 4000;
+/** How long a request waits for a leader. It covers an election grace, and most clients time out after five seconds. */
+const leaderWaitMillis = 4500;
 /** A change that is committed is waited for longer: the stream may have to be copied first. */
 const confirmWaitMillis = 10_000;
 /** After this long without a response from a live server, the request or the response is taken to be lost. */

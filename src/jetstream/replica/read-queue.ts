@@ -10,7 +10,7 @@ import type { WaitingSize } from "../stream/read/read-gate.ts";
 /** Long enough for an election. A read that waited so long is refused. */
 const maxWaitMillis = 3000;
 /** A read waits this much longer on a leader or while a quorum responds, because a frozen leader may have an election grace. */
-const maxExtraWaitMillis = 1900;
+const maxExtraWaitMillis = 1700;
 const retryMillis = 100;
 const maxWaitingReads = 100_000;
 const maxWaitingBytes = 32 * 1024 * 1024;

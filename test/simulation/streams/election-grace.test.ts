@@ -138,12 +138,12 @@ test("no publish fails if other requests displace it from the traffic log", () =
   }));
 
 test.each(seeds(3))(
-  "no request through another server fails if the leader's host dies: seed %d",
+  "no request through another server fails if the leader stays frozen: seed %d",
   (seed) =>
     play(new StreamCluster(seed), {}, async (cluster, leader) => {
       const clients = clientsAt(cluster, othersOf(cluster, leader));
       const all = await runDuring(cluster, clients, async () => {
-        cluster.losePower(leader);
+        cluster.machine(leader).freeze("running");
         await cluster.pause(5000);
       });
       expect([...new Set(all.flatMap(({ errors }) => errors))]).toEqual([]);
