@@ -25,4 +25,26 @@ export class OutgoingMessage {
   bodyLength = 0;
   /** A performance hint: the matched subject will not be used again, as with the inbox of a single request. */
   isOnce = false;
+
+  /** Builds a message from whole buffers, off the hot path. */
+  static of(
+    to: Uint8Array,
+    headers: Uint8Array,
+    body: Uint8Array,
+    subject: Uint8Array = none,
+    reply: Uint8Array = none,
+  ): OutgoingMessage {
+    const message = new OutgoingMessage();
+    message.toBytes = to;
+    message.toLength = to.length;
+    message.subjectBytes = subject;
+    message.subjectLength = subject.length;
+    message.replyBytes = reply;
+    message.replyLength = reply.length;
+    message.headerBytes = headers;
+    message.headerLength = headers.length;
+    message.bodyBytes = body;
+    message.bodyLength = body.length;
+    return message;
+  }
 }

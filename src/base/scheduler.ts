@@ -280,7 +280,7 @@ export class JobQueue {
   }
 
   /** Like `begin`, for a generator, which runs for as long as each turn allows. It is dropped when it is no longer wanted. */
-  run(name: string, work: Gradual<void>, isWanted?: () => boolean): void {
+  run(name: string, work: Gradual<unknown>, isWanted?: () => boolean): void {
     this.begin(name, () => {
       do {
         if (isWanted?.() === false || work.next().done === true) {

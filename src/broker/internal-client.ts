@@ -74,6 +74,7 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   readonly #shadowsOf: InternalShadowsOf;
   readonly #subscriptions: Set<InternalSubscription> = new Set();
   #inbox: Inbox | null = null;
+  #watches = 0;
 
   constructor(
     delivery: InternalDelivery,
@@ -279,8 +280,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /** Builds a message of this account for `release`. */
-  messageOf(subject: string, reply: string, body: Uint8Array): KeptMessage {
-    return { account: this.account, origin: noSlot, subject, reply, headers: noHeaders, body };
+  messageOf(parts: Pick<KeptMessage, "subject"> & Partial<KeptMessage>): KeptMessage {
+    const { subject, reply = "", headers = noHeaders, body = noHeaders } = parts;
+    return { account: this.account, origin: noSlot, subject, reply, headers, body };
   }
 
   /** Delivers a message that a gate took, as `Holds.release` describes. */
@@ -301,8 +303,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     const resources = new DisposableStack();
     const observer = { deliver, holding: { role: holdRole.observer, key: 0 } };
     resources.use(this.subscribe(subject, observer, "", interestSource.unshared));
-    holds.setLogsTraffic(this.account, true);
-    resources.defer(() => holds.setLogsTraffic(this.account, false));
+    holds.setLogsTraffic(this.account, ++this.#watches > 0);
+    resources.defer(() => holds.setLogsTraffic(this.account, --this.#watches > 0));
     return resources;
   }
 

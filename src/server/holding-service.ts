@@ -17,7 +17,7 @@ import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll, type LinkSession } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
-import { linkKind, type SlotIndex } from "../wasm/fabric.ts";
+import type { SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 
@@ -48,22 +48,18 @@ export class HoldingService implements Service {
       clientOf: (account) => this.#clientOf(account),
       importsFrom: (importer, exporter) =>
         importsFrom(importer, exporter, (name) => deps.accounts.find(name)),
-      recover: (account, work) => {
+      recover: (account, work, delayMillis = 0) => {
         const client = this.#clientOf(account);
         const isWanted = (): boolean =>
           !this.#resources.disposed && this.#clientOf(account) === client;
-        client && timers.scheduler.recovery.run("failover", work(client), isWanted);
+        const run = (): unknown =>
+          client && timers.scheduler.recovery.run("failover", work(client), isWanted);
+        delayMillis === 0 ? run() : this.#timers.add(timers, delayMillis, run);
       },
       isSupported: () =>
         [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].every(
           ({ info }) => info.holdsMessages,
         ),
-      isFedByHub: (name) => {
-        const account = deps.accounts.find(name);
-        return (
-          !!account && deps.broker.fabric.linkCounters(account.index, linkKind.hub).inMessages > 0
-        );
-      },
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
       meshPeerOf: (slot) => this.#meshPeerOf(slot),

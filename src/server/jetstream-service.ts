@@ -167,7 +167,7 @@ export class JetStreamService implements Service {
   /** Whether a stream of this JetStream acknowledges the messages there. */
   acknowledges({ account, subject }: Destination): boolean {
     return this.#engine === null
-      ? this.#deps.holding.known.acknowledges(account.name, subject)
+      ? this.#deps.holding.acknowledges(account.name, subject)
       : this.#engine.configOn(account.name, subject)?.noAck === false;
   }
 

@@ -159,7 +159,7 @@ export class ShutdownDrain implements Disposable {
   async #awaitResponses(): Promise<void> {
     const { broker, host, holding } = this.#deps;
     await this.#until(() => holding.holding.heldBytes === 0, maxHeldWaitMillis);
-    if (holding.holding.known.endImportedPulls()) {
+    if (holding.holding.endImportedPulls()) {
       // The statuses cross the import in this turn, and may be kept for clients that are still reconnecting.
       await this.#until(() => false, 1);
       await this.#disconnect([]);

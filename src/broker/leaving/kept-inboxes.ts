@@ -335,17 +335,8 @@ function sizeOf({ headerLength, bodyLength }: OutgoingMessage): number {
 }
 
 function copyOf(message: PassingMessage): OutgoingMessage {
-  const copy = new OutgoingMessage();
+  const { subject, reply, headers, body } = message.keep();
   const hasDisplaySubject = message.rows.displayLength(message.row) > 0;
-  copy.toBytes = byteTextBytes(message.subject);
-  copy.toLength = copy.toBytes.length;
-  copy.subjectBytes = byteTextBytes(hasDisplaySubject ? message.displaySubject : "");
-  copy.subjectLength = copy.subjectBytes.length;
-  copy.replyBytes = byteTextBytes(message.reply);
-  copy.replyLength = copy.replyBytes.length;
-  copy.headerBytes = message.headers.slice();
-  copy.headerLength = message.headerLength;
-  copy.bodyBytes = message.body.slice();
-  copy.bodyLength = message.bodyLength;
-  return copy;
+  const shown = byteTextBytes(hasDisplaySubject ? message.displaySubject : "");
+  return OutgoingMessage.of(byteTextBytes(subject), headers, body, shown, byteTextBytes(reply));
 }

@@ -249,6 +249,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     if (!mayCommit && reason === "leadership") {
       passOnUnsent(this.#core);
+      this.#acks.passOnRecent();
     }
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
     this.#pull?.endAll(reason, unserved);

@@ -4,7 +4,6 @@
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LoggedMessage } from "../../base/holds.ts";
-import { Timer } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
@@ -32,48 +31,36 @@ export interface Failover {
   readonly noticedMillis: number;
   /** Whether the failover has become unnecessary. */
   readonly isSettled: () => boolean;
-  readonly repeat: (ack: KeptMessage, sentMillis: number, client: InternalClient) => void;
+  readonly repeat: (ack: KeptMessage, sentMillis: number) => void;
   /** Called afterwards, also if there was nothing to do. */
   readonly onDone: (lost?: LostPublishes) => void;
 }
 
-export class Failovers implements Disposable {
+export class Failovers {
   readonly #deps: HoldingDeps;
-  /** Oldest first. */
-  #waiting: Failover[] = [];
-  readonly #timer = new Timer();
+  /** The streams of one server fail together, and share a pass over the log. Each gets at least half of its grace period. */
+  #batch: Failover[] = [];
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
   }
 
   add(failover: Failover): void {
-    if (!failover.isSettled() && failover.until > failover.from) {
-      this.#waiting.push(failover);
-      this.#timer.ensure(this.#deps.timers, graceMillis, () => this.#run());
-    } else {
+    const [first] = this.#batch;
+    if (failover.isSettled() || failover.until <= failover.from) {
       failover.onDone();
+    } else if (first && failover.noticedMillis - first.noticedMillis <= graceMillis / 2) {
+      this.#batch.push(failover);
+    } else {
+      this.#batch = [failover];
+      this.#deps.later(graceMillis, this.#run.bind(this, this.#batch));
     }
   }
 
-  /** Handles those that have had at least half of their grace period, so that the streams of one server share a pass over the log. */
-  #run(): void {
-    const { clock, timers } = this.#deps;
-    const now = clock.monotonicMillis();
-    const isDue = ({ noticedMillis }: Failover): boolean => now - noticedMillis >= graceMillis / 2;
-    const due = this.#waiting.filter(isDue);
-    this.#waiting = this.#waiting.filter((one) => !isDue(one));
-    if (this.#waiting.length > 0) {
-      this.#timer.start(timers, graceMillis, () => this.#run());
+  #run(batch: Failover[]): void {
+    for (const [account, due] of Map.groupBy(batch.splice(0), ({ stream }) => stream.account)) {
+      this.#deps.recover(account, (client) => makeUp(due, client));
     }
-    for (const [account, failovers] of Map.groupBy(due, ({ stream }) => stream.account)) {
-      this.#deps.recover(account, (client) => makeUp(failovers, client));
-    }
-  }
-
-  [Symbol.dispose](): void {
-    this.#timer.close();
-    this.#waiting = [];
   }
 }
 
@@ -94,29 +81,25 @@ function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradua
     const { stream } = failover;
     if (publish.reply.startsWith(mqttAckPrefix) || isMqttStream(stream.name)) {
       // The server of an MQTT client repeats its messages itself.
-      log.isAnswered(publish) || failPublish(client, stream, publish.reply);
+      log.responseTo(publish) || failPublish(client, stream, publish.reply);
     } else if (lost.has(failover)) {
       lost.get(failover)?.push(publish);
-    } else if (stream.acknowledges && !log.isAnswered(publish)) {
+    } else if (stream.acknowledges && !log.responseTo(publish)) {
       lost.set(failover, [publish]);
     }
   };
   yield* log.update();
   yield* forEachInBatches(log.requests, stepEntries, (request) => {
     const { subject, reply, body, millis, position } = request;
-    const isOpen = !log.isAnswered(request);
+    const isOpen = !log.responseTo(request);
     // The leader does not acknowledge each message of a fast batch.
     const found = (isOpen || lost.size > 0) && !reply.endsWith(".$FI") ? wanted.match(subject) : [];
     const sent = found.filter(([{ from, until }]) => from <= position && position < until);
     for (const [failover, isAck] of sent) {
       if (!isAck) {
         onPublish(failover, request);
-      } else if (
-        isOpen &&
-        millis >= failover.noticedMillis - maxRepeatedMillis &&
-        finalAcks.includes(body)
-      ) {
-        failover.repeat(client.messageOf(subject, reply, byteTextBytes(body)), millis, client);
+      } else if (isOpen && finalAcks.includes(body)) {
+        failover.repeat(client.messageOf({ subject, reply, body: byteTextBytes(body) }), millis);
       }
     }
   });

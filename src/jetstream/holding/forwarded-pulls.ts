@@ -7,6 +7,7 @@ import type { Tally } from "../../base/holds.ts";
 import { returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
+import { nextSubject } from "../consumer/receive/next-handler.ts";
 import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import {
   endedMessage,
@@ -68,7 +69,7 @@ export interface NoticedFailure {
 
 type Deps = Pick<HoldingDeps, "clock" | "meshPeerOf" | "clientOf" | "self">;
 
-export class ForwardedPulls implements Disposable {
+export class ForwardedPulls {
   readonly #client: InternalClient;
   readonly #deps: Deps;
   /** By reply subject, least recently used first. */
@@ -83,31 +84,22 @@ export class ForwardedPulls implements Disposable {
     this.#deps = deps;
   }
 
-  add(request: PassingMessage, subject: string, isFar: boolean): void {
-    const { reply, bytes, bodyStart, bodyLength, headerLength } = request;
+  add(request: PassingMessage, isFar: boolean): void {
+    const { subject, reply, bytes, bodyStart, bodyLength, headerLength, origin } = request;
     const parsed = reader.read(bytes, bodyStart, bodyLength);
-    if (
-      reply === "" ||
-      !parsed.ok ||
-      (headerLength > 0 && resumptionOf(request.headers, 0) !== null)
-    ) {
-      return;
+    const isResumed = headerLength > 0 && resumptionOf(request.headers, 0) !== null;
+    if (reply !== "" && parsed.ok && !isResumed) {
+      this.#remember(reply, subject, parsed.value, isFar, this.#client.connectionIdAt(origin));
     }
-    this.#remember(
-      reply,
-      subject,
-      parsed.value,
-      isFar,
-      this.#client.connectionIdAt(request.origin),
-    );
   }
 
-  addOpen(pull: OpenPull, subject: string): void {
-    const leftMillis = Math.max(1, pull.expiresAt - this.#deps.clock.monotonicMillis());
-    this.#remember(pull.reply, subject, {
-      ...pull,
-      expiresMillis: Number.isFinite(leftMillis) ? leftMillis : 0,
-    });
+  /** A former leader remains the entry server of the requests that came through its service imports. */
+  addHandedOver(stream: string, pulls: readonly OpenPull[]): void {
+    for (const pull of pulls.filter(({ reply }) => this.#client.isImportedReply(reply))) {
+      const leftMillis = Math.max(1, pull.expiresAt - this.#deps.clock.monotonicMillis());
+      const expiresMillis = Number.isFinite(leftMillis) ? leftMillis : 0;
+      this.#remember(pull.reply, nextSubject(stream, pull.consumer), { ...pull, expiresMillis });
+    }
   }
 
   #remember(reply: string, subject: string, wanted: PullSpec, isFar = false, connection = 0): void {
@@ -167,8 +159,8 @@ export class ForwardedPulls implements Disposable {
   /** Call this when the stream has a leader again, before any newer request is forwarded. `failure` is null if nothing was lost. */
   *resume(key: number, failure: NoticedFailure | null, isFar: boolean): Gradual<void> {
     const client = this.#client;
-    const send = (subject: string, { reply, body, headers }: ResumeMessage): unknown =>
-      client.release({ ...client.messageOf(subject, reply, body), headers }, key, false);
+    const send = (subject: string, message: ResumeMessage): unknown =>
+      client.release(client.messageOf({ subject, ...message }), key, false);
     if (failure !== null) {
       // A position must arrive before the requests that are served from it.
       yield* this.#each(this.#inboxes, (_, { tally, pulls }, now) => {
@@ -305,7 +297,7 @@ export class ForwardedPulls implements Disposable {
     this.#inboxes.delete(reply);
   }
 
-  [Symbol.dispose](): void {
+  clear(): void {
     this.#refused.clear();
     for (const reply of this.#inboxes.keys()) {
       this.#forget(reply);

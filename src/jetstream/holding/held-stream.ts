@@ -25,20 +25,13 @@ export function heldStreamOf(stream: NamedStream & { readonly config: StreamConf
   return { ...nameOf(stream), subjects, acknowledges: !noAck, allowsDirect: allowDirect };
 }
 
-export const pullPrefix = "$JS.API.CONSUMER.MSG.NEXT.";
-
 /** Both forms of the acknowledgement subjects of all the stream's consumers (consumer/ack/ack-subject.ts). */
 export function ackPatternsOf({ domain, name }: StreamName): readonly string[] {
   return [`$JS.ACK.${name}.*.*.*.*.*.*`, `$JS.ACK.${domain || "_"}.*.${name}.*.*.*.*.*.>`];
 }
 
 export function pullPatternOf({ name }: StreamName): string {
-  return `${pullPrefix}${name}.*`;
-}
-
-/** The subjects that only the stream's leader subscribes to. */
-export function allPatternsOf(stream: HeldStream): readonly string[] {
-  return [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)];
+  return `$JS.API.CONSUMER.MSG.NEXT.${name}.*`;
 }
 
 export function getPatternsOf({ domain, name }: StreamName): readonly string[] {

@@ -24,11 +24,13 @@ export interface HoldingDeps {
   /** Whether a chain of service imports leads from one account to the other. */
   readonly importsFrom: (importer: string, exporter: string) => boolean;
   /** Runs the long work that follows a failure. It ends early if the account or the server is closed. */
-  readonly recover: (account: string, work: (client: InternalClient) => Gradual<void>) => void;
+  readonly recover: (
+    account: string,
+    work: (client: InternalClient) => Gradual<unknown>,
+    delayMillis?: number,
+  ) => void;
   /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */
   readonly isSupported: () => boolean;
-  /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
-  readonly isFedByHub: (account: string) => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
   /** The ID of the server at the other end of a route, `unknownEntry` for a gateway, and otherwise `noEntry`. */
   readonly meshPeerOf: (slot: PassingMessage["origin"]) => string;

@@ -3,13 +3,16 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { unreachable } from "../../base/assert.ts";
+import { readableText } from "../../base/byte-text.ts";
 import { moveHoldKey } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import { collide } from "../../subjects/overlap.ts";
 import { holdKeyOf, idOf, type StreamName } from "../stream/stream-name.ts";
+import { Failovers } from "./failovers.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { Holds } from "./holds.ts";
-import { KnownStreams, type LossCause } from "./known-streams.ts";
+import { KnownStream, type KnownStreamDeps, type LossCause } from "./known-stream.ts";
 import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, LedStreams } from "./led-streams.ts";
 import { LostGets } from "./lost-gets.ts";
@@ -29,32 +32,38 @@ type Step = () => void;
 
 export class Holding implements NoticeListener, Disposable {
   readonly led: LedStreams;
-  readonly known: KnownStreams;
+  /** The streams of all servers, by id. */
+  readonly known: Map<string, KnownStream> = new Map();
   readonly leaves: LeafHolds;
   readonly lostGets: LostGets;
   readonly orphanedPulls: OrphanedPulls;
   readonly pingRoutes: HoldingDeps["pingRoutes"];
-  readonly #deps: HoldingDeps;
+  readonly #deps: KnownStreamDeps;
   readonly #notices: Notices;
   readonly #rounds: Rounds;
   readonly #holds: Holds;
-  /** The ids of the streams that this server is reopening, with the timer of each. */
-  readonly #reopening: Map<string, Disposable> = new Map();
   readonly #resources: DisposableStack = new DisposableStack();
 
   constructor(deps: HoldingDeps) {
-    this.#deps = deps;
     this.pingRoutes = deps.pingRoutes;
     this.#notices = this.#resources.use(new Notices(deps, this));
     this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
     this.#holds = this.#resources.use(new Holds(deps));
     this.led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
     this.leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
-    this.known = this.#resources.use(new KnownStreams(deps, this.#notices, this.#holds));
-    this.lostGets = this.#resources.use(new LostGets(deps));
-    this.orphanedPulls = this.#resources.use(
-      new OrphanedPulls(deps, this.#holds, this.known.handedOver.bind(this.known)),
+    this.#deps = {
+      ...deps,
+      notices: this.#notices,
+      holds: this.#holds,
+      failovers: new Failovers(deps),
+      known: this.known,
+    };
+    this.lostGets = new LostGets(deps);
+    this.orphanedPulls = new OrphanedPulls(deps, this.#holds, (stream, pulls) =>
+      this.known.get(idOf(stream))?.openPulls()?.addHandedOver(stream.name, pulls),
     );
+    this.#resources.use(this.orphanedPulls);
+    this.#resources.defer(() => this.dropAccount());
   }
 
   /** For a server with routes or gateways. */
@@ -67,29 +76,45 @@ export class Holding implements NoticeListener, Disposable {
     return this.#holds.bytes;
   }
 
+  /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
+  acknowledges(account: string, subject: string): boolean {
+    const wanted = { account, subjects: [readableText(subject)] };
+    return this.known.values().some(({ stream }) => stream.acknowledges && overlap(stream, wanted));
+  }
+
+  /** For a stopping server whose clients have left. Returns whether it has sent a status. */
+  endImportedPulls(): boolean {
+    return [...this.known.values()].filter(({ pulls }) => pulls?.endImported()).length > 0;
+  }
+
+  #know(stream: HeldStream, leader: Sender = this.#deps.self(), number = 0): KnownStream {
+    const id = idOf(stream);
+    const known = this.known.get(id) ?? new KnownStream(this.#deps, stream, { leader, number });
+    this.known.set(id, known);
+    return known;
+  }
+
   // --- for the streams of this server
 
   /** Whether no client would notice a handover of one of the account's streams, even without the help of a hub. */
   hidesHandovers(account: string): boolean {
-    return this.#deps.isSupported() && !this.#deps.isFedByHub(account);
+    return this.#deps.isSupported() && !this.#deps.clientOf(account)?.isFedByHub;
   }
 
   /** On a new leader before it serves: has the entry servers hold, so that no publish overtakes those that they will repeat. */
   takeOver(stream: StreamName, onHeld: () => void): void {
     const id = idOf(stream);
-    const ended = this.known.failedTenure(id);
+    const known = this.known.get(id);
+    const [former, tenure] = [known?.tenure.leader.id ?? "", known?.tenure.number ?? 0];
     const servers = this.#notices.serversOf("mesh");
-    // All servers notice one whose links have closed.
-    if (
-      ended === null ||
-      !servers.slice(0, -1).includes(ended.former) ||
-      !this.#notices.isSupported("takeover")
-    ) {
+    // All servers notice a leader whose links have closed.
+    const isLinked = servers.slice(0, -1).includes(former);
+    if (known?.isInHandover || !isLinked || !this.#notices.isSupported("takeover")) {
       onHeld();
       return;
     }
-    const parties = servers.filter((server) => server !== ended.former);
-    const notice = (round: number): Notice => ({ kind: "takeover", id, ...ended, round });
+    const parties = servers.filter((server) => server !== former);
+    const notice = (round: number): Notice => ({ kind: "takeover", id, former, tenure, round });
     const timeoutMillis = Math.min(
       maxTakeoverMillis,
       takeoverMillis + 2 * this.#deps.maxRoundTripMillis(),
@@ -102,17 +127,16 @@ export class Holding implements NoticeListener, Disposable {
     const strays = this.#holds.get("mesh", idOf(stream))?.takeStrays() ?? [];
     if (isReelected && strays.length > 0) {
       // These gates also take the later messages of hubs and other servers, which keeps the order.
-      this.known.reopening(stream);
-      this.#holds.get("mesh", idOf(stream))?.addAll(strays);
+      this.#know(stream).openHold(true)?.addAll(strays);
     }
     this.led.serving(stream);
-    this.#reopening.delete(idOf(stream));
-    this.known.reopened(idOf(stream), true);
+    const hold = this.#holds.get("mesh", idOf(stream));
+    hold?.isReopening && hold.forward();
   }
 
   /** See `LedStreams.stopped`. */
   stopped(stream: StreamName, hasSuccessor: boolean): void {
-    if (!this.#reopening.has(idOf(stream))) {
+    if (this.led.stateOf(idOf(stream)) !== "reopening") {
       this.led.stopped(stream, hasSuccessor);
     }
   }
@@ -122,27 +146,29 @@ export class Holding implements NoticeListener, Disposable {
    * before it serves again refuses them.
    */
   reopen(stream: HeldStream): Disposable {
-    const id = idOf(stream);
     const end = (): void => {
+      const known = this.known.get(idOf(stream));
       timer[Symbol.dispose]();
-      if (this.#reopening.get(id) === timer) {
-        this.#reopening.delete(id);
-        this.known.reopened(id, false);
+      if ((this.led.stateOf(idOf(stream)) ?? "reopening") === "reopening") {
+        known?.hold?.isReopening && known.forget();
         this.led.stopped(stream, false);
       }
     };
     const timer = this.#deps.timers.after(maxReopenMillis, end);
-    this.#reopening.set(id, timer);
-    this.known.reopening(stream);
+    this.#know(stream).openHold(true);
     this.led.resume(stream, "reopening");
     return { [Symbol.dispose]: end };
   }
 
   // --- events of the server
 
-  /** Call before the account is closed. */
-  dropAccount(account: Account): void {
-    this.known.dropAccount(account.name);
+  /** Call before the account is closed. Without an argument, it applies to all accounts. */
+  dropAccount(account?: Account): void {
+    for (const known of this.known.values()) {
+      if (account === undefined || known.stream.account === account.name) {
+        known.forget();
+      }
+    }
     this.#holds.dropAccount(account);
   }
 
@@ -157,7 +183,9 @@ export class Holding implements NoticeListener, Disposable {
 
   onJoined(server: string): void {
     this.led.onJoined(server);
-    this.known.serverJoined();
+    for (const hold of this.#holds.of("mesh")) {
+      hold.serverJoined();
+    }
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
@@ -165,8 +193,10 @@ export class Holding implements NoticeListener, Disposable {
     this.#rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
       this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
-      this.lostGets.serverLost(this.known.loggedAccounts);
-      this.known.lost(server, cause);
+      this.lostGets.serverLost(new Set(this.known.values().map(({ stream }) => stream.account)));
+      for (const known of this.known.values().filter((one) => one.isLedBy(server))) {
+        known.failed(cause);
+      }
     }
   }
 
@@ -193,16 +223,20 @@ export class Holding implements NoticeListener, Disposable {
       (id: string, round: number, agrees = true) =>
       (): void =>
         this.#notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
+    const known = "id" in notice ? this.known.get(notice.id) : undefined;
     switch (notice.kind) {
       case "leading":
         return this.#onLeading(from, notice.stream, notice.tenure);
       case "leaving":
         return response(this.#hold(scope, from, notice), notice.round);
       case "deposed":
-        this.known.deposed(from, notice.id);
+        if (known?.isLedBy(from.id)) {
+          known.failed("replaced");
+          from.id === this.#deps.self().id && known.hold?.keepStrays();
+        }
         return response(notice.id, notice.round);
       case "takeover":
-        this.known.takenOver(notice.id, notice.former, notice.tenure);
+        known?.isLedBy(notice.former, notice.tenure) && known.failed("replaced");
         return response(notice.id, notice.round);
       case "asking": {
         const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);
@@ -223,23 +257,37 @@ export class Holding implements NoticeListener, Disposable {
       case "cancel":
         return this.#release(scope, notice.id);
       case "left":
-        this.known.left(from, notice.id, notice.tenure);
+        known?.left(from.id, notice.tenure);
         return null;
       case "gone":
-        this.known.gone(from, notice.id);
+        // The notice of a deleted stream may arrive after that of a new stream with the same name.
+        if (known?.hold ? !known.hold.isReopening : known?.isLedBy(from.id)) {
+          known?.forget();
+        }
         return null;
       case "wanted":
         // During the flush, a leader that was frozen learns whether it has been replaced.
-        return this.led.has(notice.id) ? (): void => this.led.onWanted(from.id, notice.id) : null;
+        return this.led.stateOf(notice.id) && ((): void => this.led.onWanted(from.id, notice.id));
       default:
         return unreachable(notice);
     }
   }
 
   #onLeading(from: Sender, stream: HeldStream, tenure: number): Step[] {
+    const id = idOf(stream);
     // The stream's own notice is early if it only resumes in order to be reopened.
-    const isEarly = this.#reopening.has(idOf(stream)) && from.id === this.#deps.self().id;
-    const proceed = isEarly ? null : this.known.leading(from, stream, tenure);
+    if (this.led.stateOf(id) === "reopening" && from.id === this.#deps.self().id) {
+      return [];
+    }
+    const hasNewSubjects = `${this.known.get(id)?.stream.subjects}` !== `${stream.subjects}`;
+    for (const { spec } of hasNewSubjects ? this.#holds.of("mesh") : []) {
+      // A stream can take over the subjects of another only after that one was deleted.
+      const other = spec.stream;
+      if (other.name !== stream.name && other.domain === stream.domain && overlap(other, stream)) {
+        this.known.get(idOf(other))?.forget();
+      }
+    }
+    const proceed = this.#know(stream, from, tenure).leading(from, stream, tenure);
     return proceed === null ? [] : [() => this.orphanedPulls.onLeading(stream), proceed];
   }
 
@@ -250,9 +298,11 @@ export class Holding implements NoticeListener, Disposable {
       return this.leaves.hold(site, stream, round);
     }
     const [id, key] = [idOf(stream), moveHoldKey(holdKeyOf(stream))];
-    scope === "mesh"
-      ? this.known.leaving(from, stream, tenure)
-      : this.#holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
+    if (scope !== "mesh") {
+      this.#holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
+    } else if (this.#know(stream, from, tenure).isLedBy(from.id)) {
+      this.#know(stream).openHold()?.renew();
+    }
     return id;
   }
 
@@ -277,4 +327,11 @@ export class Holding implements NoticeListener, Disposable {
   [Symbol.dispose](): void {
     this.#resources.dispose();
   }
+}
+
+function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "subjects">): boolean {
+  return (
+    one.account === other.account &&
+    one.subjects.some((pattern) => other.subjects.some((subject) => collide(pattern, subject)))
+  );
 }

@@ -3,7 +3,6 @@
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
-import type { Subscriber } from "../../broker/subscriber.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
 import { type HoldSpec, StreamHold, tickMillis } from "./stream-hold.ts";
@@ -15,7 +14,6 @@ export class Holds implements Disposable {
   readonly subjects: Record<Scope, number> = { mesh: 0, hub: 0, domain: 0 };
   readonly #deps: HoldingDeps;
   readonly #open: Map<string, StreamHold> = new Map();
-  readonly #placeholders: Map<Disposable, string> = new Map();
   readonly #timer = new Timer();
 
   constructor(deps: HoldingDeps) {
@@ -26,13 +24,17 @@ export class Holds implements Disposable {
     return this.#open.get(`${scope} ${id}`) ?? null;
   }
 
+  of(scope: Scope): readonly StreamHold[] {
+    return [...this.#open.values()].filter(({ spec }) => spec.scope === scope);
+  }
+
   /** An open hold continues, unless the stream is now reopened. Returns null if this server does not have the account. */
   hold(id: string, spec: HoldSpec): StreamHold | null {
     const { scope, stream, account, isReopening } = spec;
     const name = `${scope} ${id}`;
     const client = this.#deps.clientOf(account);
     const earlier = this.get(scope, id);
-    if (client === null || (earlier !== null && !isReopening)) {
+    if (client === null || (earlier !== null && (earlier.isReopening || !isReopening))) {
       earlier?.hold();
       return earlier;
     }
@@ -40,12 +42,11 @@ export class Holds implements Disposable {
       this.subjects[scope] -= stream.subjects.length + 1;
       if (this.#open.get(name) === hold) {
         this.#open.delete(name);
-        spec.onEnded?.();
       }
     });
     this.subjects[scope] += stream.subjects.length + 1;
     this.#open.set(name, hold);
-    earlier?.passTo(hold);
+    hold.addAll(earlier?.close() ?? []);
     this.#timer.repeat(this.#deps.timers, tickMillis, () => this.#tick());
     return hold;
   }
@@ -60,31 +61,8 @@ export class Holds implements Disposable {
     }
   }
 
-  /**
-   * Keeps a stream's subscription interest after its leader has stopped without a handover, until the result is called. The other
-   * servers would answer "no responders" until they hold its messages.
-   */
-  openPlaceholder(
-    account: string,
-    patterns: readonly string[],
-    subscriber: Subscriber,
-  ): () => void {
-    const subscriptions = new DisposableStack();
-    for (const pattern of patterns) {
-      subscriptions.use(this.#deps.clientOf(account)?.subscribe(pattern, subscriber));
-    }
-    this.#placeholders.set(subscriptions, account);
-    subscriptions.defer(() => void this.#placeholders.delete(subscriptions));
-    return () => subscriptions.dispose();
-  }
-
   /** Call before the account is closed. Without an argument, it applies to all accounts. */
   dropAccount(closing?: Account): void {
-    for (const [placeholder, account] of this.#placeholders) {
-      if (account === (closing?.name ?? account)) {
-        placeholder[Symbol.dispose]();
-      }
-    }
     for (const hold of this.#open.values()) {
       closing && hold.spec.account !== closing.name ? hold.dropFrom(closing.index) : hold.abandon();
     }
@@ -92,6 +70,5 @@ export class Holds implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timer.close();
-    this.dropAccount();
   }
 }

@@ -2,18 +2,17 @@
 // those servers hold a stream's messages when the link of its leader closes.
 
 import { byteTextOf } from "../../base/byte-text.ts";
-import { holdRole, leafHoldKey } from "../../base/holds.ts";
+import { leafHoldKey } from "../../base/holds.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
 import { decode } from "../codec.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
-import { allPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
+import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 import { failureRound, type LeafSite, type Notice, type NoticeLink } from "./notice.ts";
 import { linkFormat } from "./notice-formats.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
-import { failPublish } from "./refusals.ts";
 import type { Rounds } from "./rounds.ts";
 
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
@@ -114,21 +113,18 @@ export class LeafHolds {
     );
   }
 
-  /** The servers of a hub make up for nothing, so the placeholder fails the publishes that no gate has taken. */
+  /** This server keeps the streams' subscription interest until the others hold. */
   onUnlinked(link: NoticeLink): void {
     for (const [name, stream] of [...(this.#byLink.get(link)?.streams ?? [])]) {
       this.forgetLeader(name);
       const site =
         link.isMoving && this.#holds.get("hub", name) ? null : this.#siteOf(link, stream);
-      const client = site && this.#deps.clientOf(site.account);
-      if (site !== null && client !== null) {
-        const close = this.#holds.openPlaceholder(site.account, stream.subjects, {
-          deliver: ({ reply }) => failPublish(client, stream, reply),
-          holding: { role: holdRole.stream, key: keyAtHub(site, stream) },
-        });
+      if (site !== null) {
         const notice = (): Notice => ({ kind: "leaving", stream, site, round: failureRound });
+        const onHeld = (): void => this.#holds.get("hub", name)?.closeGates("stray publish");
         this.#rounds.expire(name);
-        this.#rounds.ask({ scope: "hub", notice, name }, close);
+        this.#rounds.ask({ scope: "hub", notice, name }, onHeld);
+        this.#holds.get("hub", name)?.keepStrays();
       }
     }
   }
@@ -141,7 +137,7 @@ export class LeafHolds {
       cluster !== "" &&
       this.#notices.isSupported("hub") &&
       this.#holds.subjects.hub + stream.subjects.length < maxLeafSubjects &&
-      allPatternsOf(stream).every(isValidSubject) &&
+      [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)].every(isValidSubject) &&
       stream.subjects.every((one) => link.maySendAll(one));
     const takesPulls = mayHold && link.maySendAll(pullPatternOf(stream));
     return mayHold ? { account: account.name, cluster, takesPulls, isIsolated } : null;
@@ -159,7 +155,8 @@ export class LeafHolds {
       );
     };
     const id = idAtHub(site, idOf(stream));
-    const gates = { account, stream, key: keyAtHub(site, stream), skipsPulls: !takesPulls, skips };
+    const key = leafHoldKey(holdKeyOf(stream), byteTextOf(cluster));
+    const gates = { account, stream, key, skipsPulls: !takesPulls, skips };
     const hold = this.#holds.hold(id, { scope: "hub", ...gates });
     hold?.renew();
     if (round === failureRound) {
@@ -167,10 +164,6 @@ export class LeafHolds {
     }
     return id;
   }
-}
-
-function keyAtHub({ cluster }: LeafSite, stream: HeldStream): number {
-  return leafHoldKey(holdKeyOf(stream), byteTextOf(cluster));
 }
 
 function idAtHub({ account, cluster }: Pick<LeafSite, "account" | "cluster">, id: string): string {

@@ -5,9 +5,8 @@
 //      +------------+----------+       the handover is abandoned or has failed
 
 import { assert } from "../../base/assert.ts";
-import { holdRole } from "../../base/holds.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
-import { allPatternsOf, type HeldStream } from "./held-stream.ts";
+import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 import type { Notice, NoticeLink } from "./notice.ts";
@@ -17,8 +16,8 @@ import type { RoundRequest, RoundResult, Rounds } from "./rounds.ts";
 /** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
 const farRounds = 2;
 const recheckMillis = 20;
-/** When a link moves, the hub waits for the confirmations itself. No handover has this round. */
-const linkMoveRound = 2 ** 40;
+/** For a notice whose confirmations this server does not wait for. No handover has this round. */
+const unawaitedRound = 2 ** 40;
 
 /** With "late", a server or hub has not confirmed in time. With "unsupported", nothing is held because of an older server. */
 export type HoldOutcome = "held" | "late" | "unsupported";
@@ -118,7 +117,7 @@ export class LedStreams {
 
   /** The domain holds the messages if the next leader may be across a leaf node link. Otherwise the hubs do, and then the mesh. */
   *#hold(led: Led, onDone: (outcome: HoldOutcome) => void): Steps {
-    const { isPlacedBeyond, isFedByHub, hubLinksOf, exists, self } = this.#deps;
+    const { isPlacedBeyond, clientOf, hubLinksOf, exists, self } = this.#deps;
     const { id, stream, tenure } = led;
     const { account } = stream;
     const finish = (scope: "mesh" | "domain", own: RoundResult, ofHubs?: RoundResult): void => {
@@ -146,7 +145,7 @@ export class LedStreams {
     }
     const leaving = (round: number): Notice => ({ kind: "leaving", stream, tenure, round });
     const mayAskHubs =
-      isFedByHub(account) && this.#notices.isSupported("hub") && exists(stream) !== false;
+      clientOf(account)?.isFedByHub && this.#notices.isSupported("hub") && exists(stream) !== false;
     const parties = mayAskHubs ? hubLinksOf(account) : [];
     const hubs = parties.length > 0 ? yield { scope: "hub", notice: leaving, parties } : undefined;
     const notice = (round: number): Notice => {
@@ -187,16 +186,7 @@ export class LedStreams {
     } else if (state.kind === "held" && state.isConfirmed) {
       this.#notices.send("mesh", { kind: "left", id, tenure });
     } else {
-      // An observer is no responder on this server. The entry servers make up for what it drops, as after a crash.
-      const observer = {
-        deliver: (): void => undefined,
-        holding: { role: holdRole.observer, key: 0 },
-      };
-      const close = this.#holds.openPlaceholder(stream.account, allPatternsOf(stream), observer);
-      this.#rounds.ask(
-        { scope: "mesh", notice: (round) => ({ kind: "deposed", id, round }) },
-        close,
-      );
+      this.#notices.send("mesh", { kind: "deposed", id, round: unawaitedRound });
     }
   }
 
@@ -227,14 +217,15 @@ export class LedStreams {
     }
   }
 
-  has(id: string): boolean {
-    return this.#led.has(id);
+  stateOf(id: string): State["kind"] | null {
+    return this.#led.get(id)?.state.kind ?? null;
   }
 
   /** Whether all entry servers hold, so that any further message is a copy of one that they have released to the successor. */
   isHandedOver(stream: StreamName): boolean {
     const state = this.#led.get(idOf(stream))?.state;
-    return state?.kind === "held" && state.isConfirmed && !this.#deps.isFedByHub(stream.account);
+    const isFedByHub = this.#deps.clientOf(stream.account)?.isFedByHub;
+    return state?.kind === "held" && state.isConfirmed && !isFedByHub;
   }
 
   /** During a handover, the response renews the server's hold. */
@@ -260,7 +251,7 @@ export class LedStreams {
     for (const stream of streams) {
       const id = idOf(stream);
       if (!hasArrived) {
-        sendOnLink(link, { kind: "leaving", stream, round: linkMoveRound });
+        sendOnLink(link, { kind: "leaving", stream, round: unawaitedRound });
       } else if ((this.#led.get(id)?.state.kind ?? "serving") === "serving") {
         sendOnLink(link, { kind: "release", id });
       }

@@ -23,13 +23,14 @@ export class LogReader {
   readonly requests: LoggedMessage[] = [];
   /** The log has dropped entries between two updates. */
   hasGap = false;
-  readonly #answeredAt: Map<string, number> = new Map();
+  /** The last response to each subject. */
+  readonly #responses: Map<string, LoggedMessage> = new Map();
   /** The position at which each reply subject first appears, or -1 if a request has used it after that. */
   readonly #firstAt: Map<string, number> = new Map();
   #end: number;
   #reading: Gradual<void>;
 
-  constructor(client: InternalClient, from: number, sinceMillis: number) {
+  constructor(client: InternalClient, from: number, sinceMillis = 0) {
     this.client = client;
     this.#end = from;
     this.#reading = this.#read(sinceMillis);
@@ -55,19 +56,18 @@ export class LogReader {
     return forEachInBatches(entries, stepEntries, (logged) => {
       const { isResponse, subject, reply, position } = logged;
       if (isResponse) {
-        this.#answeredAt.set(subject, position);
+        this.#responses.set(subject, logged);
       } else {
         this.requests.push(logged);
-        this.#firstAt.set(
-          reply,
-          this.#firstAt.has(reply) || this.#answeredAt.has(reply) ? -1 : position,
-        );
+        const isReused = this.#firstAt.has(reply) || this.#responses.has(reply);
+        this.#firstAt.set(reply, isReused ? -1 : position);
       }
     });
   }
 
-  isAnswered({ reply, position }: LoggedMessage): boolean {
-    return (this.#answeredAt.get(reply) ?? -1) > position;
+  responseTo({ reply, position }: LoggedMessage): LoggedMessage | null {
+    const response = this.#responses.get(reply);
+    return response !== undefined && response.position > position ? response : null;
   }
 
   hasOwnReply({ reply, position }: LoggedMessage): boolean {
@@ -78,6 +78,7 @@ export class LogReader {
 /** Returns those to repeat in order, and fails the others. A logged publish is repeated only if it was sent after `sinceMillis`. */
 export type LostPublishes = (
   deps: HoldingDeps,
+  client: InternalClient,
   sinceMillis: number,
 ) => Gradual<readonly HeldMessage[]>;
 
@@ -87,8 +88,7 @@ export function loggedPublishes(
   log: LogReader,
   publishes: readonly LoggedMessage[],
 ): LostPublishes {
-  return function* ({ locateInbox, later }, sinceMillis) {
-    const { client } = log;
+  return function* ({ locateInbox, later }, client, sinceMillis) {
     const repeats: HeldMessage[] = [];
     const mutes: Map<LoggedMessage, Tally | null> = new Map();
     later(muteMillis, () => {
@@ -100,28 +100,21 @@ export function loggedPublishes(
     // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
     yield* forEachInBatches(publishes, stepPublishes, (publish) => {
       const { reply, millis } = publish;
-      if (
-        millis > sinceMillis &&
-        log.hasOwnReply(publish) &&
-        locateInbox(client, reply) !== "elsewhere"
-      ) {
+      const isIdentified = millis > sinceMillis && log.hasOwnReply(publish);
+      if (isIdentified && locateInbox(client, reply) !== "elsewhere") {
         mutes.set(publish, client.fabric.holds.openTally(client.account, reply, true));
       }
     });
     yield* log.update();
     let isOvertaken = log.hasGap;
     yield* forEachInBatches(publishes.toReversed(), stepPublishes, (publish) => {
-      const { subject, reply, millis } = publish;
-      isOvertaken ||= log.isAnswered(publish);
+      const { subject, reply, millis: sentMillis } = publish;
+      isOvertaken ||= log.responseTo(publish) !== null;
       const payload =
         !isOvertaken && mutes.get(publish) ? client.fabric.holds.payloadOf(publish) : null;
       if (payload !== null && isRepeatable(payload.headers)) {
-        repeats.push({
-          ...client.messageOf(subject, reply, payload.body),
-          ...payload,
-          sentMillis: millis,
-        });
-      } else if (!log.isAnswered(publish)) {
+        repeats.push({ ...client.messageOf({ subject, reply, ...payload }), sentMillis });
+      } else if (!log.responseTo(publish)) {
         failPublish(client, stream, reply);
       }
     });
@@ -130,22 +123,15 @@ export function loggedPublishes(
 }
 
 /** On a former leader. Only a reply subject tells which publishes have entered the cluster here. */
-export function ownPublishes(
-  { account }: HeldStream,
-  publishes: Iterable<UncommittedPublish>,
-): LostPublishes {
-  return function* ({ locateInbox, clientOf, clock }, sinceMillis) {
-    const client = clientOf(account);
+export function ownPublishes(publishes: Iterable<UncommittedPublish>): LostPublishes {
+  return function* ({ locateInbox, clock }, client, sinceMillis) {
     const sentMillis = clock.monotonicMillis();
     const repeats: HeldMessage[] = [];
-    if (client !== null && sentMillis >= sinceMillis) {
-      yield* forEachInBatches(publishes, stepPublishes, (publish) => {
-        const { subject, reply, body } = publish;
-        if (locateInbox(client, reply) === "here") {
-          repeats.push({ ...client.messageOf(subject, reply, body), ...publish, sentMillis });
-        }
-      });
-    }
+    yield* forEachInBatches(sentMillis < sinceMillis ? [] : publishes, stepPublishes, (publish) => {
+      if (locateInbox(client, publish.reply) === "here") {
+        repeats.push({ ...client.messageOf(publish), ...publish, sentMillis });
+      }
+    });
     return repeats;
   };
 }

@@ -148,9 +148,8 @@ export class OrphanedPulls implements PullCluster, Disposable {
     for (const orphans of this.#notices.get(idOf(stream)) ?? []) {
       const { subject, notices } = orphans;
       if (client?.hasListener(subject) && this.#orphans.delete(orphans)) {
-        for (const { headers } of notices?.(this.#deps.clock.monotonicMillis()) ?? []) {
-          const message = client.messageOf(subject, "", new Uint8Array(0));
-          client.release({ ...message, headers }, holdKeyOf(stream), false);
+        for (const notice of notices?.(this.#deps.clock.monotonicMillis()) ?? []) {
+          client.release(client.messageOf({ subject, ...notice }), holdKeyOf(stream), false);
         }
       }
     }
@@ -224,7 +223,7 @@ function trySend(
     return false;
   }
   for (const notice of notices?.(now) ?? []) {
-    client.publish(subject, "", notice);
+    client.publish(notice.subject ?? subject, notice.body ?? "", notice);
   }
   for (const [at, pull] of pulls.entries()) {
     const { body, ...options } = resumeMessage(

@@ -88,9 +88,8 @@ export interface HoldSpec {
   readonly isFar?: boolean;
   /** Called for a pull request that got "no responders". */
   readonly onPullRefused?: (request: KeptMessage) => void;
-  /** Called with the number of ticks for which the stream has had no leader. */
-  readonly onTick?: (ticks: number) => void;
-  readonly onEnded?: () => void;
+  /** Called with the time for which the stream has had no leader. */
+  readonly onTick?: (millis: number) => void;
 }
 
 export class StreamHold implements Backlog {
@@ -146,6 +145,10 @@ export class StreamHold implements Backlog {
     );
   }
 
+  get isHolding(): boolean {
+    return this.#state === "holding";
+  }
+
   get #maxTotalBytes(): number {
     return Math.min(maxHeldBytes, this.#deps.budgetBytes());
   }
@@ -153,11 +156,8 @@ export class StreamHold implements Backlog {
   #enter(state: State): void {
     assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
     this.#state = state;
-    for (const [name, gates] of state === "holding" ? [] : this.#gates) {
-      if (!lastingGates[state]?.includes(name)) {
-        gates[Symbol.dispose]();
-        this.#gates.delete(name);
-      }
+    for (const name of state === "holding" ? [] : this.#gates.keys()) {
+      lastingGates[state]?.includes(name) || this.closeGates(name);
     }
     if (state === "forwarding" || state === "ended") {
       this.takeStrays();
@@ -222,14 +222,19 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** On a leader that has just stepped down: keeps its subscription interest, for the servers that cannot hold or do not know yet. */
+  /** Keeps the subscription interest of a leader that has stopped, for the servers that cannot hold or do not know yet. */
   keepStrays(): void {
-    const { stream } = this.spec;
+    const { stream, scope } = this.spec;
     if (this.#state === "holding") {
       this.#openGates("publish", stream.subjects, true);
-      this.#openGates("ack", ackPatternsOf(stream), true);
-      this.#openGates("pull", [pullPatternOf(stream)], true);
+      this.#openGates("ack", scope === "mesh" ? ackPatternsOf(stream) : [], true);
+      this.#openGates("pull", scope === "mesh" ? [pullPatternOf(stream)] : [], true);
     }
+  }
+
+  closeGates(name: GateName): void {
+    this.#gates.get(name)?.[Symbol.dispose]();
+    this.#gates.delete(name);
   }
 
   takeStrays(isTaken: (held: Held) => boolean = () => true): readonly Held[] {
@@ -242,7 +247,8 @@ export class StreamHold implements Backlog {
   /** Gets go to one member of a queue group, so their gate needs no key. */
   #openGates(kind: HeldKind, patterns: readonly string[], isStray = false): void {
     const name: GateName = isStray ? `stray ${kind}` : kind;
-    const deliver = (message: PassingMessage): void => this.#take(kind, message, isStray);
+    const deliver = (message: PassingMessage): void =>
+      isStray ? this.#takeStray(kind, message) : this.#take(kind, message);
     const holding = { role: isStray ? holdRole.stream : holdRole.gate, key: this.spec.key };
     const [gate, queue] = kind === "get" ? [{ deliver }, reservedQueue] : [{ deliver, holding }];
     if (!this.#gates.has(name)) {
@@ -254,24 +260,22 @@ export class StreamHold implements Backlog {
     }
   }
 
-  #take(kind: HeldKind, passing: PassingMessage, isStray: boolean): void {
-    // The servers of the mesh repeat their acknowledgements and pull requests.
-    const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
-    if (
-      isStray
-        ? isRepeated || this.#total.bytes > this.#maxTotalBytes / 2
-        : this.spec.skips?.(passing)
-    ) {
-      return;
+  #take(kind: HeldKind, passing: PassingMessage): void {
+    if (!this.spec.skips?.(passing)) {
+      this.#add(this.#heldOf(kind, asPublished(passing)));
+      this.isHigh && this.#client.slowPublisher(this);
     }
-    // The row has the subject as it was published, which a stream import may have renamed.
-    const held = this.#heldOf(kind, { ...passing.keep(), subject: passing.subjectAt(passing.row) });
-    if (isStray) {
+  }
+
+  /** The servers of the mesh repeat their acknowledgements and pull requests. Those of a hub make up for nothing. */
+  #takeStray(kind: HeldKind, passing: PassingMessage): void {
+    const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
+    if (this.spec.scope === "hub") {
+      failPublish(this.#client, this.spec.stream, passing.reply);
+    } else if (!isRepeated && this.#total.bytes <= this.#maxTotalBytes / 2) {
+      const held = this.#heldOf(kind, asPublished(passing));
       this.#strays.push(held);
       this.#total.bytes += held.bytes;
-    } else {
-      this.#add(held);
-      this.isHigh && this.#client.slowPublisher(this);
     }
   }
 
@@ -355,7 +359,7 @@ export class StreamHold implements Backlog {
       this.#hasLeaderFailed = true;
       this.#work();
     }
-    onTick?.(++this.#ticks);
+    onTick?.(++this.#ticks * tickMillis);
   }
 
   /** Returns a function that calls `forward`, unless the stream has lost its leader again by then. */
@@ -457,11 +461,6 @@ export class StreamHold implements Backlog {
     this.addAll(this.#takeAll().filter((held) => held.message.account !== account));
   }
 
-  /** Ends this hold in favour of another one for the same stream. */
-  passTo(next: StreamHold): void {
-    next.addAll(this.#close());
-  }
-
   addAll(all: readonly Held[]): void {
     for (const held of all) {
       this.#add(held);
@@ -470,7 +469,7 @@ export class StreamHold implements Backlog {
 
   /** Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another server had copies of them. */
   abandon(mayBeStored = false): void {
-    for (const { kind, message } of this.#close()) {
+    for (const { kind, message } of this.close()) {
       this.#refuse(kind, message, mayBeStored);
     }
   }
@@ -480,11 +479,16 @@ export class StreamHold implements Backlog {
   }
 
   /** Returns the messages that were left. */
-  #close(): readonly Held[] {
+  close(): readonly Held[] {
     const left = this.#takeAll();
     this.#enter("ended");
     return left;
   }
+}
+
+/** The row has the subject as it was published, which a stream import may have renamed. */
+function asPublished(passing: PassingMessage): KeptMessage {
+  return { ...passing.keep(), subject: passing.subjectAt(passing.row) };
 }
 
 /**

@@ -1,7 +1,7 @@
 // Defines what a leader knows about a consumer's clients apart from the Raft log: waiting pull requests, the pin and flow control. The
 // next leader continues from it (docs/internals/handover.md). Times are on this server's monotonic clock.
 
-import type { PassingMessage } from "../../broker/message.ts";
+import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { StreamName } from "./stream-name.ts";
 
 /** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
@@ -163,8 +163,11 @@ export interface PassOnOptions {
   readonly entry?: string;
 }
 
-/** Encodes messages without a reply subject at the time when they are sent. */
-export type LeaderNotices = (nowMillis: number) => readonly { readonly headers: Uint8Array }[];
+/** By default, it goes to the consumer's pull subject. */
+export type LeaderNotice = Partial<Pick<KeptMessage, "subject" | "reply" | "headers" | "body">>;
+
+/** Encodes messages at the time when they are sent. */
+export type LeaderNotices = (nowMillis: number) => readonly LeaderNotice[];
 
 /** What the pull consumers of a clustered stream need from the cluster. */
 export interface PullCluster {

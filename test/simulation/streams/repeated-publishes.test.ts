@@ -44,6 +44,68 @@ test.each(runs(3).slice(-2 * seeds(3).length))(
     }),
 );
 
+test.each(["explicit", "all"].flatMap((policy) => ["+ACK", "+TERM"].map((body) => [policy, body])))(
+  "a leader that was cut off passes on its own clients' acknowledgements: policy %s, %s",
+  (policy, body) =>
+    play(new StreamCluster(1), {}, async (cluster, leader) => {
+      const client = cluster.client(leader);
+      const config = { durable_name: "p", deliver_subject: "jobs", ack_policy: policy };
+      const acks: string[] = [];
+      client.subscribe("jobs", ({ reply }) => acks.push(reply));
+      await cluster.ask(
+        client,
+        "$JS.API.CONSUMER.CREATE.S.p",
+        { stream_name: "S", config },
+        succeeded,
+      );
+      for (let count = 1; count < 10; count++) {
+        await client.request("s.a", "job");
+      }
+      await cluster.pause(1000);
+      cluster.cutOff(leader);
+      for (const ack of acks.slice(0, 6)) {
+        client.publish(ack, body);
+      }
+      const confirmed = client.request(acks[6] ?? "", body, "", 5000);
+      await cluster.pause(3000);
+      cluster.simulation.network.healAll();
+      expect(await confirmed).toMatchObject({ headers: "", body: "" });
+      expect(await leaderOf(cluster)).not.toBe(leader);
+      expect(
+        JSON.parse(await cluster.ask(client, "$JS.API.CONSUMER.INFO.S.p", "", succeeded)),
+      ).toMatchObject({ num_ack_pending: 3, ack_floor: { stream_seq: 7 } });
+    }),
+);
+
+test.each(seeds(3))(
+  "a leader that sees its successor's notice before it steps down repeats its clients' publishes: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const { receiveMessage } = ReplicaGroup.prototype;
+      using _late = spyOn(ReplicaGroup.prototype, "receiveMessage").mockImplementation(function (
+        this: ReplicaGroup,
+        from,
+        message,
+      ) {
+        const copy = structuredClone(message);
+        this.isLeading && message.term > this.term
+          ? cluster.simulation.time.after(5, () => receiveMessage.call(this, from, copy))
+          : receiveMessage.call(this, from, message);
+      });
+      cluster.delayAll(10);
+      const failed = await publishDuring(cluster, [leader], async () => {
+        cluster.cutOff(leader);
+        await cluster.pause(200);
+        cluster.machine(leader).freeze("running");
+        await cluster.pause(2600);
+        cluster.simulation.network.healAll();
+        await cluster.pause(200);
+        cluster.machine(leader).thaw();
+      });
+      expect(failed).toEqual([]);
+    }),
+);
+
 test.each(runs(3))(
   "no publish through a gateway to a follower fails in %s: seed %d",
   (_, seed, event) =>

@@ -8,10 +8,13 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
+import { maxOrphanMillis } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import { streamNameOf } from "../receive/departing-pulls.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
-import { AckNumbers } from "./ack-subject.ts";
+import { AckNumbers, ackPrefix } from "./ack-subject.ts";
 import { LostDeliveries } from "./lost-deliveries.ts";
+import { RecentAcks } from "./recent-acks.ts";
 import { isRepeatedFromBefore } from "./repeated-ack.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -36,6 +39,7 @@ const otherVerbs = [
 export class AckHandler {
   readonly #core: ConsumerCore;
   #lost: LostDeliveries | null = null;
+  #recent: RecentAcks | null = null;
   readonly #requests: NextHandler;
   #onAcknowledged: ((sequence: number) => boolean) | undefined;
   #removalsLeft = 0;
@@ -80,12 +84,49 @@ export class AckHandler {
     if (count === 0) {
       return false;
     }
+    const recent = this.#recentFor(message);
+    const now = recent === null ? 0 : core.now;
     message.take(count - 1);
     const ranges = rows.acknowledged;
     for (let range = 0; range < ranges.count; range++) {
+      recent?.add(now, ranges.first(range), ranges.length(range));
       core.acknowledgeRange(ranges.first(range), ranges.length(range));
     }
     return true;
+  }
+
+  /** Returns null if the consumer has no other replica, or if another server would repeat the acknowledgement. */
+  #recentFor(message: PassingMessage): RecentAcks | null {
+    const { stateStore, deps } = this.#core;
+    if (
+      stateStore.lease === undefined ||
+      deps.stream.accountClient.sourceOf?.(message) === "route"
+    ) {
+      return null;
+    }
+    this.#recent ??= new RecentAcks(stateStore.lease);
+    return this.#recent;
+  }
+
+  /** Call this when the leadership has ended. A handover has committed everything. */
+  passOnRecent(): void {
+    const core = this.#core;
+    const { stream, name, reporter } = core.deps;
+    const notices = this.#recent?.notices(ackPrefix(core.ackNames), core.now);
+    if (notices && !reporter?.hasHandedOver) {
+      stream.pullCluster?.passOnNotices(streamNameOf(core), name, maxOrphanMillis, notices);
+    }
+  }
+
+  /** Follows the `+ACK` or `+TERM` in `numbers` once it is applied. */
+  #finish(message: PassingMessage, isTerm: boolean): void {
+    const { streamSequence, consumerSequence } = numbers;
+    const recent = this.#recentFor(message);
+    this.#replyLater(message);
+    recent?.add(this.#core.now, streamSequence, 1, consumerSequence, isTerm);
+    if (message.hasReply) {
+      recent?.unconfirmed.set(this.#replies.at(-1) ?? noBytes, streamSequence);
+    }
   }
 
   /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */
@@ -122,7 +163,7 @@ export class AckHandler {
         if (this.#isOfLostDelivery) {
           this.#keepForLostDelivery(message);
         } else if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
-          this.#replyLater(message);
+          this.#finish(message, false);
         }
         break;
       case "next":
@@ -288,6 +329,7 @@ export class AckHandler {
     const { sender, deps } = this.#core;
     const confirm = (): void => {
       for (const reply of replies) {
+        this.#recent?.unconfirmed.delete(reply);
         sender.sendStatus(reply, noBytes);
       }
     };
@@ -370,7 +412,7 @@ export class AckHandler {
         : this.#giveUp(streamSequence, consumerSequence, reason);
     this.#core.advisories.terminated(consumerSequence, streamSequence, deliveries, reason);
     if (shouldReply) {
-      this.#replyLater(message);
+      this.#finish(message, true);
     }
   }
 

@@ -12,7 +12,10 @@ const transitMillis = 500;
 const ok: Uint8Array = utf8Bytes("+OK");
 
 /** `ack` is a `+TERM`, a `+ACK` or empty. */
-export function repeatedAck(ack: KeptMessage, ageMillis: number): KeptMessage {
+export function repeatedAck<Ack extends Pick<KeptMessage, "body">>(
+  ack: Ack,
+  ageMillis: number,
+): Ack & Pick<KeptMessage, "headers"> {
   return {
     ...ack,
     headers: utf8Bytes(`NATS/1.0\r\n${ageHeader}: ${Math.ceil(ageMillis)}\r\n\r\n`),

@@ -21,7 +21,7 @@ import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import type { ReceiverState } from "../../stream/receiver-state.ts";
-import { nameOf, type StreamName } from "../../stream/stream-name.ts";
+import { idOf, nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 import type { CarriedBatches } from "./carried-batches.ts";
@@ -208,7 +208,7 @@ export class ReplicaRegistry {
       } else {
         holding.stopped(nameOf(stream), stream.isReplicated);
         if ("replicated" in state && state.replicated.uncommitted !== null) {
-          holding.known.keepUncommitted(nameOf(stream), state.replicated.uncommitted);
+          holding.known.get(idOf(nameOf(stream)))?.keepUncommitted(state.replicated.uncommitted);
         }
       }
     };

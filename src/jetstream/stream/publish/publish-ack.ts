@@ -85,7 +85,7 @@ export class AckQueue implements Disposable {
   /** Sends an error immediately, bypassing the queue. Used when the queue must not grow. */
   refuseNow(to: Uint8Array, error: ApiError): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
-    this.#accountClient.deliver(outgoing(to, headers, this.#refusalBody(error)));
+    this.#accountClient.deliver(OutgoingMessage.of(to, headers, this.#refusalBody(error)));
   }
 
   /**
@@ -96,7 +96,7 @@ export class AckQueue implements Disposable {
     if (mayBeStored ? isMqttStream(this.#name) : reportsOutageAsError(this.#name)) {
       this.refuseNow(to, apiErrors.clusterNotAvail);
     } else if (!mayBeStored) {
-      this.#accountClient.deliver(outgoing(to, noResponders, none));
+      this.#accountClient.deliver(OutgoingMessage.of(to, noResponders, none));
     }
   }
 
@@ -192,15 +192,4 @@ export function refusalBody(stream: string, error: ApiError): Uint8Array {
 
 function errorJson({ code, errCode, description }: ApiError): string {
   return `{"code":${code},"err_code":${errCode},"description":${goJson(description)}}`;
-}
-
-function outgoing(to: Uint8Array, headers: Uint8Array, body: Uint8Array): OutgoingMessage {
-  const message = new OutgoingMessage();
-  message.toBytes = to;
-  message.toLength = to.length;
-  message.headerBytes = headers;
-  message.headerLength = headers.length;
-  message.bodyBytes = body;
-  message.bodyLength = body.length;
-  return message;
 }

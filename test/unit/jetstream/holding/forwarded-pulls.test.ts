@@ -36,15 +36,21 @@ function addAndResume(replies: readonly string[]) {
       tallies.set(reply, tally);
       return tally;
     },
-    messageOf: (_: string, reply: string) => ({ reply }),
+    messageOf: (message: object) => message,
     release: ({ reply }: { reply: string }) => resumed.push(reply),
   } as unknown as InternalClient;
   const pulls = new ForwardedPulls(client, deps);
   const maxLookups = { add: 0, step: 0 };
   for (const reply of replies) {
     pulls.add(
-      { reply, bytes, bodyStart: 0, bodyLength: bytes.length, headerLength: 0 } as PassingMessage,
-      "next",
+      {
+        subject: "next",
+        reply,
+        bytes,
+        bodyStart: 0,
+        bodyLength: bytes.length,
+        headerLength: 0,
+      } as PassingMessage,
       false,
     );
     now += 100;
@@ -61,7 +67,7 @@ function addAndResume(replies: readonly string[]) {
   )) {
     [maxLookups.step, lookups] = [Math.max(maxLookups.step, lookups), 0];
   }
-  pulls[Symbol.dispose]();
+  pulls.clear();
   expect(tallies.size).toBe(0);
   return { maxLookups, resumed, remembered };
 }
