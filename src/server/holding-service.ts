@@ -138,11 +138,9 @@ export class HoldingService implements Service {
   /** Runs in the turn in which the link's interest ends. After a planned move, the responses to direct gets arrive on the next link. */
   #onLinkLeft(link: LeafnodeSession): void {
     const { connection, isMoving, account } = link;
-    const { holds } = this.#deps.broker.fabric;
-    const from = isMoving ? null : holds.firstGetOn(connection.slot, connection.startMillis);
     this.holding.leaves.onUnlinked(link);
-    if (account !== null && from !== null) {
-      this.holding.lostGets.linkLost(account.name, connection.slot, from);
+    if (account !== null && !isMoving) {
+      this.holding.lostGets.linkLost(account.name, connection.slot, connection.startMillis);
     }
   }
 

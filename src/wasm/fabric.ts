@@ -743,8 +743,6 @@ export interface Holds {
   readLog(account: AccountIndex, from: number, sinceMillis?: number): Iterable<LoggedMessage>;
   /** Returns a copy, or null if the log does not have it. */
   payloadOf(request: LoggedMessage): Pick<PublishOptions, "headers" | "body"> | null;
-  /** The position of the first logged direct get that was sent on a leaf node link since this time. */
-  firstGetOn(link: SlotIndex, sinceMillis: number): number | null;
 }
 
 /**

@@ -9,8 +9,7 @@ import {
   maxTrafficLogBytes,
   type Tally,
 } from "../base/holds.ts";
-import { lengthOfAll } from "../base/lists.ts";
-import type { AccountIndex, Holds, PublishOptions, SlotIndex, SubscriptionRef } from "./fabric.ts";
+import type { AccountIndex, Holds, PublishOptions, SubscriptionRef } from "./fabric.ts";
 import type { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
@@ -98,24 +97,6 @@ export class WasmHolds implements Holds {
     const start = unsigned(exports.payloadRingStart()) + (payload.position % maxLoggedPayloadBytes);
     const body = start + payload.headerLength;
     return { headers: bytes.slice(start, body), body: bytes.slice(body, start + payload.length) };
-  }
-
-  firstGetOn(link: SlotIndex, sinceMillis: number): number | null {
-    const halves = this.#halves();
-    let position = this.logPosition - lengthOfAll(halves);
-    for (const { buffer, byteOffset, length } of halves) {
-      const view = new DataView(buffer, byteOffset, length);
-      for (let at = 0; at < length; at += entryBytesAt(view, at)) {
-        if (
-          view.getUint32(at + 20, true) >>> kindBits === link &&
-          view.getFloat64(at, true) >= sinceMillis
-        ) {
-          return position + at;
-        }
-      }
-      position += length;
-    }
-    return null;
   }
 
   /** The older one comes first. */

@@ -25,7 +25,6 @@ export function plainHolds(
     },
     openTally: (account, reply, mutes = false) =>
       state.trafficLog.tallies.open(account, reply, mutes),
-    firstGetOn: (link, sinceMillis) => state.trafficLog.firstGetOn(link, sinceMillis),
     payloadOf: (request) => state.trafficLog.payloadOf(request),
     readLog: (account, from, sinceMillis = 0) =>
       state.trafficLog.read(account, from).filter(({ millis }) => millis >= sinceMillis),

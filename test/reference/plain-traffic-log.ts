@@ -69,13 +69,6 @@ export class PlainTrafficLog {
     }
   }
 
-  firstGetOn(wanted: number, sinceMillis: number): number | null {
-    const all = [...this.#older, ...this.#current];
-    return (
-      all.find(({ link, millis }) => link === wanted && millis >= sinceMillis)?.position ?? null
-    );
-  }
-
   read(wanted: number, from: number): readonly LoggedMessage[] {
     return [...this.#older, ...this.#current]
       .filter(({ account, position }) => account === wanted && position >= from)

@@ -15,7 +15,7 @@ import { Holds } from "./holds.ts";
 import { KnownStream, type KnownStreamDeps, type LossCause } from "./known-stream.ts";
 import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, LedStreams } from "./led-streams.ts";
-import { LostGets } from "./lost-gets.ts";
+import { anyMeshLink, LostGets } from "./lost-gets.ts";
 import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
 import { type NoticeListener, Notices } from "./notices.ts";
 import { OrphanedPulls } from "./orphaned-pulls.ts";
@@ -39,27 +39,19 @@ export class Holding implements NoticeListener, Disposable {
   readonly orphanedPulls: OrphanedPulls;
   readonly pingRoutes: HoldingDeps["pingRoutes"];
   readonly #deps: KnownStreamDeps;
-  readonly #notices: Notices;
-  readonly #rounds: Rounds;
-  readonly #holds: Holds;
   readonly #resources: DisposableStack = new DisposableStack();
 
   constructor(deps: HoldingDeps) {
     this.pingRoutes = deps.pingRoutes;
-    this.#notices = this.#resources.use(new Notices(deps, this));
-    this.#rounds = this.#resources.use(new Rounds(deps, this.#notices));
-    this.#holds = this.#resources.use(new Holds(deps));
-    this.led = new LedStreams(deps, this.#notices, this.#rounds, this.#holds);
-    this.leaves = new LeafHolds(deps, this.#notices, this.#rounds, this.#holds);
-    this.#deps = {
-      ...deps,
-      notices: this.#notices,
-      holds: this.#holds,
-      failovers: new Failovers(deps),
-      known: this.known,
-    };
+    const notices = this.#resources.use(new Notices(deps, this));
+    const rounds = this.#resources.use(new Rounds(deps, notices));
+    const holds = this.#resources.use(new Holds(deps));
+    const failovers = new Failovers(deps);
+    this.#deps = { ...deps, notices, rounds, holds, failovers, known: this.known };
+    this.led = new LedStreams(this.#deps);
+    this.leaves = new LeafHolds(this.#deps);
     this.lostGets = new LostGets(deps);
-    this.orphanedPulls = new OrphanedPulls(deps, this.#holds, (stream, pulls) =>
+    this.orphanedPulls = new OrphanedPulls(deps, holds, (stream, pulls) =>
       this.known.get(idOf(stream))?.openPulls()?.addHandedOver(stream.name, pulls),
     );
     this.#resources.use(this.orphanedPulls);
@@ -68,12 +60,12 @@ export class Holding implements NoticeListener, Disposable {
 
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
-    this.#notices.listen(systemClient);
+    this.#deps.notices.listen(systemClient);
     this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.led.review()));
   }
 
   get heldBytes(): number {
-    return this.#holds.bytes;
+    return this.#deps.holds.bytes;
   }
 
   /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
@@ -106,10 +98,10 @@ export class Holding implements NoticeListener, Disposable {
     const id = idOf(stream);
     const known = this.known.get(id);
     const [former, tenure] = [known?.tenure.leader.id ?? "", known?.tenure.number ?? 0];
-    const servers = this.#notices.serversOf("mesh");
+    const servers = this.#deps.notices.serversOf("mesh");
     // All servers notice a leader whose links have closed.
     const isLinked = servers.slice(0, -1).includes(former);
-    if (known?.isInHandover || !isLinked || !this.#notices.isSupported("takeover")) {
+    if (known?.isInHandover || !isLinked || !this.#deps.notices.isSupported("takeover")) {
       onHeld();
       return;
     }
@@ -119,18 +111,18 @@ export class Holding implements NoticeListener, Disposable {
       maxTakeoverMillis,
       takeoverMillis + 2 * this.#deps.maxRoundTripMillis(),
     );
-    this.#rounds.ask({ scope: "mesh", notice, parties, timeoutMillis }, onHeld);
+    this.#deps.rounds.ask({ scope: "mesh", notice, parties, timeoutMillis }, onHeld);
   }
 
   /** See `LedStreams.serving`. With `isReelected`, no other server can have stored what this one has received since it stepped down. */
   serving(stream: HeldStream, isReelected: boolean): void {
-    const strays = this.#holds.get("mesh", idOf(stream))?.takeStrays() ?? [];
+    const strays = this.#deps.holds.get("mesh", idOf(stream))?.takeStrays() ?? [];
     if (isReelected && strays.length > 0) {
       // These gates also take the later messages of hubs and other servers, which keeps the order.
       this.#know(stream).openHold(true)?.addAll(strays);
     }
     this.led.serving(stream);
-    const hold = this.#holds.get("mesh", idOf(stream));
+    const hold = this.#deps.holds.get("mesh", idOf(stream));
     hold?.isReopening && hold.forward();
   }
 
@@ -169,12 +161,12 @@ export class Holding implements NoticeListener, Disposable {
         known.forget();
       }
     }
-    this.#holds.dropAccount(account);
+    this.#deps.holds.dropAccount(account);
   }
 
   onLinkJoined(link: NoticeLink): void {
     if (link.takesMoves) {
-      this.#notices.join("domain");
+      this.#deps.notices.join("domain");
     }
     if (link.isSpoke) {
       this.led.onLinked(link);
@@ -183,17 +175,19 @@ export class Holding implements NoticeListener, Disposable {
 
   onJoined(server: string): void {
     this.led.onJoined(server);
-    for (const hold of this.#holds.of("mesh")) {
+    for (const hold of this.#deps.holds.of("mesh")) {
       hold.serverJoined();
     }
   }
 
   /** Also called when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
   onLost(server: string, scope: Scope = "mesh", cause: LossCause = "closed"): void {
-    this.#rounds.onLost(server);
+    this.#deps.rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
+      for (const account of new Set(this.known.values().map(({ stream }) => stream.account))) {
+        this.lostGets.linkLost(account, anyMeshLink, this.orphanedPulls.serverLostAt);
+      }
       this.orphanedPulls.serverLostAt = this.#deps.clock.monotonicMillis();
-      this.lostGets.serverLost(new Set(this.known.values().map(({ stream }) => stream.account)));
       for (const known of this.known.values().filter((one) => one.isLedBy(server))) {
         known.failed(cause);
       }
@@ -222,7 +216,7 @@ export class Holding implements NoticeListener, Disposable {
     const response =
       (id: string, round: number, agrees = true) =>
       (): void =>
-        this.#notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
+        this.#deps.notices.send(scope, { kind: "holding", id, round, agrees }, [from.id]);
     const known = "id" in notice ? this.known.get(notice.id) : undefined;
     switch (notice.kind) {
       case "leading":
@@ -240,14 +234,19 @@ export class Holding implements NoticeListener, Disposable {
         return response(notice.id, notice.round);
       case "asking": {
         const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);
-        response("", notice.round, isShared && this.#notices.isSupported(scope))();
+        response("", notice.round, isShared && this.#deps.notices.isSupported(scope))();
         return null;
       }
       case "flushing":
         return response("", notice.round);
       case "holding": {
         const { id, round, agrees } = notice;
-        this.#rounds.onResponse(round === failureRound ? id : round, from.id, agrees, from.cluster);
+        this.#deps.rounds.onResponse(
+          round === failureRound ? id : round,
+          from.id,
+          agrees,
+          from.cluster,
+        );
         return null;
       }
       case "release":
@@ -280,7 +279,7 @@ export class Holding implements NoticeListener, Disposable {
       return [];
     }
     const hasNewSubjects = `${this.known.get(id)?.stream.subjects}` !== `${stream.subjects}`;
-    for (const { spec } of hasNewSubjects ? this.#holds.of("mesh") : []) {
+    for (const { spec } of hasNewSubjects ? this.#deps.holds.of("mesh") : []) {
       // A stream can take over the subjects of another only after that one was deleted.
       const other = spec.stream;
       if (other.name !== stream.name && other.domain === stream.domain && overlap(other, stream)) {
@@ -299,7 +298,7 @@ export class Holding implements NoticeListener, Disposable {
     }
     const [id, key] = [idOf(stream), moveHoldKey(holdKeyOf(stream))];
     if (scope !== "mesh") {
-      this.#holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
+      this.#deps.holds.hold(id, { scope, account: stream.account, stream, key, isFar })?.renew();
     } else if (this.#know(stream, from, tenure).isLedBy(from.id)) {
       this.#know(stream).openHold()?.renew();
     }
@@ -307,18 +306,18 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   #release(scope: Scope, id: string): Step | null {
-    const forward = this.#holds.get(scope, id)?.prepareToForward() ?? null;
+    const forward = this.#deps.holds.get(scope, id)?.prepareToForward() ?? null;
     if (scope === "domain" && forward !== null) {
       // As a round, the flush also ends if one of the many links closes.
-      this.#rounds.ask({ ...flushing, parties: [this.#deps.self().id] }, forward);
+      this.#deps.rounds.ask({ ...flushing, parties: [this.#deps.self().id] }, forward);
       return null;
     }
-    if (this.#rounds.expire(id)) {
+    if (this.#deps.rounds.expire(id)) {
       // Some servers may get this server's notice of the failure after the release.
-      this.#notices.send(
+      this.#deps.notices.send(
         scope,
         { kind: "cancel", id },
-        this.#notices.serversOf(scope).slice(0, -1),
+        this.#deps.notices.serversOf(scope).slice(0, -1),
       );
     }
     return forward;

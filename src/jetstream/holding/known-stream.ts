@@ -9,11 +9,9 @@ import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { type Failovers, graceMillis, maxRepeatedMillis, recentLogBytes } from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPatternOf } from "./held-stream.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
-import type { Holds } from "./holds.ts";
 import { type LostPublishes, ownPublishes } from "./lost-publishes.ts";
 import type { Sender } from "./notice.ts";
-import type { Notices } from "./notices.ts";
+import type { RoleDeps } from "./rounds.ts";
 import { maxHoldMillis, type StreamHold } from "./stream-hold.ts";
 
 /** A server that holds messages asks for the stream's leader at this interval, in case a notice was lost. */
@@ -48,9 +46,7 @@ interface Loss extends NoticedFailure {
   publishes?: LostPublishes | null;
 }
 
-export interface KnownStreamDeps extends HoldingDeps {
-  readonly notices: Notices;
-  readonly holds: Holds;
+export interface KnownStreamDeps extends RoleDeps {
   readonly failovers: Failovers;
   /** By stream id. A stream removes itself when it is forgotten. */
   readonly known: Map<string, KnownStream>;

@@ -8,12 +8,10 @@ import { isValidSubject } from "../../subjects/subject.ts";
 import { decode } from "../codec.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
-import type { Holds } from "./holds.ts";
 import { failureRound, type LeafSite, type Notice, type NoticeLink } from "./notice.ts";
 import { linkFormat } from "./notice-formats.ts";
-import { type Notices, sendOnLink } from "./notices.ts";
-import type { Rounds } from "./rounds.ts";
+import { sendOnLink } from "./notices.ts";
+import type { RoleDeps } from "./rounds.ts";
 
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
@@ -33,16 +31,10 @@ interface Announced {
 export class LeafHolds {
   readonly #byLink: WeakMap<object, Announced> = new WeakMap();
   readonly #byId: Map<string, Announced> = new Map();
-  readonly #deps: HoldingDeps;
-  readonly #notices: Notices;
-  readonly #rounds: Rounds;
-  readonly #holds: Holds;
+  readonly #deps: RoleDeps;
 
-  constructor(deps: HoldingDeps, notices: Notices, rounds: Rounds, holds: Holds) {
+  constructor(deps: RoleDeps) {
     this.#deps = deps;
-    this.#notices = notices;
-    this.#rounds = rounds;
-    this.#holds = holds;
   }
 
   /** A notice that is malformed, or meant for the other end of a link, is ignored. */
@@ -52,13 +44,13 @@ export class LeafHolds {
     const announced = this.#byLink.get(link) ?? { streams: new Map(), bytes: 0, rounds: 0 };
     this.#byLink.set(link, announced);
     if (notice?.kind === "holding") {
-      this.#rounds.onResponse(notice.round, link, notice.agrees);
+      this.#deps.rounds.onResponse(notice.round, link, notice.agrees);
     } else if (notice === null || link.isSpoke) {
       return;
     } else if (notice.kind === "leaving") {
       this.#onLeaving(link, announced, notice.stream, notice.round);
     } else if (notice.kind === "release") {
-      this.#notices.send("hub", { kind: "release", id: idAtHub(site, notice.id) });
+      this.#deps.notices.send("hub", { kind: "release", id: idAtHub(site, notice.id) });
     } else if (notice.kind === "leading") {
       this.#noteLeader(announced, idAtHub(site, idOf(notice.stream)), notice.stream);
     } else if (notice.kind === "gone" && announced.streams.has(idAtHub(site, notice.id))) {
@@ -71,7 +63,7 @@ export class LeafHolds {
    * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
    */
   mayClose(link: { readonly movesStreams: boolean }): boolean {
-    return link.movesStreams ? !this.#byLink.get(link)?.rounds : this.#holds.bytes === 0;
+    return link.movesStreams ? !this.#byLink.get(link)?.rounds : this.#deps.holds.bytes === 0;
   }
 
   #noteLeader(announced: Announced, id: string, stream: HeldStream): void {
@@ -98,13 +90,14 @@ export class LeafHolds {
     const respond = (agrees: boolean): unknown =>
       sendOnLink(link, { kind: "holding", id: "", round: linkRound, agrees });
     const site = this.#siteOf(link, stream);
-    const isUnsafe = link.isMoving && link.isIsolated && !this.#notices.isSupported("isolated");
+    const isUnsafe =
+      link.isMoving && link.isIsolated && !this.#deps.notices.isSupported("isolated");
     if (site === null || isUnsafe || announced.rounds >= maxLeafSubjects) {
       respond(false);
       return;
     }
     announced.rounds++;
-    this.#rounds.ask(
+    this.#deps.rounds.ask(
       { scope: "hub", notice: (round) => ({ kind: "leaving", stream, site, round }) },
       ({ outcome }) => {
         announced.rounds--;
@@ -118,13 +111,13 @@ export class LeafHolds {
     for (const [name, stream] of [...(this.#byLink.get(link)?.streams ?? [])]) {
       this.forgetLeader(name);
       const site =
-        link.isMoving && this.#holds.get("hub", name) ? null : this.#siteOf(link, stream);
+        link.isMoving && this.#deps.holds.get("hub", name) ? null : this.#siteOf(link, stream);
       if (site !== null) {
         const notice = (): Notice => ({ kind: "leaving", stream, site, round: failureRound });
-        const onHeld = (): void => this.#holds.get("hub", name)?.closeGates("stray publish");
-        this.#rounds.expire(name);
-        this.#rounds.ask({ scope: "hub", notice, name }, onHeld);
-        this.#holds.get("hub", name)?.keepStrays();
+        const onHeld = (): void => this.#deps.holds.get("hub", name)?.closeGates("stray publish");
+        this.#deps.rounds.expire(name);
+        this.#deps.rounds.ask({ scope: "hub", notice, name }, onHeld);
+        this.#deps.holds.get("hub", name)?.keepStrays();
       }
     }
   }
@@ -135,8 +128,8 @@ export class LeafHolds {
     const mayHold =
       account !== null &&
       cluster !== "" &&
-      this.#notices.isSupported("hub") &&
-      this.#holds.subjects.hub + stream.subjects.length < maxLeafSubjects &&
+      this.#deps.notices.isSupported("hub") &&
+      this.#deps.holds.subjects.hub + stream.subjects.length < maxLeafSubjects &&
       [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)].every(isValidSubject) &&
       stream.subjects.every((one) => link.maySendAll(one));
     const takesPulls = mayHold && link.maySendAll(pullPatternOf(stream));
@@ -157,7 +150,7 @@ export class LeafHolds {
     const id = idAtHub(site, idOf(stream));
     const key = leafHoldKey(holdKeyOf(stream), byteTextOf(cluster));
     const gates = { account, stream, key, skipsPulls: !takesPulls, skips };
-    const hold = this.#holds.hold(id, { scope: "hub", ...gates });
+    const hold = this.#deps.holds.hold(id, { scope: "hub", ...gates });
     hold?.renew();
     if (round === failureRound) {
       hold?.leaderFailed();

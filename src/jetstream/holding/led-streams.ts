@@ -7,11 +7,9 @@
 import { assert } from "../../base/assert.ts";
 import { idOf, type StreamName } from "../stream/stream-name.ts";
 import type { HeldStream } from "./held-stream.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
-import type { Holds } from "./holds.ts";
 import type { Notice, NoticeLink } from "./notice.ts";
-import { type Notices, sendOnLink } from "./notices.ts";
-import type { RoundRequest, RoundResult, Rounds } from "./rounds.ts";
+import { sendOnLink } from "./notices.ts";
+import type { RoleDeps, RoundRequest, RoundResult } from "./rounds.ts";
 
 /** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
 const farRounds = 2;
@@ -44,19 +42,13 @@ export const flushing: RoundRequest = {
 };
 
 export class LedStreams {
-  readonly #deps: HoldingDeps;
-  readonly #notices: Notices;
-  readonly #rounds: Rounds;
-  readonly #holds: Holds;
+  readonly #deps: RoleDeps;
   readonly #led: Map<string, Led> = new Map();
   #lastTenure = 0;
   #isSupported = true;
 
-  constructor(deps: HoldingDeps, notices: Notices, rounds: Rounds, holds: Holds) {
+  constructor(deps: RoleDeps) {
     this.#deps = deps;
-    this.#notices = notices;
-    this.#rounds = rounds;
-    this.#holds = holds;
   }
 
   /** The stream has subscribed to its subjects, or its configuration has changed. */
@@ -86,11 +78,11 @@ export class LedStreams {
     const state = { kind };
     led.state = state;
     led.leaving = null;
-    this.#notices.send("mesh", this.#noticeOf(led));
+    this.#deps.notices.send("mesh", this.#noticeOf(led));
     for (const link of this.#deps.hubLinksOf(stream.account)) {
       this.#announce(link, led);
     }
-    if (kind === "serving" && this.#holds.get("domain", led.id) !== null) {
+    if (kind === "serving" && this.#deps.holds.get("domain", led.id) !== null) {
       // The flushes follow the stream's subscription interest, which is written at the end of the turn.
       this.#deps.timers.after(0, () => this.#run(led, state, this.#releaseInDomain(led)));
     }
@@ -111,7 +103,7 @@ export class LedStreams {
   #run(led: Led, state: State, steps: Steps, ...result: [] | [RoundResult]): void {
     const step = this.#led.get(led.id)?.state === state ? steps.next(...result) : null;
     if (step?.done === false) {
-      this.#rounds.ask(step.value, (next) => this.#run(led, state, steps, next));
+      this.#deps.rounds.ask(step.value, (next) => this.#run(led, state, steps, next));
     }
   }
 
@@ -126,8 +118,8 @@ export class LedStreams {
       led.state = { kind: "held", scope, isConfirmed };
       onDone(isConfirmed && ofHubs?.outcome !== "expired" ? "held" : "late");
     };
-    const isLinked = this.#notices.serversOf("domain").length > 1;
-    if (isLinked && (this.#holds.get("domain", id) !== null || isPlacedBeyond(stream))) {
+    const isLinked = this.#deps.notices.serversOf("domain").length > 1;
+    if (isLinked && (this.#deps.holds.get("domain", id) !== null || isPlacedBeyond(stream))) {
       const asked = yield {
         scope: "domain",
         notice: (round) => ({ kind: "asking", account, round }),
@@ -145,7 +137,9 @@ export class LedStreams {
     }
     const leaving = (round: number): Notice => ({ kind: "leaving", stream, tenure, round });
     const mayAskHubs =
-      clientOf(account)?.isFedByHub && this.#notices.isSupported("hub") && exists(stream) !== false;
+      clientOf(account)?.isFedByHub &&
+      this.#deps.notices.isSupported("hub") &&
+      exists(stream) !== false;
     const parties = mayAskHubs ? hubLinksOf(account) : [];
     const hubs = parties.length > 0 ? yield { scope: "hub", notice: leaving, parties } : undefined;
     const notice = (round: number): Notice => {
@@ -160,8 +154,8 @@ export class LedStreams {
 
   *#releaseInDomain({ id }: Led): Steps {
     yield { ...flushing, parties: [this.#deps.self().id] };
-    yield* flushFarLinks(this.#holds.get("domain", id)?.spec.isFar === true);
-    this.#notices.send("domain", { kind: "release", id });
+    yield* flushFarLinks(this.#deps.holds.get("domain", id)?.spec.isFar === true);
+    this.#deps.notices.send("domain", { kind: "release", id });
   }
 
   /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
@@ -179,14 +173,14 @@ export class LedStreams {
     const hasMoved = state.kind === "held" && state.scope === "domain";
     const isGone = !this.#isSupported || this.#deps.exists(stream) === false;
     if (hasMoved) {
-      this.#notices.send("mesh", { kind: "left", id, tenure });
+      this.#deps.notices.send("mesh", { kind: "left", id, tenure });
     }
     if (hasMoved || isGone || !(hasSuccessor || leaving)) {
-      this.#notices.send("mesh", { kind: "gone", id });
+      this.#deps.notices.send("mesh", { kind: "gone", id });
     } else if (state.kind === "held" && state.isConfirmed) {
-      this.#notices.send("mesh", { kind: "left", id, tenure });
+      this.#deps.notices.send("mesh", { kind: "left", id, tenure });
     } else {
-      this.#notices.send("mesh", { kind: "deposed", id, round: unawaitedRound });
+      this.#deps.notices.send("mesh", { kind: "deposed", id, round: unawaitedRound });
     }
   }
 
@@ -205,7 +199,7 @@ export class LedStreams {
     if (this.#isSupported !== this.#deps.isSupported()) {
       this.#isSupported = !this.#isSupported;
       for (const led of this.#led.values()) {
-        this.#notices.send("mesh", this.#noticeOf(led));
+        this.#deps.notices.send("mesh", this.#noticeOf(led));
       }
     }
   }
@@ -232,7 +226,7 @@ export class LedStreams {
   onWanted(server: string, id: string): void {
     const led = this.#led.get(id);
     if (led !== undefined) {
-      this.#notices.send("mesh", this.#noticeOf(led), [server]);
+      this.#deps.notices.send("mesh", this.#noticeOf(led), [server]);
     }
   }
 

@@ -17,15 +17,13 @@ const quietMillis = 150;
 /** How often the repetition of direct gets is postponed because responses are still arriving. */
 const maxQuietWaits = 6;
 /** Stands for all routes and gateways in `LoggedMessage.link`. */
-const anyMeshLink = 0;
+export const anyMeshLink = 0;
 
 /** The parts of the traffic log whose gets may be lost, by link. */
-type Losses = Map<number, { readonly from: number; readonly until: number }>;
+type Losses = Map<number, { readonly sinceMillis: number; readonly until: number }>;
 
 export class LostGets {
   readonly #deps: HoldingDeps;
-  /** The position in the traffic log at the latest failure of a server. */
-  #serverLostAt = 0;
   /** By account. */
   readonly #losses: Map<string, Losses> = new Map();
 
@@ -33,28 +31,19 @@ export class LostGets {
     this.#deps = deps;
   }
 
-  serverLost(accounts: Iterable<string>): void {
-    const from = this.#serverLostAt;
-    for (const account of accounts) {
-      this.#serverLostAt = this.#deps.clientOf(account)?.logPosition ?? this.#serverLostAt;
-      this.linkLost(account, anyMeshLink, from);
-    }
-  }
-
-  /** The link has closed, and carried gets from this position of the log on. */
-  linkLost(account: string, link: number, first: number): void {
+  /** The link has closed, and carried gets from this time on. */
+  linkLost(account: string, link: number, sinceMillis: number): void {
     const { clientOf, later, recover, maxRoundTripMillis } = this.#deps;
-    const until = clientOf(account)?.logPosition ?? first;
+    const until = clientOf(account)?.logPosition ?? 0;
     const losses: Losses = this.#losses.get(account) ?? new Map();
-    const from = losses.get(link)?.from ?? Math.max(first, until - recentLogBytes);
     if (losses.size === 0) {
       later(graceMillis + maxRoundTripMillis(), () => {
-        const lowest = losses.values().reduce((min, loss) => Math.min(min, loss.from), from);
+        const from = Math.max(0, until - recentLogBytes);
         this.#losses.delete(account);
-        recover(account, (client) => this.#makeUp(account, new LogReader(client, lowest), losses));
+        recover(account, (client) => this.#makeUp(account, new LogReader(client, from), losses));
       });
     }
-    this.#losses.set(account, losses.set(link, { from, until }));
+    this.#losses.set(account, losses.set(link, { sinceMillis, ...losses.get(link), until }));
   }
 
   *#makeUp(account: string, log: LogReader, losses: Losses, waits = 0): Gradual<void> {
@@ -62,8 +51,8 @@ export class LostGets {
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
     yield* log.update();
     yield* forEachInBatches(log.requests, stepEntries, (get) => {
-      const { from = 0, until = 0 } = losses.get(get.link) ?? {};
-      const kind = from <= get.position && get.position < until && this.#kindOf(get);
+      const { sinceMillis = 0, until = 0 } = losses.get(get.link) ?? {};
+      const kind = get.millis >= sinceMillis && get.position < until && this.#kindOf(get);
       kind && gets[kind].push(get);
     });
     const isRecent = (get: LoggedMessage): boolean =>

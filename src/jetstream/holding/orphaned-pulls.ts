@@ -144,14 +144,8 @@ export class OrphanedPulls implements PullCluster, Disposable {
 
   /** Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery would be acknowledged with the unsent ones. */
   onLeading(stream: StreamName): void {
-    const client = this.#deps.clientOf(stream.account);
     for (const orphans of this.#notices.get(idOf(stream)) ?? []) {
-      const { subject, notices } = orphans;
-      if (client?.hasListener(subject) && this.#orphans.delete(orphans)) {
-        for (const notice of notices?.(this.#deps.clock.monotonicMillis()) ?? []) {
-          client.release(client.messageOf({ subject, ...notice }), holdKeyOf(stream), false);
-        }
-      }
+      this.#orphans.has(orphans) && this.#review(orphans, false);
     }
     this.#notices.delete(idOf(stream));
   }
@@ -170,34 +164,38 @@ export class OrphanedPulls implements PullCluster, Disposable {
   }
 
   *#poll(waitedMillis: number): Gradual<void> {
-    const { clientOf, clock } = this.#deps;
-    yield* forEachInBatches(this.#orphans, stepPulls, (orphans) => {
-      const client = clientOf(orphans.stream.account);
-      const now = clock.monotonicMillis();
-      // A hold could refuse the requests with "no responders". After a restart, the account may not be loaded yet.
-      const mustWait = client === null || this.#holds.get("mesh", idOf(orphans.stream)) !== null;
-      const isDue = !mustWait || now >= orphans.untilMillis;
-      if (isDue && (client === null || this.#settle(client, orphans, now))) {
-        this.#orphans.delete(orphans);
-      }
-    });
+    // A hold could refuse the requests with "no responders".
+    yield* forEachInBatches(this.#orphans, stepPulls, (orphans) =>
+      this.#review(orphans, this.#holds.get("mesh", idOf(orphans.stream)) !== null),
+    );
     this.#pollAfter(Math.min(1.25 * waitedMillis, maxPollMillis));
   }
 
-  /** Returns false if the requests must wait. */
-  #settle(client: InternalClient, orphans: Orphans, now: number): boolean {
-    const { entry, pulls, untilMillis } = orphans;
-    if (entry === undefined) {
-      return trySend(client, orphans, now);
+  /** After a restart, the account may not be loaded yet. */
+  #review(orphans: Orphans, mustWait: boolean): void {
+    const { stream, subject, pulls, entry, untilMillis } = orphans;
+    const client = this.#deps.clientOf(stream.account);
+    const now = this.#deps.clock.monotonicMillis();
+    if (now >= untilMillis) {
+      this.#orphans.delete(orphans);
+      for (const { reply, batch, maxBytes, expiresAt } of entry === undefined ? pulls : []) {
+        const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
+        client?.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
+      }
+    } else if (!mustWait && client?.hasListener(subject) && !this.#isAtEntry(client, orphans)) {
+      this.#orphans.delete(orphans);
+      send(client, orphans, now);
     }
-    const subscribers = client.fabric.match(client.account, pulls[0]?.reply ?? "");
-    // Behind a gateway, the subscriber's server is unknown.
-    const isAtEntry = subscribers.some(({ slot }) =>
-      [unknownEntry, entry].includes(this.#deps.meshPeerOf(slot)),
-    );
-    return (
-      now >= untilMillis || (subscribers.length > 0 && !isAtEntry && trySend(client, orphans, now))
-    );
+  }
+
+  /** Whether the subscriber may still be at the entry server, which resumes the requests itself. A gateway hides its server. */
+  #isAtEntry({ fabric, account }: InternalClient, { entry, pulls }: Orphans): boolean {
+    if (entry === undefined) {
+      return false;
+    }
+    const subscribers = fabric.match(account, pulls[0]?.reply ?? "");
+    const peers = subscribers.map(({ slot }) => this.#deps.meshPeerOf(slot));
+    return peers.length === 0 || peers.includes(entry) || peers.includes(unknownEntry);
   }
 
   [Symbol.dispose](): void {
@@ -206,34 +204,24 @@ export class OrphanedPulls implements PullCluster, Disposable {
   }
 }
 
-/** Returns false if the requests must wait. */
-function trySend(
-  client: InternalClient,
-  { subject, pulls, untilMillis, isLate, term, notices }: Orphans,
-  now: number,
-): boolean {
-  if (now >= untilMillis) {
-    for (const { reply, batch, maxBytes, expiresAt } of pulls) {
-      const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
-      client.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
-    }
-    return true;
-  }
-  if (!client.hasListener(subject)) {
-    return false;
-  }
+function send(client: InternalClient, orphans: Orphans, now: number): void {
+  const { stream, subject, pulls, isLate, term, notices } = orphans;
   for (const notice of notices?.(now) ?? []) {
-    client.publish(notice.subject ?? subject, notice.body ?? "", notice);
+    // Only a release passes the gates, and only a publish crosses a leaf node link.
+    const message = client.messageOf({ subject, ...notice });
+    if (client.release(message, holdKeyOf(stream), false) === 0) {
+      client.publish(message.subject, message.body, notice);
+    }
   }
   for (const [at, pull] of pulls.entries()) {
-    const { body, ...options } = resumeMessage(
+    const known = { term, origin: pull.origin };
+    const message = resumeMessage(
       pull,
       isLate ? "late" : "leader",
       at === 0 && !isLate,
       now,
-      { term, origin: pull.origin },
+      known,
     );
-    client.publish(subject, body, options);
+    client.publish(subject, message.body, message);
   }
-  return true;
 }

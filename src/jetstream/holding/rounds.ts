@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import { PendingTable } from "../../base/pending-table.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import type { Holds } from "./holds.ts";
 import type { Notice, NoticeLink, Scope } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
 
@@ -33,6 +34,13 @@ interface Round {
   readonly awaited: Set<Party>;
   readonly clusters: Set<string>;
   readonly end: (outcome: RoundResult["outcome"]) => void;
+}
+
+/** What a server needs as a leader, as an entry server and as a hub. */
+export interface RoleDeps extends HoldingDeps {
+  readonly notices: Notices;
+  readonly rounds: Rounds;
+  readonly holds: Holds;
 }
 
 export class Rounds implements Disposable {

@@ -52,8 +52,6 @@ interface Held {
   readonly kind: HeldKind;
   readonly message: HeldMessage;
   readonly bytes: number;
-  /** The message is not refused for lack of a leader before this time. */
-  readonly keptUntilMillis: number;
   readonly sinceMillis: number;
 }
 
@@ -294,9 +292,7 @@ export class StreamHold implements Backlog {
   #heldOf(kind: HeldKind, message: HeldMessage): Held {
     const { subject, reply, headers, body } = message;
     const bytes = overheadBytes + subject.length + reply.length + headers.length + body.length;
-    const sinceMillis = this.#deps.clock.monotonicMillis();
-    const keptUntilMillis = this.#state === "refusing" ? sinceMillis + maxLateHoldMillis : 0;
-    return { kind, message, bytes, keptUntilMillis, sinceMillis };
+    return { kind, message, bytes, sinceMillis: this.#deps.clock.monotonicMillis() };
   }
 
   #add(held: Held): void {
@@ -394,7 +390,7 @@ export class StreamHold implements Backlog {
     for (let pulls = 0; this.#next && this.#bytes > end && pulls < maxSlicePulls; ) {
       const held = this.#next;
       pulls += held.kind === "pull" ? 1 : 0;
-      if (this.#state === "refusing" && held.keptUntilMillis <= now) {
+      if (this.#state === "refusing" && now - held.sinceMillis >= maxLateHoldMillis) {
         this.#shift();
         this.#refuse(held.kind, held.message);
       } else if (this.#state !== "forwarding" || !this.#send(held, now)) {

@@ -233,7 +233,6 @@ describeFabrics("holds", ({ create }) => {
       const { holds } = here.fabric;
       const [other, client] = [link(kind, ">"), here.client()];
       client.send("SUB * 1\r\nPUB s r 0\r\n\r\nPUB $JS.a.b.API.DIRECT.GET.S r 0\r\n\r\n");
-      expect(holds.firstGetOn(other.slot, 0)).toBeNull();
       client.send("PUB $JS.d.API.DIRECT.GET.S r 2\r\n{}\r\n");
       for (const subject of ["x", "r"]) {
         other.send(`HMSG ${subject} 16 16\r\nNATS/1.0 204\r\n\r\n\r\n`);
@@ -242,7 +241,6 @@ describeFabrics("holds", ({ create }) => {
         { isResponse: false, link: other.slot, body: "{}" },
         { isStatus: true, link: 0, subject: "r" },
       ]);
-      expect([0, 1e15].map((since) => holds.firstGetOn(other.slot, since))).toEqual([0, null]);
     },
   );
 
