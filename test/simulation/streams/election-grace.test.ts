@@ -1,7 +1,8 @@
 // Tests the traffic that entry servers cannot repeat. As in nats-server, none of it is lost if the leader returns within four seconds.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
+import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
@@ -169,5 +170,24 @@ test.each([
     cluster.client(0).publish("s.a", "");
     await cluster.pause(500);
     expect(await pauseAfter(cluster, failure)).toBeWithin(millis - 1500, millis);
+  }),
+);
+
+test.each([
+  ["ends after acknowledged publishes", true, 1500, 2500],
+  ["continues in an idle stream", false, 3500, 4500],
+] as const)("the grace %s", (_, isBusy, minMillis, maxMillis) =>
+  play(new StreamCluster(1), {}, async (cluster) => {
+    cluster.client(0).publish("s.a", "");
+    using maintenance = spyOn(ElectionGrace.prototype, "maintain");
+    await cluster.pause(1500);
+    const graces = new Set(maintenance.mock.contexts as ElectionGrace[]);
+    for (let seconds = 0; seconds < 2 * maxGraceSeconds; seconds++) {
+      await (isBusy && cluster.client(0).request("s.a", ""));
+      for (const grace of graces) {
+        grace.maintain();
+      }
+    }
+    expect(await pauseAfter(cluster, "losePower")).toBeWithin(minMillis, maxMillis);
   }),
 );

@@ -2,8 +2,10 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { required } from "../../../src/base/assert.ts";
+import { RecentAcks } from "../../../src/jetstream/consumer/ack/recent-acks.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { seeds } from "../../support/seeds.ts";
+import { withoutGrace } from "./leader-failures.ts";
 import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
 import { succeeded } from "./stored-files.ts";
 import { addressOf, StreamCluster } from "./stream-cluster.ts";
@@ -12,6 +14,7 @@ type Event = (cluster: StreamCluster, leader: number) => Promise<void>;
 
 async function play(seed: number, config: object, story: Event): Promise<void> {
   const cluster = new StreamCluster(seed, [0, 1, 2]);
+  using _early = withoutGrace();
   await cluster.play(async () => {
     clientsAt(cluster, cluster.alive);
     await prepare(cluster, config, { ack_wait: 60e9 });
@@ -114,6 +117,7 @@ async function playLinked(
   story: Event,
 ): Promise<void> {
   const cluster = new StreamCluster(seed, [0, 1, 2, 3], {}, ["H", "C", "C", "C"], joint);
+  using _early = withoutGrace();
   await cluster.play(async () => {
     clientsAt(cluster, cluster.alive);
     cluster.delay(10);
@@ -309,6 +313,7 @@ test.each([0, 30].flatMap((millis) => outages.map((outage) => [millis, ...outage
 
 test.each(seeds(2))("an acknowledgement that was lost is not confirmed: seed %d", (seed) =>
   play(seed, {}, async (cluster, leader) => {
+    using _lost = spyOn(RecentAcks.prototype, "notices").mockReturnValue(null);
     const { confirmed, pending } = await acknowledgeDuring(cluster, leader, cutOff);
     expect(pending).toBeGreaterThan(0);
     expect(confirmed + pending).toBe(200);

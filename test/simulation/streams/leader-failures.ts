@@ -1,6 +1,7 @@
 // Makes the leader of the stream S fail in several ways, and publishes meanwhile.
 
-import { expect } from "bun:test";
+import { expect, spyOn } from "bun:test";
+import { Peers } from "../../../src/replication/peers.ts";
 import { clientsAt, leaderOf, prepare, storedBodies } from "./maintained-stream.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -13,6 +14,14 @@ export async function play(cluster: StreamCluster, config: object, story: Event)
     cluster.delayAll(cluster.simulation.random.below(20));
     await cluster.pause(1000);
     await story(cluster, await leaderOf(cluster));
+  });
+}
+
+/** Until the result is disposed of, a short outage replaces the leader of any stream, as a long one does. */
+export function withoutGrace(): Disposable {
+  const { lose } = Peers.prototype;
+  return spyOn(Peers.prototype, "lose").mockImplementation(function (this: Peers, id) {
+    lose.call(this, id, false);
   });
 }
 

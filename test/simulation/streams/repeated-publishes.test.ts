@@ -16,6 +16,7 @@ import {
   othersOf,
   play,
   publishDuring,
+  withoutGrace,
 } from "./leader-failures.ts";
 import { clientsAt, leaderOf, storedBodies } from "./maintained-stream.ts";
 import { succeeded } from "./stored-files.ts";
@@ -123,6 +124,7 @@ test.each(runs(1))(
   (_, seed, event) =>
     play(linked(seed, "gateways"), {}, async (cluster) => {
       const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+      using _early = withoutGrace();
       const leader = cluster.at(gateway?.remoteName ?? "");
       await elect(cluster, leader);
       await cluster.pause(1500);
@@ -134,6 +136,7 @@ test.each(runs(1))(
   "a hub's publishes are neither stored twice nor reordered in %s: seed %d",
   (_, seed, event) =>
     play(linked(seed, "leafnodes"), {}, async (cluster, leader) => {
+      using _early = withoutGrace();
       cluster.client(leader).subscribe(">", () => undefined);
       await publishDuring(cluster, [0], () => event(cluster, leader));
     }),
