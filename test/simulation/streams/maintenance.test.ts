@@ -19,6 +19,7 @@ import { Server } from "../../../src/server/server.ts";
 import { seeds } from "../../support/seeds.ts";
 import { shortTurns } from "../host/short-turns.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
+import { withoutGrace } from "./leader-failures.ts";
 import {
   clientsAt,
   consumer,
@@ -422,12 +423,16 @@ test("beside a server of an older release nothing is held, and no acknowledged p
   });
 }, 120_000);
 
+const freeze = (cluster: StreamCluster, at: number): void => cluster.machine(at).freeze();
+
 test.each([
-  ["is killed", 2000, (cluster: StreamCluster, at: number): void => cluster.kill(at)],
-  ["freezes", 4000, (cluster: StreamCluster, at: number): void => cluster.machine(at).freeze()],
+  ["is killed", 2000, (cluster: StreamCluster, at: number): void => cluster.kill(at), true],
+  ["freezes", 4500, freeze, true],
+  ["freezes without an election grace", 4000, freeze, false],
 ])(
   "when the leader %s, every response is true, nothing is stored twice, and workers go on",
-  async (_, limit, fail) => {
+  async (_, limit, fail, hasGrace) => {
+    using _early = hasGrace ? null : withoutGrace();
     const cluster = new StreamCluster(576);
     await cluster.play(async () => {
       await prepare(cluster, {}, { ack_wait: 3.5e9 });
