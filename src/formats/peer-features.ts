@@ -2,7 +2,7 @@
 // compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
 
 /** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
-export const protocolLevel = 10;
+export const protocolLevel = 11;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -30,6 +30,8 @@ export const featureLevels = {
   pullOrigins: 9,
   /** Keeps the receipts that its leader reports. */
   receipts: 10,
+  /** Gives a consumer without a name the one that the owner of the request has chosen. */
+  consumerNames: 11,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

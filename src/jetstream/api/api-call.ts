@@ -91,6 +91,10 @@ export class ApiCall {
 
   // --- the request
 
+  get defaultName(): string | undefined {
+    return this.#operation.defaultName;
+  }
+
   token(index: number): string {
     return this.tokens[index] ?? "";
   }

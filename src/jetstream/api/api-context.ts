@@ -127,6 +127,7 @@ export interface ConsumerChanges {
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
+    defaultName?: string,
   ): void;
   /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void;

@@ -198,11 +198,13 @@ export class ApiRouter {
       watch.isOn ||
       account.accountClient.hasInterest(auditSubject);
     const { scope = "stream", isInfo = false } = route;
+    const isIdempotent = isInfo || route.isIdempotent?.(tokens) === true;
+    const defaultName = isIdempotent ? undefined : route.chooseName?.(this.#context);
     const request: ApiRequest = {
       scope,
       account: name,
       stream: tokens[route.pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "",
-      isReadOnly: isInfo || route.isIdempotent?.(tokens) === true,
+      isReadOnly: isIdempotent || defaultName !== undefined,
       operation: {
         kind: "api",
         subject,
@@ -212,6 +214,7 @@ export class ApiRouter {
         client: relayed ?? (isClientWanted ? requester(message, name) : null),
         isRelayed: relayed !== null,
         purged: 0,
+        defaultName,
       },
     };
     const finish = (result: ExecutionResult): void => {

@@ -21,7 +21,12 @@ import {
   stepDownMeta,
   stepDownStream,
 } from "./cluster.ts";
-import { createConsumer, createDurable, refusalForOlderServers } from "./consumer-create.ts";
+import {
+  chooseConsumerName,
+  createConsumer,
+  createDurable,
+  refusalForOlderServers,
+} from "./consumer-create.ts";
 import {
   consumerInfo,
   consumerList,
@@ -56,6 +61,8 @@ export interface Route extends ReplyForm {
   readonly isInfo?: boolean;
   /** Whether a second execution of the request with these subject tokens has no further effect. */
   readonly isIdempotent?: (tokens: readonly string[]) => boolean;
+  /** Returns `ApiOperation.defaultName` for a request that is not idempotent without it. */
+  readonly chooseName?: (context: ApiContext) => string | undefined;
   /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
@@ -100,6 +107,7 @@ const newConsumer: RouteOptions = {
   earlyRefusal: refusalForOlderServers,
   // The subject names the consumer.
   isIdempotent: (tokens) => tokens.length > 3,
+  chooseName: chooseConsumerName,
 };
 const streamChange: RouteOptions = { scope: "change", earlyRefusal: streamRefusalForOlderServers };
 const ofBucket: RouteOptions = { earlyRefusal: tierRefusalForOlderServers };

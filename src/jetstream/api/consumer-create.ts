@@ -23,14 +23,14 @@ import {
   readerHeader,
 } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
-import type { ApiContext, ApiStream } from "./api-context.ts";
+import type { ApiContext, ApiStream, OnConsumer } from "./api-context.ts";
 import { withConsumerInfo } from "./consumer-info.ts";
 import type { HeaderLines } from "./request-dispatch.ts";
 import { isSupportedEverywhere, unsupportedBy } from "./server-support.ts";
 import { identityOf } from "./stream-info.ts";
 import { pathSeparators } from "./streams.ts";
 
-/** The length of a generated name suffix. */
+/** The length of a generated name or suffix. */
 const nameLength = 8;
 
 /** The parts of the request subject. */
@@ -117,7 +117,8 @@ function createOn(
     refuseMismatch(call, stream);
     return;
   }
-  const former = config.name === "" ? null : stream.consumer(config.name);
+  const knownName = config.name || call.defaultName;
+  const former = knownName === undefined ? null : stream.consumer(knownName);
   if (former !== null && former.offlineReason !== "") {
     call.refuseLater(apiErrors.consumerOfflineReason(former.offlineReason));
     return;
@@ -140,8 +141,8 @@ function createOn(
   }
   const { action, isPedantic } = request;
   // The next leader either creates the consumer, or finds it by its name.
-  call.isRepeatable = former === null && config.name !== "";
-  stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, (failure, consumer) => {
+  call.isRepeatable = former === null && knownName !== undefined;
+  const onDone: OnConsumer = (failure, consumer) => {
     if (failure !== null) {
       call.refuse(failure);
     } else if (consumer !== null) {
@@ -154,7 +155,14 @@ function createOn(
       const headers = isForSourcing ? originHeaders(call, stream) : [];
       withConsumerInfo(call, stream, consumer, (info) => call.answer(info, headers));
     }
-  });
+  };
+  stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, onDone, knownName);
+}
+
+/** An older server would choose its own name, so that a second execution would create another consumer. */
+export function chooseConsumerName(context: ApiContext): string | undefined {
+  const isSupported = context.cluster?.status.serversKnownWithout("consumerNames").length === 0;
+  return isSupported ? context.newId().slice(-nameLength) : undefined;
 }
 
 /**

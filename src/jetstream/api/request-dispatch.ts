@@ -25,6 +25,8 @@ export interface ApiOperation {
   readonly isRelayed: boolean;
   /** The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a `Remainder`. */
   readonly purged?: number;
+  /** For a new consumer whose client gave no name. A second execution then finds the consumer of the first. */
+  readonly defaultName?: string | undefined;
 }
 
 /** What is left of a purge that has stopped for a change of leader. It replaces these fields of the operation. */

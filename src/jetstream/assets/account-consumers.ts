@@ -184,8 +184,9 @@ export class AccountConsumers implements ConsumerChanges {
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
+    defaultName?: string,
   ): void {
-    const name = wanted.durable || wanted.name || this.#unusedName();
+    const name = wanted.durable || wanted.name || defaultName || this.#unusedName();
     this.#changes.runThen(name, onDone, (done) =>
       this.#create(name, wanted, action, isPedantic, done),
     );

@@ -468,7 +468,10 @@ function isRequest(value: unknown): value is RoutedRequest {
   const { kind, subject, skipped, text, headers, client, index, inactiveNanos } = operation;
   if (kind === "api") {
     const hasClient = client === null || isClientInfo(client);
+    const { defaultName = "absent" } = operation;
     return (
+      isText(defaultName) &&
+      /^\w{1,32}$/.test(defaultName) &&
       [subject, text, headers].every(isText) &&
       [skipped, operation["purged"] ?? 0].every(Number.isFinite) &&
       hasClient

@@ -245,3 +245,25 @@ test.each([
   },
   120_000,
 );
+
+// nats.c sends such a request for each ordered consumer and watch as soon as it has reconnected.
+test.each([0, 30, 60, 90])(
+  "a consumer without a name is created once if the leader is killed %d ms after the request",
+  async (millis) => {
+    const cluster = new StreamCluster(1);
+    await cluster.play(async () => {
+      await create(cluster, "C");
+      const { leader } = await stateOf(cluster);
+      const client = cluster.client((leader + 1) % 3);
+      const request = JSON.stringify({ stream_name: "S", config: { ack_policy: "explicit" } });
+      cluster.delayAll(25);
+      const created = client.request("$JS.API.CONSUMER.CREATE.S", request, "", 5000);
+      await cluster.pause(millis);
+      cluster.kill(leader);
+      const { name } = JSON.parse((await created)?.body ?? "{}");
+      const listed = await cluster.ask(client, "$JS.API.CONSUMER.NAMES.S", "", succeeded);
+      expect(name).toMatch(/^\w{8}$/);
+      expect(JSON.parse(listed).consumers).toEqual([name]);
+    });
+  },
+);
