@@ -146,7 +146,7 @@ export class Publishing implements Backlog {
     return { stream: config.name, subject: kept, hasNoInterest };
   }
 
-  /** Call this for the first message of each run. The receipts show which of the others have no reply subject of their own. */
+  /** Call this for the first message of each run. `Receipts.addRows` checks the reply subjects of the others. */
   checkRepeatable(message: PassingMessage, draft: MessageDraft): void {
     if (this.receipts === null) {
       return;
