@@ -119,6 +119,7 @@ export abstract class LinkSession implements Link {
   #probedOutBytes = 0;
   /** Since when PINGs have been unanswered without interruption. */
   #askedMillis = 0;
+  #hasMeasured = false;
   /** Null until the peer is identified. */
   #liveness: PeerLiveness | null = null;
   readonly #awaitedPongs: AwaitedPongs = new AwaitedPongs();
@@ -452,7 +453,11 @@ export abstract class LinkSession implements Link {
 
   /** Probes do not measure the round trip: gateway order and compression level would change too often. */
   readonly #measure: OnPong = (sentMillis) => {
-    this.connection.roundTripMillis = this.deps.clock.monotonicMillis() - sentMillis;
+    const spansOutage = this.#liveness !== null && sentMillis <= this.#liveness.silentMillis;
+    if (!(spansOutage && this.#hasMeasured)) {
+      this.#hasMeasured = true;
+      this.connection.roundTripMillis = this.deps.clock.monotonicMillis() - sentMillis;
+    }
     this.compression?.measured();
     this.onRoundTrip();
   };

@@ -14,6 +14,8 @@ const maxRoundTripMillis = 1000;
 const confirmMillis = 250;
 
 export class PeerLiveness {
+  /** When the server was last found silent. The PONG for an earlier PING measures that outage, and not the network. */
+  silentMillis: number = Number.NEGATIVE_INFINITY;
   readonly #silentPeers: SilentPeers;
   /** May include links that have closed since the last one was added. */
   #links: Connection[] = [];
@@ -70,6 +72,7 @@ export class PeerLiveness {
 
   /** Any link may have begun to retransmit since the last check. Returns when to check again. */
   #keepTrying(nowMillis: number): number {
+    this.silentMillis = nowMillis;
     for (const { socket } of this.#openLinks) {
       socket.hastenRetransmissions?.();
     }

@@ -11,8 +11,8 @@ import { closedReason } from "../protocol/closed-reason.ts";
 import type { DiallerDeps, DialUrl } from "./dialler.ts";
 import type { LinkSession } from "./link-session.ts";
 
-/** A silent server gets this much more time, because closing its link loses the messages that wait in it. It has been away for at least a second. */
-const graceMillis = 3000;
+/** A silent server gets this much more time, because closing its link loses the messages that wait in it. With more, gets would time out. */
+const graceMillis = 2200;
 /** The round-trip time of the old link is added, up to `maxRoundTripMillis`. */
 const dialTimeoutMillis = 1000;
 const maxRoundTripMillis = 2000;

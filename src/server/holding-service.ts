@@ -104,6 +104,11 @@ export class HoldingService implements Service {
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
     leafnodes.onNotice = (link, notice): unknown =>
       this.#resources.disposed || this.holding.leaves.onLinkNotice(link, notice);
+    broker.silentPeers.listeners.add(({ links: [link], isSilent }) => {
+      const session = isSilent && link && broker.connections.at(link.slot)?.session;
+      // Another server of the leaf cluster can respond.
+      session instanceof LeafnodeSession && !session.isSpoke && this.#repeatGets(session);
+    });
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
     }
@@ -137,8 +142,11 @@ export class HoldingService implements Service {
 
   /** Runs in the turn in which the link's interest ends. After a planned move, the responses to direct gets arrive on the next link. */
   #onLinkLeft(link: LeafnodeSession): void {
-    const { connection, isMoving, account } = link;
     this.holding.leaves.onUnlinked(link);
+    this.#repeatGets(link);
+  }
+
+  #repeatGets({ connection, isMoving, account }: LeafnodeSession): void {
     if (account !== null && !isMoving) {
       this.holding.lostGets.linkLost(account.name, connection.slot, connection.startMillis);
     }

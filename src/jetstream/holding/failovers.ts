@@ -16,8 +16,8 @@ import { failPublish } from "./refusals.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
 export const graceMillis = 200;
-/** Messages are repeated from this long before the failure was noticed, which takes up to three seconds. */
-export const maxRepeatedMillis = 4000;
+/** Messages are repeated from this long before the failure was noticed, which is at the latest after an election grace. */
+export const maxRepeatedMillis = 4700;
 /** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
 export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */

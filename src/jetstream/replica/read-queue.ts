@@ -8,9 +8,9 @@ import type { ReadIndex } from "../../replication/read-index.ts";
 import type { WaitingSize } from "../stream/read/read-gate.ts";
 
 /** Long enough for an election. A read that waited so long is refused. */
-const maxWaitMillis = 3000;
-/** A read waits this much longer on a leader or while a quorum responds, because a frozen leader may have an election grace. */
-const maxExtraWaitMillis = 1700;
+const maxWaitMillis = 4000;
+/** A read waits this much longer while a quorum responds, because a frozen leader may have an election grace. */
+const maxExtraWaitMillis = 700;
 const retryMillis = 100;
 const maxWaitingReads = 100_000;
 const maxWaitingBytes = 32 * 1024 * 1024;
@@ -40,7 +40,6 @@ export interface ReadQueueDeps {
 export interface ReadSource {
   readonly applied: number;
   readonly hasActiveQuorum?: boolean;
-  readonly isLeading?: boolean;
   readonly readIndex: Pick<ReadIndex, "request" | "retry">;
 }
 
@@ -141,8 +140,7 @@ export class ReadQueue<Group extends ReadSource> {
 
   #checkWaiting(): void {
     const now = this.#deps.clock.monotonicMillis();
-    const extraMillis =
-      this.#group?.hasActiveQuorum || this.#group?.isLeading ? maxExtraWaitMillis : 0;
+    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraWaitMillis : 0;
     const isLate = (read: WaitingRead): boolean =>
       read.deadlineMillis + (read.needsQuorum ? extraMillis : 0) <= now;
     this.applied();
