@@ -22,6 +22,9 @@ const maxGraceMillis = 4000;
 const maxInputGapMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
+/** After a gap of this length, the peers may have elected other leaders. Their frames are read within `catchUpMillis`. */
+const replacedMillis = 1200;
+const catchUpMillis = 150;
 
 interface Peer {
   readonly channel: PeerChannel;
@@ -70,6 +73,7 @@ export class Peers {
   readonly #maxWindowBytes: number;
   #ticks = 0;
   #tickMillis: number;
+  #resumedMillis = Number.NEGATIVE_INFINITY;
 
   constructor(
     transport: PeerTransport,
@@ -167,7 +171,16 @@ export class Peers {
     }
   }
 
+  /** Whether this process was paused, and may not have read what the peers have sent meanwhile. */
+  get hasJustResumed(): boolean {
+    const now = this.#owner.monotonicMillis;
+    return now - this.#tickMillis > replacedMillis || now - this.#resumedMillis < catchUpMillis;
+  }
+
   tick(nowMillis: number): void {
+    if (nowMillis - this.#tickMillis > replacedMillis) {
+      this.#resumedMillis = nowMillis;
+    }
     const hasSlept = nowMillis - this.#tickMillis > sleptMillis;
     this.#tickMillis = nowMillis;
     this.#ticks++;

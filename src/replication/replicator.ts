@@ -72,6 +72,7 @@ export class Replicator {
   readonly peer: PeerId;
   readonly fitness: ServerFitness;
   readonly #options: ReplicatorOptions;
+  readonly process: Pick<Peers, "hasJustResumed">;
   readonly #peers: Peers;
   readonly #snapshots: SnapshotTransfers;
   readonly #demand: GroupDemand = new GroupDemand();
@@ -123,6 +124,7 @@ export class Replicator {
       isAtRest: () => this.isAtRest && !this.fitness.isAlert && !this.#peers.isInGrace,
       onTick: () => this.#tick(),
     });
+    this.process = this.#peers;
     this.#snapshots = new SnapshotTransfers(this, storage);
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),

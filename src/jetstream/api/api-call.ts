@@ -13,7 +13,13 @@ import { jsonPieces } from "../../formats/gradual-json.ts";
 import { decodeRequest, type Kind } from "../../formats/json-kinds.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import type { ApiAccount, ApiContext, ApiStream, ChangeResult } from "./api-context.ts";
+import type {
+  ApiAccount,
+  ApiContext,
+  ApiStream,
+  ChangeResult,
+  CreationAttempt,
+} from "./api-context.ts";
 import type { ApiOperation, ExecutionResult, HeaderLines } from "./request-dispatch.ts";
 
 export const auditSubject = "$JS.EVENT.ADVISORY.API";
@@ -91,8 +97,8 @@ export class ApiCall {
 
   // --- the request
 
-  get defaultName(): string | undefined {
-    return this.#operation.defaultName;
+  get attempt(): CreationAttempt {
+    return this.#operation;
   }
 
   token(index: number): string {

@@ -127,7 +127,7 @@ export interface ConsumerChanges {
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
-    defaultName?: string,
+    attempt?: CreationAttempt,
   ): void;
   /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void;
@@ -315,4 +315,12 @@ export class ApiCounts {
   errors = 0;
   /** Requests that were accepted and have no reply yet. */
   inflight = 0;
+}
+
+/** What makes a second execution of a consumer's creation harmless. */
+export interface CreationAttempt {
+  /** For a consumer whose client gave no name. */
+  readonly defaultName?: string | undefined;
+  /** An earlier attempt may have taken effect. */
+  readonly isRetry?: boolean;
 }

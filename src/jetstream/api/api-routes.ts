@@ -61,7 +61,7 @@ export interface Route extends ReplyForm {
   readonly isInfo?: boolean;
   /** Whether a second execution of the request with these subject tokens has no further effect. */
   readonly isIdempotent?: (tokens: readonly string[]) => boolean;
-  /** Returns `ApiOperation.defaultName` for a request that is not idempotent without it. */
+  /** Returns `CreationAttempt.defaultName` for a request that is not idempotent without it. */
   readonly chooseName?: (context: ApiContext) => string | undefined;
   /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";

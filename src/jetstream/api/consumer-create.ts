@@ -117,7 +117,7 @@ function createOn(
     refuseMismatch(call, stream);
     return;
   }
-  const knownName = config.name || call.defaultName;
+  const knownName = config.name || call.attempt.defaultName;
   const former = knownName === undefined ? null : stream.consumer(knownName);
   if (former !== null && former.offlineReason !== "") {
     call.refuseLater(apiErrors.consumerOfflineReason(former.offlineReason));
@@ -156,7 +156,7 @@ function createOn(
       withConsumerInfo(call, stream, consumer, (info) => call.answer(info, headers));
     }
   };
-  stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, onDone, knownName);
+  stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, onDone, call.attempt);
 }
 
 /** An older server would choose its own name, so that a second execution would create another consumer. */

@@ -2,6 +2,7 @@
 // the same; the implementation for clusters is jetstream/control/cluster-dispatch.ts.
 
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
+import type { CreationAttempt } from "./api-context.ts";
 
 /**
  * Which server executes a request. "meta": the meta leader. "change": the same, for a request that creates or updates a stream.
@@ -12,7 +13,7 @@ export type ApiScope = "meta" | "change" | "stream" | "show" | "each";
 export type HeaderLines = readonly (readonly [string, string])[];
 
 /** A client's request. */
-export interface ApiOperation {
+export interface ApiOperation extends CreationAttempt {
   readonly kind: "api";
   readonly subject: string;
   /** The number of subject tokens up to and including "API". */
@@ -25,8 +26,6 @@ export interface ApiOperation {
   readonly isRelayed: boolean;
   /** The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a `Remainder`. */
   readonly purged?: number;
-  /** For a new consumer whose client gave no name. A second execution then finds the consumer of the first. */
-  readonly defaultName?: string | undefined;
 }
 
 /** What is left of a purge that has stopped for a change of leader. It replaces these fields of the operation. */

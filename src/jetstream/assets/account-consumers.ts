@@ -10,6 +10,7 @@ import type {
   ApiConsumer,
   ConsumerAction,
   ConsumerChanges,
+  CreationAttempt,
   OnApiDone,
   OnConsumer,
 } from "../api/api-context.ts";
@@ -184,11 +185,11 @@ export class AccountConsumers implements ConsumerChanges {
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
-    defaultName?: string,
+    { defaultName, isRetry = false }: CreationAttempt = {},
   ): void {
     const name = wanted.durable || wanted.name || defaultName || this.#unusedName();
     this.#changes.runThen(name, onDone, (done) =>
-      this.#create(name, wanted, action, isPedantic, done),
+      this.#create(name, wanted, { action, isPedantic, isRetry }, done),
     );
   }
 
@@ -381,10 +382,10 @@ export class AccountConsumers implements ConsumerChanges {
   #create(
     name: string,
     wanted: ConsumerConfig,
-    action: ConsumerAction,
-    isPedantic: boolean,
+    how: { action: ConsumerAction; isPedantic: boolean; isRetry: boolean },
     onDone: OnConsumer,
   ): void {
+    const { action, isPedantic, isRetry } = how;
     if (this.closedError !== null) {
       onDone(this.closedError, null);
       return;
@@ -401,7 +402,7 @@ export class AccountConsumers implements ConsumerChanges {
     const isRedefined =
       former !== undefined &&
       action === "create" &&
-      !sameConsumerConfig(inUtc(former.config), inUtc(filled.value));
+      !sameConsumerConfig(inUtc(former.config), inUtc(isRetry ? config : filled.value));
     const refusal =
       checkConsumerConfig(config, stream, limits) ??
       (isRedefined ? apiErrors.consumerAlreadyExists : null) ??

@@ -29,6 +29,8 @@ const leaderWaitMillis = 4500;
 const confirmWaitMillis = 10_000;
 /** After this long without a response from a live server, the request or the response is taken to be lost. */
 const responseWaitMillis = 120_000;
+/** A request that cannot be repeated waits this long for a silent server. If that returns as a follower, it declines the request. */
+const silentWaitMillis = 3600;
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;
@@ -240,6 +242,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       // The margin leaves time for attempts that are marked as late.
       this.#finish(owned, { kind: "unavailable" });
     } else {
+      const { request } = owned;
+      if (request.operation.kind === "api" && !request.operation.isRetry) {
+        owned.request = { ...request, operation: { ...request.operation, isRetry: true } };
+      }
       this.#waiting.push(owned);
       const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
       this.#retryTimer.ensure(timers, Math.max(delay, this.#pauseMillis), () => this.retryNow());
@@ -302,7 +308,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const isAccepted =
       this.#advertisement !== null || (this.#isRetiring && request.operation.kind === "confirm");
     const destination = isAccepted ? this.#deps.routing.destinationOf(request, isLate) : null;
-    if (destination === null || destination.kind === "wait") {
+    const mustWait = !isLate && this.#deps.routing.mustCatchUp(request);
+    if (destination === null || destination.kind === "wait" || mustWait) {
       respond({ kind: "retry" });
     } else if (destination.kind === "here") {
       this.#run(request, destination.epoch, isLate, respond);
@@ -376,10 +383,11 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const { clock, routing } = this.#deps;
     for (const [id, { owned, peer }] of this.#offered) {
       const { isReadOnly } = owned.request;
+      const waitedMillis = clock.monotonicMillis() - owned.sinceMillis;
+      const isGivenUp = waitedMillis > silentWaitMillis && this.#hasOtherDestination(owned);
       const isSilent =
-        !routing.isReachable(peer) &&
-        (isReadOnly || this.#isLate(owned) || this.#hasOtherDestination(owned));
-      const isLost = clock.monotonicMillis() - owned.sinceMillis > responseWaitMillis;
+        !routing.isReachable(peer) && (isReadOnly || this.#isLate(owned) || isGivenUp);
+      const isLost = waitedMillis > responseWaitMillis;
       if (isSilent || isLost || !this.#takesOffers(peer)) {
         this.#responded(id, { kind: isReadOnly ? "retry" : "unavailable" });
       }

@@ -34,6 +34,11 @@ export class RequestRouting {
     this.#deps = deps;
   }
 
+  /** A leader that was frozen may have a successor. The outcome of a change that it began now would be unknown. */
+  mustCatchUp(request: RoutedRequest): boolean {
+    return !request.isReadOnly && this.#deps.replicator.process.hasJustResumed;
+  }
+
   /** `isLate`: the request has waited for a leader as long as it can. */
   destinationOf(request: RoutedRequest, isLate: boolean): Destination {
     const { meta, isLocalUnreplicated, linked } = this.#deps;

@@ -5,7 +5,7 @@ import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
 import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
-import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
+import { elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
 import {
   clientsAt,
   consumer,
@@ -18,20 +18,28 @@ import { succeeded } from "./stored-files.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 /** It outlasts the election of a stream without a grace. */
-const outage = (cluster: StreamCluster): Promise<void> =>
-  cluster.pause(2400 + cluster.simulation.random.below(1400));
+const outageMillis = ({ simulation }: StreamCluster): number =>
+  2400 + simulation.random.below(1400);
 
-const freeze: Event = async (cluster, leader) => {
+async function freeze(
+  cluster: StreamCluster,
+  leader: number,
+  millis = outageMillis(cluster),
+): Promise<void> {
   cluster.machine(leader).freeze("running");
-  await outage(cluster);
+  await cluster.pause(millis);
   cluster.machine(leader).thaw();
-};
+}
 
-const cutOff: Event = async (cluster, leader) => {
+async function cutOff(
+  cluster: StreamCluster,
+  leader: number,
+  millis = outageMillis(cluster),
+): Promise<void> {
   cluster.cutOff(leader);
-  await outage(cluster);
+  await cluster.pause(millis);
   cluster.simulation.network.healAll();
-};
+}
 
 const runs = (count: number) =>
   Object.entries({ freeze, cutOff }).flatMap(([name, event]) =>
@@ -112,7 +120,10 @@ test.each(runs(2))(
       const leader = cluster.at(gateway?.remoteName ?? "");
       await elect(cluster, leader);
       await cluster.pause(1500);
-      expect((await publishDuring(cluster, [0], () => event(cluster, leader))).length).toBe(0);
+      // After a longer outage, the gateway may move to another server.
+      expect((await publishDuring(cluster, [0], () => event(cluster, leader, 3100))).length).toBe(
+        0,
+      );
     }),
 );
 
@@ -191,3 +202,44 @@ test.each([
     expect(await pauseAfter(cluster, "losePower")).toBeWithin(minMillis, maxMillis);
   }),
 );
+
+for (const hasGrace of [true, false]) {
+  test.each(runs(2))(
+    `API requests succeed ${hasGrace ? "with" : "without"} a grace in %s: seed %d`,
+    (_, seed, event) =>
+      play(new StreamCluster(seed), {}, async (cluster, leader) => {
+        const client = cluster.client((leader + 1) % 3);
+        const creation = JSON.stringify({ stream_name: "S", action: "create", config: {} });
+        hasGrace && client.publish("s.a", "");
+        await cluster.pause(200);
+        const outage = event(cluster, leader, 3000);
+        const responses = await Promise.all(
+          [["CONSUMER.CREATE.S.e", creation], ["CONSUMER.DELETE.S.w"], ["STREAM.PURGE.S"]].map(
+            ([subject, body = ""]) => client.request(`$JS.API.${subject}`, body, "", 5000),
+          ),
+        );
+        await outage;
+        expect(responses.filter((one) => one?.body.includes('"error"') !== false)).toEqual([]);
+      }),
+  );
+}
+
+test("an outage does not count as a round trip, which would delay the next failover", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    await freeze(cluster, leader, 35_000);
+    await cluster.pause(1000);
+    const routes = [...(cluster.server((leader + 1) % 3)?.cluster.mesh.routes ?? [])];
+    expect(Math.max(...routes.map(({ connection }) => connection.roundTripMillis))).toBeWithin(
+      0,
+      500,
+    );
+  }));
+
+test("a hub repeats the gets that it has sent to a frozen server of a leaf cluster", () =>
+  play(linked(1, "leafnodes"), {}, async (cluster, leader) => {
+    cluster.machine(leader).freeze("running");
+    const gets = Array.from({ length: 30 }, () =>
+      cluster.client(0).request("$JS.API.DIRECT.GET.S.s.fixed", "", "", 5000),
+    );
+    expect((await Promise.all(gets)).filter((one) => one?.body !== "fixed")).toEqual([]);
+  }));
