@@ -16,9 +16,10 @@ import { advertisePending } from "../subject/interest-feed";
 import { firstOf } from "../subject/interest-weight";
 import { advertiseReply } from "../subject/link-advertising";
 import { findListeners, matchItems, releaseMatch } from "../subject/match";
+import { isAcknowledgement } from "../subject/prefix-match";
 import { QueueName } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
-import { nextOrder, SUB_SHADOW, Subscription } from "../subject/subscription";
+import { nextOrder, SUB_GATE, SUB_SHADOW, Subscription } from "../subject/subscription";
 import { isDeniedToSlot } from "./deliver";
 import { isOfHub, returnedResponse } from "./deliver-links";
 import {
@@ -395,6 +396,25 @@ export function returnToHub(): bool {
   );
 }
 
+/** An acknowledgement follows subscription interest as soon as there is some, so that a change of leader can hold or repeat it. */
+function isRoutableAck(slot: Slot): bool {
+  if (!isAcknowledgement(message.subject, message.subjectLength)) {
+    return false;
+  }
+  const record = findListeners(message.account, message.subject, message.subjectLength);
+  let isRoutable = false;
+  if (record != 0) {
+    const match = changetype<Match>(record);
+    for (let index: u32 = 0; index < match.plain; index++) {
+      const member: usize = load<u32>(matchItems(match) + ((<usize>index) << 2));
+      const subscription = changetype<Subscription>(member);
+      isRoutable = isRoutable || subscription.slot == slot || (subscription.flags & SUB_GATE) != 0;
+    }
+    releaseMatch(record);
+  }
+  return isRoutable;
+}
+
 /**
  * Sends a response that is awaited across a gateway there and nowhere else. Call it before matching. Returns whether it was sent.
  */
@@ -404,7 +424,7 @@ export function respondByGateway(): bool {
     return false;
   }
   const slot = linkFor(known);
-  if (slot == null) {
+  if (slot == null || isRoutableAck(slot)) {
     return false;
   }
   const length = message.subjectLength;

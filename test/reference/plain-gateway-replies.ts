@@ -1,6 +1,7 @@
 // Routes responses across gateways. It wraps reply subjects in a prefix that names their origin, and remembers the wrapped
 // subjects that it receives.
 
+import { holdRole } from "../../src/base/holds.ts";
 import { type AccountIndex, linkKind, type SlotIndex } from "../../src/wasm/fabric.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 
@@ -135,7 +136,15 @@ export class PlainGatewayReplies {
       this.name === null
         ? this.#linkToGateways(account, known.origin, subject)
         : this.peer(known.wrap.slice(5, 11), linkKind.gateway, account);
-    return to && { to, subject: `${known.wrap}${subject}` };
+    const isRoutableAck =
+      /^\$JS\.ACK\../s.test(subject) &&
+      this.#state.interest
+        .match(account, subject)
+        .some(
+          ({ slot, queue, hold }) =>
+            queue === "" && (slot === to?.index || hold?.role === holdRole.gate),
+        );
+    return to === null || isRoutableAck ? null : { to, subject: `${known.wrap}${subject}` };
   }
 
   /** A leaf node's link that advertises `_GR_.>`: the one that the request came from, or else a hub. */

@@ -70,6 +70,16 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect(awaited()).toEqual([false, false]);
   });
 
+  test("an acknowledgement is wrapped only until the gateway has interest in it", () => {
+    here.client().send("SUB q 1\r\n");
+    near.send("RMSG A q _GR_.farclu.farsrv.$JS.ACK.1 2\r\nhi\r\n");
+    here.publish("$JS.ACK.1", "");
+    expect(far.received()).toStartWith("RMSG A _GR_.farclu.farsrv.$JS.ACK.1 ");
+    far.send("RS+ A $JS.ACK.*\r\n");
+    here.publish("$JS.ACK.1", "");
+    expect(far.received()).toStartWith("RMSG A $JS.ACK.1 ");
+  });
+
   test("a traced response gets a hop number as on any link", () => {
     here.client().send("SUB q 1\r\n");
     near.send("RMSG A q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");

@@ -243,3 +243,23 @@ test("a hub repeats the gets that it has sent to a frozen server of a leaf clust
     );
     expect((await Promise.all(gets)).filter((one) => one?.body !== "fixed")).toEqual([]);
   }));
+
+test.each(seeds(3))(
+  "acknowledgements outlast a gateway that ends at the frozen leader: seed %d",
+  (seed) =>
+    play(linked(seed, "gateways"), {}, async (cluster) => {
+      const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+      const leader = cluster.at(gateway?.remoteName ?? "");
+      const worker = cluster.client(0);
+      const confirmations: Promise<unknown>[] = [];
+      await elect(cluster, leader);
+      await cluster.pause(6000);
+      worker.subscribe("jobs", ({ reply }) =>
+        confirmations.push(worker.request(reply, "", "", 5000)),
+      );
+      worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1000", "jobs");
+      await publishDuring(cluster, [(leader % 3) + 1], () => freeze(cluster, leader, 8000));
+      expect(confirmations.length).toBeGreaterThan(100);
+      expect((await Promise.all(confirmations)).filter((one) => one === null).length).toBe(0);
+    }),
+);
