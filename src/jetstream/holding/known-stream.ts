@@ -103,6 +103,14 @@ export class KnownStream {
 
   /** Returns a function to call when the leader's subscription interest has arrived, or null if nothing waits for that. */
   leading(leader: Sender, stream: HeldStream, number: number): (() => void) | null {
+    if (
+      this.hold === null &&
+      this.#former?.leader.id === leader.id &&
+      this.#former.number === number
+    ) {
+      // A leader that was frozen does not know of its successor yet.
+      return null;
+    }
     const isOfOther = leader.id !== this.#deps.self().id;
     if (isOfOther && this.hold?.isReopening) {
       // The new leader has its own copy of some of these messages.

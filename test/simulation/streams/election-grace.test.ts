@@ -2,6 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
+import { KnownStream } from "../../../src/jetstream/holding/known-stream.ts";
 import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
@@ -258,7 +259,20 @@ test.each(seeds(3))(
         confirmations.push(worker.request(reply, "", "", 5000)),
       );
       worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1000", "jobs");
-      await publishDuring(cluster, [(leader % 3) + 1], () => freeze(cluster, leader, 8000));
+      using failures = spyOn(KnownStream.prototype, "failed");
+      await publishDuring(cluster, [(leader % 3) + 1], async () => {
+        await freeze(cluster, leader, 8000);
+        failures.mockClear();
+      });
+      // When the frozen leader continues, its outdated notices must not pause the other cluster.
+      expect(
+        failures.mock.contexts.some((one) =>
+          cluster
+            .server(0)
+            ?.holding.holding.known.values()
+            .some((known) => known === one),
+        ),
+      ).toBe(false);
       expect(confirmations.length).toBeGreaterThan(100);
       expect((await Promise.all(confirmations)).filter((one) => one === null).length).toBe(0);
     }),
