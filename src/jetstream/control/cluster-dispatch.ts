@@ -30,7 +30,7 @@ const confirmWaitMillis = 10_000;
 /** After this long without a response from a live server, the request or the response is taken to be lost. */
 const responseWaitMillis = 120_000;
 /** A request that cannot be repeated waits this long for a silent server. If that returns as a follower, it declines the request. */
-const silentWaitMillis = 3600;
+const silentWaitMillis = 2750;
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;

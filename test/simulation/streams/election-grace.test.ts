@@ -213,7 +213,7 @@ for (const hasGrace of [true, false]) {
         const creation = JSON.stringify({ stream_name: "S", action: "create", config: {} });
         hasGrace && client.publish("s.a", "");
         await cluster.pause(200);
-        const outage = event(cluster, leader, 3000);
+        const outage = event(cluster, leader, hasGrace ? 3700 : 2500);
         const responses = await Promise.all(
           [["CONSUMER.CREATE.S.e", creation], ["CONSUMER.DELETE.S.w"], ["STREAM.PURGE.S"]].map(
             ([subject, body = ""]) => client.request(`$JS.API.${subject}`, body, "", 5000),
