@@ -23,8 +23,10 @@ import type { RequestRouting } from "./request-routing.ts";
 const peerPrefix = "$MIDGE.API.PEER.";
 /** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
 const ownerPrefix = "$MIDGE.API.OWNER.";
-/** How long a request waits for a leader. It covers an election grace, and most clients time out after five seconds. */
-const leaderWaitMillis = 4500;
+/** How long a request waits for a leader. Some errors are then delayed by 500 ms, and most clients time out after five seconds. */
+const leaderWaitMillis = 4000;
+/** The same for a stream with a silent server, which may have an election grace. */
+const electionWaitMillis = 4500;
 /** A change that is committed is waited for longer: the stream may have to be copied first. */
 const confirmWaitMillis = 10_000;
 /** After this long without a response from a live server, the request or the response is taken to be lost. */
@@ -238,7 +240,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const waited = clock.monotonicMillis() - owned.sinceMillis;
     if (response.kind !== "retry") {
       this.#finish(owned, response);
-    } else if (this.#isDisposed || waited > timeoutOf(owned.request) + 4 * maxRetryMillis) {
+    } else if (this.#isDisposed || waited > this.#timeoutOf(owned.request) + 4 * maxRetryMillis) {
       // The margin leaves time for attempts that are marked as late.
       this.#finish(owned, { kind: "unavailable" });
     } else {
@@ -274,7 +276,14 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 
   #isLate({ request, sinceMillis }: Owned): boolean {
-    return this.#deps.clock.monotonicMillis() - sinceMillis > timeoutOf(request);
+    return this.#deps.clock.monotonicMillis() - sinceMillis > this.#timeoutOf(request);
+  }
+
+  #timeoutOf(request: RoutedRequest): number {
+    if (request.operation.kind === "confirm") {
+      return confirmWaitMillis;
+    }
+    return this.#deps.routing.hasSilentReplica(request) ? electionWaitMillis : leaderWaitMillis;
   }
 
   #takesOffers(peer: PeerId): boolean {
@@ -452,10 +461,6 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
 
 function isOfStream({ scope }: RoutedRequest): boolean {
   return scope === "stream" || scope === "show";
-}
-
-function timeoutOf({ operation }: RoutedRequest): number {
-  return operation.kind === "confirm" ? confirmWaitMillis : leaderWaitMillis;
 }
 
 function sizeOf({ operation }: RoutedRequest): number {

@@ -99,6 +99,11 @@ export class RequestRouting {
     return linked().includes(peer) && !replicator.silenceOf(peer).isSilent;
   }
 
+  hasSilentReplica({ account, stream }: RoutedRequest): boolean {
+    const placed = this.#deps.meta.state?.find(account, stream);
+    return placed?.replicas.some((id) => !this.#isAlive(id)) === true;
+  }
+
   /** Whether every server with a replica of the stream is down. */
   isOffline({ replicas, leaving }: PlacedStream): boolean {
     return ![...replicas, ...leaving].some((id) => this.#isAlive(id));
