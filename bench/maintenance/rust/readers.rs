@@ -68,8 +68,9 @@ impl Reader {
             "batch" => loop {
                 self.drain(consumer.batch().max_messages(10).expires(WAIT).messages().await?).await?;
             },
+            // The library unsubscribes after five seconds, and drops a message that arrives at that moment. This batch is complete sooner.
             "endless" => loop {
-                self.drain(consumer.batch().max_messages(10).messages().await?).await?;
+                self.drain(consumer.batch().max_messages(2).messages().await?).await?;
             },
             "no-wait" => loop {
                 self.drain(consumer.fetch().max_messages(10).messages().await?).await?;
