@@ -396,23 +396,25 @@ export function returnToHub(): bool {
   );
 }
 
-/** An acknowledgement follows subscription interest as soon as there is some, so that a change of leader can hold or repeat it. */
-function isRoutableAck(slot: Slot): bool {
-  if (!isAcknowledgement(message.subject, message.subjectLength)) {
-    return false;
-  }
+/** Whether the current message matches a plain subscription of this link, or one with any of these flags. */
+export function matchesLinkOr(slot: Slot, flags: u32): bool {
   const record = findListeners(message.account, message.subject, message.subjectLength);
-  let isRoutable = false;
+  let isMatched = false;
   if (record != 0) {
     const match = changetype<Match>(record);
     for (let index: u32 = 0; index < match.plain; index++) {
       const member: usize = load<u32>(matchItems(match) + ((<usize>index) << 2));
       const subscription = changetype<Subscription>(member);
-      isRoutable = isRoutable || subscription.slot == slot || (subscription.flags & SUB_GATE) != 0;
+      isMatched = isMatched || subscription.slot == slot || (subscription.flags & flags) != 0;
     }
     releaseMatch(record);
   }
-  return isRoutable;
+  return isMatched;
+}
+
+/** An acknowledgement follows subscription interest as soon as there is some, so that a change of leader can hold or repeat it. */
+function isRoutableAck(slot: Slot): bool {
+  return isAcknowledgement(message.subject, message.subjectLength) && matchesLinkOr(slot, SUB_GATE);
 }
 
 /**

@@ -38,6 +38,7 @@ import {
   checkReplyInterest,
   forgetOrigin,
   forgetPeer,
+  matchesLinkOr,
   PASSED_ON,
   rememberForHub,
   rememberReply,
@@ -344,7 +345,10 @@ function takeWrappedResponse(slot: Slot): u32 {
     logArrived(isOfMesh(slot));
   }
   rememberReply();
-  if (slot.kind == KIND_ROUTE && hasStandby(message.subject, message.subjectLength)) {
+  if (
+    slot.kind == KIND_ROUTE &&
+    (matchesLinkOr(slot, 0) || hasStandby(message.subject, message.subjectLength))
+  ) {
     // The requester may have reconnected to the server that has passed the response on.
     message.origin = null;
   }

@@ -26,15 +26,15 @@ export function isForStandby(
     : same.length === 0 && (isHere || member?.source === leaf);
 }
 
-/** A wrapped response for a kept inbox may return on its route. */
+/** A wrapped response may return on its route, if the inbox is kept or is subscribed there. */
 export function originOfResponse(
   state: PlainState,
   from: PlainSlot,
   { account, subject }: Message,
 ): SlotIndex {
-  return from.link?.kind === route && hasStandby(state.interest.match(account, subject))
-    ? noSlot
-    : from.index;
+  const matched = state.interest.match(account, subject);
+  const isThere = matched.some(({ slot, queue }) => slot === from.index && queue === "");
+  return from.link?.kind === route && (isThere || hasStandby(matched)) ? noSlot : from.index;
 }
 
 export function hasStandby(matched: readonly PlainSubscription[]): boolean {

@@ -121,6 +121,11 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect(client.received()).toBe("MSG in.1 1 1\r\nc\r\n");
   });
 
+  test("a response follows its requester to the server that has passed it on", () => {
+    near.send("RS+ A in.1\r\nRMSG A _GR_.clustr.server.in.1 1\r\na\r\n");
+    expect(near.received()).toBe("RMSG A in.1 1\r\na\r\n");
+  });
+
   test("a JetStream delivery shows its stream subject, and its acknowledgement is routed back", () => {
     const client = here.client();
     client.send("SUB in.x 7\r\n");
