@@ -391,12 +391,18 @@ export class Broker {
 
   get #peerView(): Pick<
     InternalDelivery,
-    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sessionKindAt"
+    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sessionKindAt" | "probeIfQuiet"
   > {
     return {
       serverId: this.#deps.serverInfo.serverId,
       connectionIdAt: (slot) => this.connections.at(slot)?.connection.cid ?? 0,
       sessionKindAt: (slot) => this.connections.at(slot)?.session.kind,
+      probeIfQuiet: (slot) => {
+        const session = this.connections.at(slot)?.session;
+        return (
+          session !== undefined && "probeIfQuiet" in session && session.probeIfQuiet?.() === true
+        );
+      },
       linkBacklogMillis: (slot, sinceMillis) => this.connections.backlogMillisAt(slot, sinceMillis),
     };
   }

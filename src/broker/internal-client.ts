@@ -51,6 +51,8 @@ export interface InternalDelivery {
   readonly serverId?: string;
   readonly connectionIdAt?: (slot: SlotIndex) => number;
   readonly sessionKindAt?: (slot: SlotIndex) => string | undefined;
+  /** `Link.probeIfQuiet` of the slot, or false if it is no link. */
+  readonly probeIfQuiet?: (slot: SlotIndex) => boolean;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
   readonly linkBacklogMillis?: (slot: SlotIndex | "longest", sinceMillis: number) => number;
 }
@@ -198,6 +200,19 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   isOnStandby(subject: string): boolean {
     const matched = this.#delivery.fabric.match(this.account, subject);
     return matched.length > 0 && matched.every(({ queue }) => queue === standbyGroup);
+  }
+
+  /** The connections with the most specific subscriptions to a reply subject, so that a monitoring wildcard does not count. */
+  inboxSlotsOf(reply: string): readonly SlotIndex[] {
+    const matched = this.fabric.match(this.account, reply).filter(({ subject }) => subject !== ">");
+    const longest = matched.reduce((max, { subject }) => Math.max(max, subject.length), 0);
+    return matched.filter(({ subject }) => subject.length === longest).map(({ slot }) => slot);
+  }
+
+  /** Whether the subscriber of a reply subject can only be reached through servers that may be dead. */
+  isBehindQuietLink(reply: string): boolean {
+    const slots = this.inboxSlotsOf(reply);
+    return slots.length > 0 && slots.every((slot) => this.#delivery.probeIfQuiet?.(slot));
   }
 
   /** Whether there is a literal subscription to this subject in the queue group or, without `queue`, a plain one. */

@@ -549,6 +549,14 @@ export abstract class LinkSession implements Link {
     }
   }
 
+  probeIfQuiet(): boolean {
+    const isQuiet = this.#liveness?.hasHeardRecently(this.deps.clock.monotonicMillis()) === false;
+    if (isQuiet && this.#awaitedPongs.oldestMillis === null) {
+      this.probe();
+    }
+    return isQuiet;
+  }
+
   onDue(nowMillis: number): void {
     const { connection } = this;
     const { pingMax, pingIntervalMillis } = this.#timing;

@@ -45,6 +45,10 @@ export class PeerLiveness {
     this.#setSilent(false);
   }
 
+  hasHeardRecently(nowMillis: number): boolean {
+    return nowMillis - this.#progress(nowMillis).heardMillis <= heartbeatMillis;
+  }
+
   /** Checks a link whose unanswered PINGs began at `askedMillis`. Returns when to check again. */
   check(link: Connection, askedMillis: number, nowMillis: number): number {
     const { heardMillis, sentMillis } = this.#progress(nowMillis);

@@ -158,17 +158,11 @@ export class HoldingService implements Service {
     return isRoute ? session.info.serverId : session?.kind === "gateway" ? unknownEntry : noEntry;
   }
 
-  #locateInbox(
-    { fabric, account }: InternalClient,
-    reply: string,
-  ): ReturnType<HoldingDeps["locateInbox"]> {
-    const matched = fabric.match(account, reply);
-    const longest = matched.reduce((max, { subject }) => Math.max(max, subject.length), 0);
-    const sessions = matched
-      .filter(({ subject }) => subject.length === longest)
-      .map(({ slot }) => this.#deps.broker.connections.at(slot)?.session);
+  #locateInbox(client: InternalClient, reply: string): ReturnType<HoldingDeps["locateInbox"]> {
+    const { connections } = this.#deps.broker;
+    const sessions = client.inboxSlotsOf(reply).map((slot) => connections.at(slot)?.session);
     const leaves = sessions.filter((one) => one instanceof LeafnodeSession);
-    if (longest <= ">".length || leaves.some(({ isSpoke }) => isSpoke)) {
+    if (sessions.length === 0 || leaves.some(({ isSpoke }) => isSpoke)) {
       return "elsewhere";
     }
     const isShared = sessions.some((one) => one instanceof MeshSession);

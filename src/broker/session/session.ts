@@ -20,6 +20,8 @@ export interface Link extends ConnectionSession {
   readonly requester: Requester | null;
   /** While input keeps arriving, for how long the peer's output has been queued after that input. 0 if the link is silent. */
   readonly backlogMillis: number;
+  /** Returns true if the peer has sent nothing for a second. For a peer that is alive, that ends within a round trip. */
+  probeIfQuiet?(): boolean;
   /** Whether the peer's messages may be forwarded to a hub or to an outbound gateway, and can wait while that link moves. */
   readonly waitsForMoves: boolean;
   /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */

@@ -57,6 +57,8 @@ export interface AccountClient {
   hasInterest(subject: string): boolean;
   /** Whether the subject's only subscriber is leaving a stopping server. A client without links may omit it. */
   isOnStandby?(subject: string): boolean;
+  /** Whether the subscriber's server may be dead. A client without links may omit it. */
+  isBehindQuietLink?(reply: string): boolean;
   /**
    * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
    * omitted.

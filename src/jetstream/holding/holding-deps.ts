@@ -42,10 +42,7 @@ export interface HoldingDeps {
   readonly maxRoundTripMillis: () => number;
   /** When the newest of the links that lead to a server was opened. */
   readonly linkedSince: (to: Sender) => number;
-  /**
-   * Where the most specific subscriptions to a reply subject are, so that a catch-all does not count. A leaf cluster may also have links
-   * to other servers.
-   */
+  /** Where `inboxSlotsOf` leads. A leaf cluster may also have links to other servers. */
   readonly locateInbox: (
     client: InternalClient,
     reply: string,

@@ -100,14 +100,14 @@ class PullRun {
     }
     await this.cluster.pause(4000);
     expect(this.#pulls.length).toBeGreaterThan(10);
-    expect(this.#pulls.filter((pull) => !hasEndedWell(pull))).toEqual([]);
-    if (event !== "crashes") {
+    expect(this.#pulls.filter((pull) => !hasEndedWell(pull, event))).toEqual([]);
+    if (!event.endsWith("crashes")) {
       expect(new Set(this.#jobs).size).toBe(this.#jobs.length);
     }
   }
 }
 
-function hasEndedWell({ options, messages, statuses }: Pull): boolean {
+function hasEndedWell({ options, messages, statuses }: Pull, event: string): boolean {
   const [status, ...further] = statuses;
   if (status === undefined) {
     return messages === options.batch;
@@ -122,14 +122,18 @@ function hasEndedWell({ options, messages, statuses }: Pull): boolean {
     (/^(404|408 Requests Pending)/.test(text) && options.no_wait) ||
     (/^409 (Message Size|Batch Completed)/.test(text) && options.max_bytes > 0);
   const isCounted = pending === undefined || messages + Number(pending) === options.batch;
-  return hasCause && isCounted && further.length === 0;
+  // A leader that is cut off also ends the requests that expire before it steps down.
+  const hasExpiredTwice =
+    event === "partitions" && options.expires > 0 && further[0]?.text === text;
+  return hasCause && isCounted && further.length === (hasExpiredTwice ? 1 : 0);
 }
 
+type Step = (cluster: StreamCluster, leader: number) => unknown;
 type Event = (run: PullRun, leader: number) => Promise<unknown>;
 
 /** The leader's clients have open requests, but send none that could be lost with their connection. */
 const restart =
-  (isPlanned: boolean): Event =>
+  (before?: Step): Event =>
   async (run, leader) => {
     const { cluster } = run;
     run.senders = [];
@@ -139,15 +143,28 @@ const restart =
     for (const at of cluster.alive.filter((one) => !run.senders.includes(one))) {
       Object.assign(cluster.client(at), { server: next });
     }
-    if (isPlanned) {
-      await cluster.stop(leader);
-    }
+    await before?.(cluster, leader);
     cluster.kill(leader);
     await cluster.pause(cluster.simulation.random.pick([100, 1500]));
     cluster.start(leader);
     await untilHealthy(cluster);
     await cluster.pause(2000);
     run.senders = cluster.alive;
+  };
+
+/** A delivery that is under way would arrive after the outage, in addition to those of the successor. */
+const outage =
+  (begin: Step, end: Step): Event =>
+  async (run, leader) => {
+    const { cluster } = run;
+    run.senders = [];
+    await cluster.pause(150);
+    run.senders = cluster.alive;
+    begin(cluster, leader);
+    await cluster.pause(cluster.simulation.random.pick([800, 1600, 2400, 3200, 4500]));
+    end(cluster, leader);
+    await untilHealthy(cluster);
+    await cluster.pause(2000);
   };
 
 const events: Record<string, Event> = {
@@ -163,20 +180,20 @@ const events: Record<string, Event> = {
       await cluster.pause(2500);
     }
   },
-  restarts: restart(true),
-  crashes: restart(false),
-  // A delivery that is under way would arrive after the thaw, in addition to those of the successor.
-  freezes: async (run, leader) => {
-    const { cluster } = run;
-    run.senders = [];
-    await cluster.pause(150);
-    run.senders = cluster.alive;
+  restarts: restart((cluster, leader) => cluster.stop(leader)),
+  crashes: restart(),
+  "freezes that end in crashes": restart((cluster, leader) => {
     cluster.machine(leader).freeze("running");
-    await cluster.pause(cluster.simulation.random.pick([800, 1600, 2400, 3200, 4500]));
-    cluster.machine(leader).thaw();
-    await untilHealthy(cluster);
-    await cluster.pause(2000);
-  },
+    return cluster.pause(cluster.simulation.random.pick([1000, 1900, 3000, 4100, 7000]));
+  }),
+  freezes: outage(
+    (cluster, leader) => cluster.machine(leader).freeze("running"),
+    (cluster, leader) => cluster.machine(leader).thaw(),
+  ),
+  partitions: outage(
+    (cluster, leader) => cluster.cutOff(leader),
+    (cluster) => cluster.simulation.network.healAll(),
+  ),
 };
 
 // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.

@@ -1,8 +1,9 @@
 // Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
-// is reconnecting. A request returns to the queue when its time has come and its reply subject has a subscriber.
+// is reconnecting or still connected to a silent server. A request returns to the queue when its time has come and its reply subject has a subscriber.
 
 import { assert } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
+import { maxOrphanMillis } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import type { PullRequest } from "./pull-queue.ts";
@@ -19,10 +20,13 @@ export type ParkOutcome = "reachable" | "answered" | "abandoned";
 interface Parked {
   readonly requests: PullRequest[];
   readonly wakeAt: number;
+  abandonAt: number;
 }
 
 export class ParkedPulls {
   size = 0;
+  /** When an unexpired request last had a subscriber behind a quiet link. That keeps its consumer active. */
+  subscribedAt: number = Number.NEGATIVE_INFINITY;
   readonly #core: ConsumerCore;
   readonly #onEnded: (request: PullRequest, outcome: ParkOutcome) => void;
   readonly #timer: OneShotTimer;
@@ -40,7 +44,8 @@ export class ParkedPulls {
 
   add(request: PullRequest, waitMillis: number): void {
     const wakeAt = this.#core.now + waitMillis;
-    const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt };
+    const abandonAt = wakeAt + maxReconnectMillis;
+    const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt, abandonAt };
     parked.requests.push(request);
     this.#byReply.set(request.reply, parked);
     this.size++;
@@ -89,19 +94,24 @@ export class ParkedPulls {
   }
 
   /** Returns null if the requests stay parked. */
-  #settle(reply: string, { wakeAt, requests: [first] }: Parked): ParkOutcome | null {
+  #settle(reply: string, parked: Parked): ParkOutcome | null {
     const { accountClient, now, deps } = this.#core;
     const { account, pullCluster } = deps.stream;
+    const { wakeAt, requests } = parked;
     if (now < wakeAt) {
       return null;
     }
-    if (accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply)) {
+    if (accountClient.isBehindQuietLink?.(reply)) {
+      // Deliveries to a dead host would keep jobs from the other workers. Its clients need minutes to notice and reconnect.
+      const expiresAt = requests.reduce((max, one) => Math.max(max, one.expiresAt), wakeAt);
+      parked.abandonAt = Math.min(expiresAt + maxReconnectMillis, wakeAt + maxOrphanMillis);
+      this.subscribedAt = Math.max(this.subscribedAt, Math.min(now, expiresAt));
+    } else if (accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply)) {
       return "reachable";
-    }
-    if (first && pullCluster?.endAtReturnAddress(account, first.state)) {
+    } else if (requests[0] && pullCluster?.endAtReturnAddress(account, requests[0].state)) {
       return "answered";
     }
-    return now >= wakeAt + maxReconnectMillis ? "abandoned" : null;
+    return now >= parked.abandonAt ? "abandoned" : null;
   }
 
   stop(): void {

@@ -105,7 +105,8 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
     const { ledger, now } = this.#core;
     const { pending, redelivery } = ledger;
     this.dropDead(now);
-    let last = this.#queue.size > 0 ? Number.POSITIVE_INFINITY : this.lastUsed;
+    const usedAt = Math.max(this.lastUsed, this.#parked?.subscribedAt ?? this.lastUsed);
+    let last = this.#queue.size > 0 ? Number.POSITIVE_INFINITY : usedAt;
     for (let index = pending.first(); index !== -1; index = pending.after(index)) {
       last = Math.max(last, redelivery.dueTime(index));
     }

@@ -226,7 +226,11 @@ export class PullTakeover {
     const { accountClient, deps } = this.#core;
     request.isInherited = true;
     deps.reporter?.changed(request, true);
-    if (waitMillis === 0 && accountClient.hasInterest(request.reply)) {
+    if (
+      waitMillis === 0 &&
+      accountClient.hasInterest(request.reply) &&
+      !accountClient.isBehindQuietLink?.(request.reply)
+    ) {
       this.onContinued(request);
       this.#target.enqueue(request);
     } else {
