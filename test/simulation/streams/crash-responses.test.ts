@@ -267,3 +267,21 @@ test.each([0, 30, 60, 90])(
     });
   },
 );
+
+test("a termination that is repeated after a crash has no second advisory", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await prepare(cluster);
+    const leader = await leaderOf(cluster);
+    const worker = cluster.client((leader + 1) % 3);
+    const advisories: Received[] = [];
+    await cluster.ask(worker, "s.a", "job", succeeded);
+    worker.subscribe("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.>", (one) => advisories.push(one));
+    worker.subscribe("jobs", ({ reply }) => worker.publish(reply, "+TERM"));
+    worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "jobs");
+    await cluster.pause(1000);
+    cluster.kill(leader);
+    await cluster.pause(5000);
+    expect(advisories.length).toBe(1);
+  });
+});

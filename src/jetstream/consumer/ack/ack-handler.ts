@@ -15,11 +15,11 @@ import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers, ackPrefix } from "./ack-subject.ts";
 import { LostDeliveries } from "./lost-deliveries.ts";
 import { RecentAcks } from "./recent-acks.ts";
-import { isRepeatedFromBefore } from "./repeated-ack.ts";
+import { isRepeated, isRepeatedFromBefore } from "./repeated-ack.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
-/** Longer than the time for which other servers hold or repeat acknowledgements after a leader has failed (holding/). */
+/** Longer than the time for which nearby servers hold or repeat acknowledgements after a leader has failed (holding/). */
 const lostDeliveryMillis = 5000;
 /** The messages that one acknowledgement removes from the stream at once. Further ones are removed in steps. */
 const maxRemovedAtOnce = 2048;
@@ -406,11 +406,15 @@ export class AckHandler {
   #terminate(message: PassingMessage): void {
     const { streamSequence, consumerSequence, deliveries } = numbers;
     const reason = this.#argument;
+    const isAnnounced =
+      isRepeated(message) && this.#core.ledger.pending.find(streamSequence) === -1;
     const shouldReply =
       this.#core.owner.deadLetters === null
         ? this.acknowledge(streamSequence, consumerSequence, false)
         : this.#giveUp(streamSequence, consumerSequence, reason);
-    this.#core.advisories.terminated(consumerSequence, streamSequence, deliveries, reason);
+    if (!isAnnounced) {
+      this.#core.advisories.terminated(consumerSequence, streamSequence, deliveries, reason);
+    }
     if (shouldReply) {
       this.#finish(message, true);
     }

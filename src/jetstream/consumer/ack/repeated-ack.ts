@@ -23,6 +23,10 @@ export function repeatedAck<Ack extends Pick<KeptMessage, "body">>(
   };
 }
 
+export function isRepeated(ack: PassingMessage): boolean {
+  return ack.headerLength > 0 && headerValue(ack.headers, ageHeader) !== null;
+}
+
 /** Whether the acknowledgement is a repeated one that its client may have sent more than `millis` ago. */
 export function isRepeatedFromBefore(ack: PassingMessage, millis: number): boolean {
   const age = headerValue(ack.headers, ageHeader);
