@@ -15,6 +15,7 @@ import type {
   RoutedRequest,
 } from "../api/request-dispatch.ts";
 import { framesPrefix } from "../meta-group/system-transport.ts";
+import { failoverTravelMillis } from "../stream/failover-time.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";
@@ -283,7 +284,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     if (request.operation.kind === "confirm") {
       return confirmWaitMillis;
     }
-    return this.#deps.routing.hasSilentReplica(request) ? electionWaitMillis : leaderWaitMillis;
+    const { routing, replicator } = this.#deps;
+    return routing.mayHaveGrace(request)
+      ? electionWaitMillis + failoverTravelMillis(replicator.maxDelayMillis)
+      : leaderWaitMillis;
   }
 
   #takesOffers(peer: PeerId): boolean {

@@ -99,9 +99,12 @@ export class RequestRouting {
     return linked().includes(peer) && !replicator.silenceOf(peer).isSilent;
   }
 
-  hasSilentReplica({ account, stream }: RoutedRequest): boolean {
+  /** Whether an election grace may be the reason why the stream has no leader yet. */
+  mayHaveGrace({ account, stream }: RoutedRequest): boolean {
     const placed = this.#deps.meta.state?.find(account, stream);
-    return placed?.replicas.some((id) => !this.#isAlive(id)) === true;
+    const group = placed && this.#deps.replicator.group(placed.stream.group);
+    const isStuck = group && (group.error !== null || group.leaderlessTicks > giveUpTicks);
+    return !isStuck && placed?.replicas.some((id) => !this.#isAlive(id)) === true;
   }
 
   /** Whether every server with a replica of the stream is down. */

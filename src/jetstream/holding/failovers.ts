@@ -8,6 +8,7 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage } from "../../broker/message.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
+import { failoverTravelMillis } from "../stream/failover-time.ts";
 import { isMqttStream } from "../stream/publish/publish-ack.ts";
 import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -17,11 +18,14 @@ import { failPublish } from "./refusals.ts";
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
 export const graceMillis = 200;
 /** Messages are repeated from this long before the failure was noticed, which is at the latest after an election grace. */
-export const maxRepeatedMillis = 4700;
+const maxRepeatedMillis = 4700;
 /** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
 export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
+
+export const repeatedMillis = ({ maxRoundTripMillis }: HoldingDeps): number =>
+  maxRepeatedMillis + failoverTravelMillis(maxRoundTripMillis());
 
 export interface Failover {
   readonly stream: HeldStream;
@@ -59,13 +63,13 @@ export class Failovers {
 
   #run(batch: Failover[]): void {
     for (const [account, due] of Map.groupBy(batch.splice(0), ({ stream }) => stream.account)) {
-      this.#deps.recover(account, (client) => makeUp(due, client));
+      this.#deps.recover(account, (client) => makeUp(due, client, repeatedMillis(this.#deps)));
     }
   }
 }
 
 /** Reads the log of one account once, for any number of its streams, and acts in the order of sending. */
-function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradual<void> {
+function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: number): Gradual<void> {
   const wanted: PatternTrie<readonly [Failover, isAck: boolean]> = new PatternTrie();
   let first = Number.POSITIVE_INFINITY;
   for (const failover of failovers.filter((one) => !one.isSettled())) {
@@ -75,7 +79,7 @@ function* makeUp(failovers: readonly Failover[], client: InternalClient): Gradua
       wanted.add(pattern, [failover, acks.includes(pattern)]);
     }
   }
-  const log = new LogReader(client, first, (failovers[0]?.noticedMillis ?? 0) - maxRepeatedMillis);
+  const log = new LogReader(client, first, (failovers[0]?.noticedMillis ?? 0) - ageMillis);
   const lost: Map<Failover, LoggedMessage[]> = new Map();
   const onPublish = (failover: Failover, publish: LoggedMessage): void => {
     const { stream } = failover;

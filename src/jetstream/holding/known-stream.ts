@@ -6,7 +6,7 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
-import { type Failovers, graceMillis, maxRepeatedMillis, recentLogBytes } from "./failovers.ts";
+import { type Failovers, graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPatternOf } from "./held-stream.ts";
 import { type LostPublishes, ownPublishes } from "./lost-publishes.ts";
@@ -18,7 +18,7 @@ import { maxHoldMillis, type StreamHold } from "./stream-hold.ts";
 const askMillis = 500;
 /** The meta state of this server may lag behind the notice of a new stream by this much. */
 const metaLagMillis = 1000;
-/** The time in which a server notices that a leader has fallen silent, or learns of its successor. */
+/** The time in which a server notices a silent leader of its own cluster. Other clusters learn only of the successor. */
 const maxNoticeMillis = 3000;
 /** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
 const maxLeaderlessMillis = 60_000;
@@ -215,10 +215,11 @@ export class KnownStream {
   }
 
   #lossOf(tenure: Tenure, cause: LossCause | null): Loss {
+    const nearMillis = cause === "closed" ? 0 : maxNoticeMillis;
     return {
       tenure,
       noticedMillis: this.#deps.clock.monotonicMillis(),
-      delayMillis: cause === "closed" ? 0 : maxNoticeMillis,
+      delayMillis: this.#isFar ? repeatedMillis(this.#deps) : nearMillis,
       replacedMillis: never,
       isOnlySilent: cause === "silent",
     };
@@ -280,7 +281,7 @@ export class KnownStream {
       return;
     }
     // A gateway may end at the former leader, which has only now passed the requests on to its successor.
-    const mustWait = this.#isFar && (loss?.publishes || (this.pulls && loss?.delayMillis));
+    const mustWait = this.#isFar && (loss?.publishes || (this.pulls && loss));
     const recover = (client: InternalClient): Gradual<void> => this.#recover(client, isCurrent);
     outage.isRecovering = true;
     this.#deps.recover(this.stream.account, recover, mustWait ? graceMillis : 0);
@@ -314,7 +315,7 @@ export class KnownStream {
     const { publishes, noticedMillis } = loss;
     const isReplaced = leader.id !== loss.tenure.leader.id;
     const mayRepeat = isReplaced && !this.hold?.isReopening && notices.isSupported("takeover");
-    const sinceMillis = Math.max(linkedSince(leader), noticedMillis - maxRepeatedMillis);
+    const sinceMillis = Math.max(linkedSince(leader), noticedMillis - repeatedMillis(this.#deps));
     loss.publishes = null;
     if (publishes && (isReplaced || sinceMillis >= noticedMillis)) {
       const repeats = yield* publishes(this.#deps, client, mayRepeat ? sinceMillis : never);

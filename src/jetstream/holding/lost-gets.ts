@@ -5,7 +5,7 @@ import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
-import { graceMillis, maxRepeatedMillis, recentLogBytes } from "./failovers.ts";
+import { graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { LogReader, stepEntries } from "./lost-publishes.ts";
 import { sendNoResponders } from "./refusals.ts";
@@ -48,6 +48,7 @@ export class LostGets {
 
   *#makeUp(account: string, log: LogReader, losses: Losses, waits = 0): Gradual<void> {
     const now = this.#deps.clock.monotonicMillis();
+    const oldestMillis = now - repeatedMillis(this.#deps);
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
     yield* log.update();
     yield* forEachInBatches(log.requests, stepEntries, (get) => {
@@ -63,7 +64,7 @@ export class LostGets {
     }
     yield* forEachInBatches(gets.single, stepEntries, (get) => {
       const { subject, reply, body, millis } = get;
-      const isRepeated = millis >= now - maxRepeatedMillis && !log.responseTo(get);
+      const isRepeated = millis >= oldestMillis && !log.responseTo(get);
       if (isRepeated && log.client.publish(subject, byteTextBytes(body), { reply }) === 0) {
         sendNoResponders(log.client, reply);
       }

@@ -5,6 +5,7 @@ import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ReadIndex } from "../../replication/read-index.ts";
+import { failoverTravelMillis } from "../stream/failover-time.ts";
 import type { WaitingSize } from "../stream/read/read-gate.ts";
 
 /** Long enough for an election. A read that waited so long is refused. */
@@ -40,6 +41,7 @@ export interface ReadQueueDeps {
 export interface ReadSource {
   readonly applied: number;
   readonly hasActiveQuorum?: boolean;
+  readonly paths?: { readonly maxRoundTripMillis: number };
   readonly readIndex: Pick<ReadIndex, "request" | "retry">;
 }
 
@@ -140,7 +142,8 @@ export class ReadQueue<Group extends ReadSource> {
 
   #checkWaiting(): void {
     const now = this.#deps.clock.monotonicMillis();
-    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraWaitMillis : 0;
+    const travelMillis = failoverTravelMillis(this.#group?.paths?.maxRoundTripMillis ?? 0);
+    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraWaitMillis + travelMillis : 0;
     const isLate = (read: WaitingRead): boolean =>
       read.deadlineMillis + (read.needsQuorum ? extraMillis : 0) <= now;
     this.applied();

@@ -5,7 +5,7 @@ import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
 import { KnownStream } from "../../../src/jetstream/holding/known-stream.ts";
 import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
-import type { SimulatedClient } from "../host/simulated-client.ts";
+import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
 import {
   clientsAt,
@@ -276,4 +276,54 @@ test.each(seeds(3))(
       expect(confirmations.length).toBeGreaterThan(100);
       expect((await Promise.all(confirmations)).filter((one) => one === null).length).toBe(0);
     }),
+);
+
+const distantRuns = [75, 150].flatMap((millis) => seeds(2).map((seed) => [millis, seed] as const));
+
+test.each(distantRuns)(
+  "with a latency of %d ms, a freeze of almost four seconds loses nothing: seed %d",
+  (delayMillis, seed) =>
+    play(
+      new StreamCluster(seed),
+      {},
+      async (cluster, leader) => {
+        const all = await runDuring(cluster, clientsAt(cluster, cluster.alive), async () => {
+          await cluster.pause(500);
+          await freeze(cluster, leader, 3900);
+        });
+        expect((await storedBodies(cluster, cluster.client(0))).slice(1).sort()).toEqual(
+          all.flatMap(({ published }) => published).sort(),
+        );
+      },
+      delayMillis,
+    ),
+);
+
+test.each(distantRuns)(
+  "with a latency of %d ms, requests to a dead host succeed after the grace and the election: seed %d",
+  (delayMillis, seed) =>
+    play(
+      linked(seed, "gateways"),
+      {},
+      async (cluster) => {
+        const [gateway] = cluster.server(0)?.gateways.mesh.outbound ?? [];
+        const leader = (cluster.at(gateway?.remoteName ?? "") % 3) + 1;
+        const subjects = ["s.a", "$JS.API.DIRECT.GET.S.s.fixed", "$JS.API.CONSUMER.INFO.S.w"];
+        const timeoutMillis = 4500 + 13 * 2 * delayMillis;
+        const responses: Promise<Received | null>[] = [];
+        await elect(cluster, leader);
+        await cluster.pause(6000);
+        cluster.client(leader).publish("s.a", "");
+        for (let step = 0; step < 40; step++) {
+          step === 20 && cluster.machine(leader).freeze("running");
+          for (const client of clientsAt(cluster, othersOf(cluster, leader))) {
+            responses.push(...subjects.map((one) => client.request(one, "", "", timeoutMillis)));
+          }
+          await cluster.pause(50);
+        }
+        const all = await Promise.all(responses);
+        expect(all.filter((one) => !one?.body || one.body.includes('"error"'))).toEqual([]);
+      },
+      delayMillis,
+    ),
 );

@@ -314,6 +314,17 @@ test("a replica that works reports why the others are halted", () =>
     }
   }));
 
+test("a halted stream's error arrives in time while one of its servers is down", () =>
+  play(3, { num_replicas: 3 }, async ({ cluster }) => {
+    await cluster.stop(0);
+    failToStore();
+    await cluster.pause(1000);
+    cluster.client(1).publish("BAD.poison", "x");
+    await cluster.pause(3000);
+    const reply = await cluster.client(1).request("$JS.API.STREAM.PURGE.BAD", "", "", 4900);
+    expect(reply?.body).toContain(`stream is offline: ${haltReason}`);
+  }));
+
 test("a memory stream halts like a file stream", () =>
   play(1, { storage: "memory" }, async (stage) => {
     failToStore();

@@ -7,11 +7,18 @@ import { StreamCluster } from "./stream-cluster.ts";
 
 export type Event = (cluster: StreamCluster, leader: number) => Promise<void>;
 
-export async function play(cluster: StreamCluster, config: object, story: Event): Promise<void> {
+export async function play(
+  cluster: StreamCluster,
+  config: object,
+  story: Event,
+  delayMillis?: number,
+): Promise<void> {
+  // Links measure their round trip when they open.
+  delayMillis && cluster.delayAll(delayMillis);
   await cluster.play(async () => {
     clientsAt(cluster, cluster.alive);
     await prepare(cluster, config);
-    cluster.delayAll(cluster.simulation.random.below(20));
+    cluster.delayAll(delayMillis ?? cluster.simulation.random.below(20));
     await cluster.pause(1000);
     await story(cluster, await leaderOf(cluster));
   });

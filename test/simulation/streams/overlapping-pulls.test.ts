@@ -123,6 +123,19 @@ class OverlapRun {
 
 type Event = (run: OverlapRun, leader: number) => Promise<void>;
 
+async function freeze(run: OverlapRun, leader: number): Promise<void> {
+  const { cluster, workers } = run;
+  const { random } = cluster.simulation;
+  await cluster.pause(quietMillis);
+  cluster.machine(leader).freeze("running");
+  await run.work(random.pick([10, 300]), false);
+  await run.move(
+    workers.filter(() => random.below(2) === 0),
+    run.addressOf(leader),
+  );
+  await run.work(random.pick([300, 1100, 1700, 2500, 4000]), false);
+}
+
 const events: Record<string, Event> = {
   "step-downs": async (run) => {
     await run.cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
@@ -142,17 +155,14 @@ const events: Record<string, Event> = {
     cluster.start(leader);
   },
   freezes: async (run, leader) => {
-    const { cluster, workers } = run;
-    const { random } = cluster.simulation;
-    await cluster.pause(quietMillis);
-    cluster.machine(leader).freeze("running");
-    await run.work(random.pick([10, 300]), false);
-    await run.move(
-      workers.filter(() => random.below(2) === 0),
-      run.addressOf(leader),
-    );
-    await run.work(random.pick([300, 1100, 1700, 2500, 4000]), false);
-    cluster.machine(leader).thaw();
+    await freeze(run, leader);
+    run.cluster.machine(leader).thaw();
+  },
+  "freezes that end in crashes": async (run, leader) => {
+    await freeze(run, leader);
+    run.cluster.kill(leader);
+    await run.work(2000);
+    run.cluster.start(leader);
   },
 };
 
@@ -218,6 +228,16 @@ test.each(
   "%s workers get at least what they have requested through %j: seed %d",
   async (kind, story, seed) => {
     expect(Math.max(...(await play(seed, story, kind)))).toBeLessThanOrEqual(0);
+  },
+  120_000,
+);
+
+// A worker on the frozen server would lose its new requests with its connection.
+test.each(seeds(4))(
+  "far workers get at least what they have requested if a frozen leader crashes: seed %d",
+  async (seed) => {
+    const story = ["freezes that end in crashes", "freezes that end in crashes"];
+    expect(Math.max(...(await play(seed, story, "far")))).toBeLessThanOrEqual(0);
   },
   120_000,
 );
