@@ -57,6 +57,8 @@ const beginAtLatestMillis = 1000;
 /** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the inactive threshold. */
 const graceMillis = 100;
 const graceRangeMillis = 900;
+/** After a failure, a consumer counts as active for this long. nats-server's later election gives its clients as much time to return. */
+const failoverActiveMillis = 9000;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
@@ -76,6 +78,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #redeliveryTimer: RedeliveryTimer;
   // Most consumers never need these timers, or only at first, so they are created on demand.
   #beginTimer: OneShotTimer | null = null;
+  #activeUntil: number = Number.NEGATIVE_INFINITY;
   #inactivityTimer: OneShotTimer | null = null;
   #pauseTimer: OneShotTimer | null = null;
   #order: KeyOrder | null = null;
@@ -237,6 +240,9 @@ export class Consumer implements StreamListener, CoreOwner {
 
   inheritReceivers(inheritance: Inheritance): void {
     this.#receiver.inherit(inheritance);
+    if (inheritance.settleMillis > 0) {
+      this.#activeUntil = this.#core.now + failoverActiveMillis;
+    }
     if (inheritance.states.length > 0) {
       this.wantPump();
     }
@@ -593,7 +599,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const grace = this.#pull === null ? 0 : graceMillis + random.below(graceRangeMillis);
     const threshold = Number(inactiveThresholdNanos) / nanosPerMilli + grace;
     const millisLeft = (): number => {
-      const { idleSince } = this.#receiver;
+      const idleSince = Math.max(this.#receiver.idleSince, this.#activeUntil);
       const isInUse = idleSince === Number.POSITIVE_INFINITY;
       return isInUse ? threshold : idleSince + threshold - this.#core.now;
     };
