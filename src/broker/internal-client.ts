@@ -209,6 +209,12 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return matched.filter(({ subject }) => subject.length === longest).map(({ slot }) => slot);
   }
 
+  isBehindGateway(reply: string): boolean {
+    return this.inboxSlotsOf(reply).some(
+      (slot) => this.#delivery.sessionKindAt?.(slot) === "gateway",
+    );
+  }
+
   /** Whether the subscriber of a reply subject can only be reached through servers that may be dead. */
   isBehindQuietLink(reply: string): boolean {
     const slots = this.inboxSlotsOf(reply);

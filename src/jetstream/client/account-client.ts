@@ -59,6 +59,8 @@ export interface AccountClient {
   isOnStandby?(subject: string): boolean;
   /** Whether the subscriber's server may be dead. A client without links may omit it. */
   isBehindQuietLink?(reply: string): boolean;
+  /** Whether the subscriber is in another cluster. A client without links may omit it. */
+  isBehindGateway?(reply: string): boolean;
   /**
    * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
    * omitted.

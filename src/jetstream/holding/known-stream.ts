@@ -37,6 +37,7 @@ export type LossCause = "closed" | "silent" | "replaced";
 
 interface Loss extends NoticedFailure {
   readonly tenure: Tenure;
+  readonly cause: LossCause | null;
   replacedMillis: number;
   /** The leader has lost nothing if it continues. */
   isOnlySilent: boolean;
@@ -218,6 +219,7 @@ export class KnownStream {
     const nearMillis = cause === "closed" ? 0 : maxNoticeMillis;
     return {
       tenure,
+      cause,
       noticedMillis: this.#deps.clock.monotonicMillis(),
       delayMillis: this.#isFar ? repeatedMillis(this.#deps) : nearMillis,
       replacedMillis: never,
@@ -281,7 +283,8 @@ export class KnownStream {
       return;
     }
     // A gateway may end at the former leader, which has only now passed the requests on to its successor.
-    const mustWait = this.#isFar && (loss?.publishes || (this.pulls && loss));
+    const mustWait =
+      this.#isFar && (loss?.publishes || (this.pulls && loss && loss.cause !== "closed"));
     const recover = (client: InternalClient): Gradual<void> => this.#recover(client, isCurrent);
     outage.isRecovering = true;
     this.#deps.recover(this.stream.account, recover, mustWait ? graceMillis : 0);

@@ -211,6 +211,11 @@ test.each(cases)(
       clientsAt(cluster, cluster.alive);
       cluster.delayAll(random.pick([0, 1, 8]));
       await prepare(cluster, {}, { ack_wait: 60e9, max_ack_pending: -1 });
+      if (seed % 4 < 2 && name !== "restarts") {
+        cluster
+          .roamingClient(random.pick(cluster.alive))
+          .subscribe(random.pick([">", "$JS.>"]), () => undefined);
+      }
       // A stopping server keeps the messages in flight only for inboxes.
       const run = new PullRun(
         cluster,

@@ -78,7 +78,9 @@ export class InboxRequests {
   /** Adds a request whose origin is known. */
   adopt(request: PullRequest, origin: PullOrigin): void {
     request.origin = origin;
-    request.older = live(this.#newest.get(request.reply));
+    const older = live(this.#newest.get(request.reply));
+    request.older = older;
+    request.isSurplus = older !== null && (older.isCarriedOver || older.isSurplus);
     this.#newest.set(request.reply, request);
     if (++this.#size >= this.#sweepAt) {
       this.#sweep();

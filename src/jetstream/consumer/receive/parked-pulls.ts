@@ -25,7 +25,7 @@ interface Parked {
 
 export class ParkedPulls {
   size = 0;
-  /** When an unexpired request last had a subscriber behind a quiet link. That keeps its consumer active. */
+  /** When a request last had a subscriber behind a quiet link. That keeps its consumer active. */
   subscribedAt: number = Number.NEGATIVE_INFINITY;
   readonly #core: ConsumerCore;
   readonly #onEnded: (request: PullRequest, outcome: ParkOutcome) => void;
@@ -46,11 +46,12 @@ export class ParkedPulls {
     const wakeAt = this.#core.now + waitMillis;
     const abandonAt = wakeAt + maxReconnectMillis;
     const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt, abandonAt };
+    request.isCarriedOver = true;
     parked.requests.push(request);
     this.#byReply.set(request.reply, parked);
     this.size++;
-    if (!this.#timer.isRunning) {
-      this.#timer.after(waitMillis, () => this.#poll(0));
+    if (wakeAt < this.#timer.due) {
+      this.#timer.at(wakeAt, () => this.#poll(0));
     }
   }
 
@@ -89,7 +90,7 @@ export class ParkedPulls {
     assert(this.size >= this.#byReply.size, "every parked reply subject has a request");
     if (this.size > 0) {
       const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
-      this.#timer.after(waitMillis, () => this.#poll(attempt + 1));
+      this.#timer.at(this.#core.now + waitMillis, () => this.#poll(attempt + 1));
     }
   }
 
@@ -105,7 +106,7 @@ export class ParkedPulls {
       // Deliveries to a dead host would keep jobs from the other workers. Its clients need minutes to notice and reconnect.
       const expiresAt = requests.reduce((max, one) => Math.max(max, one.expiresAt), wakeAt);
       parked.abandonAt = Math.min(expiresAt + maxReconnectMillis, wakeAt + maxOrphanMillis);
-      this.subscribedAt = Math.max(this.subscribedAt, Math.min(now, expiresAt));
+      this.subscribedAt = now;
     } else if (accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply)) {
       return "reachable";
     } else if (requests[0] && pullCluster?.endAtReturnAddress(account, requests[0].state)) {

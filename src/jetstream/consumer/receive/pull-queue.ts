@@ -54,6 +54,13 @@ export class PullRequest implements Reportable {
   isInherited = false;
   /** It is an earlier leader's view of a request, which the entry server may correct. */
   isCopy = false;
+  /** It has outlasted its leader or its client's connection, where nats-server would have dropped it. */
+  isCarriedOver = false;
+  /**
+   * It overlaps a request that was carried over, or another surplus one. A client that pulls again after reconnecting keeps two requests
+   * open from then on, which must not take another client's share of `max_waiting`. It is set before the request is queued.
+   */
+  isSurplus = false;
   /** An open request is either queued or parked. */
   isOpen = true;
   isQueued = false;
@@ -140,6 +147,7 @@ export class PullQueue {
   #tail: PullRequest | null = null;
   #size = 0;
   #noWaits = 0;
+  #surplus = 0;
 
   constructor(max: number) {
     this.#max = max;
@@ -150,7 +158,7 @@ export class PullQueue {
   }
 
   get isFull(): boolean {
-    return this.#size >= this.#max;
+    return this.#size >= this.#max + Math.min(this.#surplus, this.#max);
   }
 
   /** The number of waiting `no_wait` requests. */
@@ -166,6 +174,7 @@ export class PullQueue {
     assert(request.isOpen && !request.isQueued, "a pull request is queued twice, or after its end");
     request.isQueued = true;
     this.#size++;
+    this.#surplus += Number(request.isSurplus);
     if (request.noWait) {
       this.#noWaits++;
     }
@@ -176,6 +185,7 @@ export class PullQueue {
     assert(request.isQueued, "the pull request is not queued");
     request.isQueued = false;
     this.#size--;
+    this.#surplus -= Number(request.isSurplus);
     if (request.noWait) {
       this.#noWaits--;
     }

@@ -25,6 +25,8 @@ import { applyTally } from "./tally-correction.ts";
 export const maxLateStatusMillis = 5000;
 /** The requests that one server resumes arrive within this time. */
 const burstMillis = 20;
+/** An entry server in another cluster needs this much longer to correct a copy. Its tally would lack the deliveries that are under way. */
+const farSettleMillis = 1000;
 /** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */
 const maxContinuedPerWaiting = 2;
 
@@ -71,7 +73,9 @@ export class PullTakeover {
       request.heartbeatAt = pull.heartbeatAt;
       request.delivered = pull.delivered;
       this.#adopt(request, pull.origin);
-      this.#add(request, this.#settleMillis);
+      const isFar =
+        this.#settleMillis > 0 && this.#core.accountClient.isBehindGateway?.(pull.reply);
+      this.#add(request, this.#settleMillis + (isFar ? farSettleMillis : 0));
     }
   }
 
@@ -225,6 +229,7 @@ export class PullTakeover {
   #add(request: PullRequest, waitMillis: number): void {
     const { accountClient, deps } = this.#core;
     request.isInherited = true;
+    request.isCarriedOver = true;
     deps.reporter?.changed(request, true);
     if (
       waitMillis === 0 &&
