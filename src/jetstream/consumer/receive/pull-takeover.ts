@@ -140,6 +140,10 @@ export class PullTakeover {
     if (source === "entry") {
       const entry = tally?.hasMoved ? noEntry : this.#entryOf(tally?.entry ?? unknownEntry);
       this.#target.inboxes.add(request, entry);
+      if (tally?.hasMoved && tally.sinceAt < request.origin.sinceAt) {
+        // After the next failure, this shows that the tally of the client's new server is incomplete.
+        request.origin = { ...request.origin, sinceAt: tally.sinceAt };
+      }
     } else {
       this.#adopt(request, origin ?? unknownOrigin);
     }
