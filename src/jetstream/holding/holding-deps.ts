@@ -42,7 +42,7 @@ export interface HoldingDeps {
   readonly maxRoundTripMillis: () => number;
   /** When the newest of the links that lead to a server was opened. */
   readonly linkedSince: (to: Sender) => number;
-  /** Where `inboxSlotsOf` leads. A leaf cluster may also have links to other servers. */
+  /** Locates a reply subject's most specific subscribers. A leaf cluster may also have links to other servers. */
   readonly locateInbox: (
     client: InternalClient,
     reply: string,

@@ -18,7 +18,7 @@ import { maxHoldMillis, type StreamHold } from "./stream-hold.ts";
 const askMillis = 500;
 /** The meta state of this server may lag behind the notice of a new stream by this much. */
 const metaLagMillis = 1000;
-/** The time in which a server notices a silent leader of its own cluster. Other clusters notice only the takeover. */
+/** The longest time to detect a silent leader in the local cluster. A remote failure is detected only at the takeover. */
 const maxNoticeMillis = 3000;
 /** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
 const maxLeaderlessMillis = 60_000;
