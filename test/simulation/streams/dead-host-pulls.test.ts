@@ -59,6 +59,25 @@ test.each([8, 100])("the request is served if its worker reconnects after %d sec
   }),
 );
 
+test("the request does not displace a resumed one if max_waiting is 1", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    const other = cluster.client((leader + 1) % 3);
+    const config = {
+      durable_name: "e",
+      ack_policy: "explicit",
+      deliver_policy: "new",
+      max_waiting: 1,
+    };
+    await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.e", { stream_name: "S", config }, succeeded);
+    pull(cluster.client(leader), 1, "e");
+    await cluster.pause(2000);
+    cluster.machine(leader).freeze("running");
+    const jobs = pull(other, 1, "e");
+    await other.request("s.a", "job", "", 5000);
+    await cluster.pause(2000);
+    expect(jobs).toEqual(["job"]);
+  }));
+
 test("the request keeps its consumer active until the frozen server continues", () =>
   play(new StreamCluster(1), {}, async (cluster, leader) => {
     const config = { ack_policy: "explicit", deliver_policy: "new", inactive_threshold: 2e9 };

@@ -55,6 +55,16 @@ export class ParkedPulls {
     }
   }
 
+  /** Whether a delivery would reach the subscriber now. */
+  isReachable(reply: string): boolean {
+    const client = this.#core.accountClient;
+    return (
+      client.hasInterest(reply) &&
+      !client.isOnStandby?.(reply) &&
+      !client.isBehindQuietLink?.(reply)
+    );
+  }
+
   find(reply: string): readonly PullRequest[] | undefined {
     return this.#byReply.get(reply)?.requests;
   }
@@ -107,7 +117,7 @@ export class ParkedPulls {
       const expiresAt = requests.reduce((max, one) => Math.max(max, one.expiresAt), wakeAt);
       parked.abandonAt = Math.min(expiresAt + maxReconnectMillis, wakeAt + maxOrphanMillis);
       this.subscribedAt = now;
-    } else if (accountClient.hasInterest(reply) && !accountClient.isOnStandby?.(reply)) {
+    } else if (this.isReachable(reply)) {
       return "reachable";
     } else if (requests[0] && pullCluster?.endAtReturnAddress(account, requests[0].state)) {
       return "answered";

@@ -157,7 +157,7 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
     if (wanted.noWait && !this.#admitsNoWait(to, wanted, now)) {
       return false;
     }
-    if (queue.isFull || (resumption !== null && !this.#mayPark)) {
+    if (queue.isFull || (resumption !== null && !this.#mayResume(request, resumption))) {
       this.#core.deps.events.onRejected?.("waitingPulls");
       if (wanted.heartbeatMillis === 0) {
         this.#core.sender.sendStatus(to, status.exceededMaxWaiting);
@@ -426,6 +426,11 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
 
   get #available(): number {
     return this.#core.cursor.pending + this.#core.ledger.redelivery.queued;
+  }
+
+  /** The requests of a dead host can stay parked for minutes, and must not displace those that are served at once. */
+  #mayResume({ reply }: PullRequest, { source }: Resumption): boolean {
+    return this.#mayPark || (source !== "leader" && this.parked.isReachable(reply));
   }
 
   get #mayPark(): boolean {
