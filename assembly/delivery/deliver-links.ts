@@ -50,10 +50,11 @@ import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayForward 
 import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
 import { displayPrefix, message } from "./message";
+import { reportForwarded } from "./observers";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { isForStandby, isStandby } from "./standby";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
-import { isForStreams, logSent } from "./traffic-log";
+import { isForStreams } from "./traffic-log";
 
 /** The source of the current message. The queue groups that a link named are marked in `QueueName.namedBy`. */
 @unmanaged
@@ -547,7 +548,10 @@ function originFor(slot: Slot): QueueName | null {
   if (source.kind == KIND_ROUTE) {
     return slot.linkFlags & LINK_IS_NATS_SERVER ? null : rerouted;
   }
-  const hub = source.hub;
+  // The server publishes a request for its JetStream domain again, in the name of the link.
+  const origin = message.origin;
+  const isForDomain = origin != null && origin.kind == KIND_HUB && source.kind == KIND_CLIENT;
+  const hub = isForDomain ? origin : source.hub;
   if (hub != null && message.replyLength > 0 && hub.account == message.account) {
     return mappedRequest;
   }
@@ -720,22 +724,6 @@ function offerToGates(items: usize, plain: u32, areOfMoves: bool): u32 {
   return taken;
 }
 
-/** Logs a message that went on to another server, and passes it to the observers if it entered here. A gate has its own copy. */
-function reportForwarded(match: Match): void {
-  if (
-    held.count > 2 * held.isReleased ||
-    !logSent(source.kind, source.chosen, source.chosenCount)
-  ) {
-    return;
-  }
-  for (let index: u32 = 0; match.links & SUB_OBSERVER && index < match.plain; index++) {
-    const subscription = memberAt(matchItems(match), index);
-    if (subscription.flags & SUB_OBSERVER) {
-      deliverTo(subscription);
-    }
-  }
-}
-
 /** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
 export function deliverWithLinks(match: Match): u32 {
   const items = matchItems(match);
@@ -765,7 +753,7 @@ export function deliverWithLinks(match: Match): u32 {
   }
   receivers += sendToChosen();
   if (message.account.logsTraffic != 0 || isForStreams()) {
-    reportForwarded(match);
+    reportForwarded(match, source.kind, source.chosen, source.chosenCount);
   }
   if (held.count != 0) {
     endHeld();

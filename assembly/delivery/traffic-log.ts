@@ -178,7 +178,7 @@ function add(replyLength: usize, bodyLength: u32, kind: u32): void {
 }
 
 /**
- * The current message, from this kind of source, was sent to the links of `count` subscriptions. Returns whether the observers get it.
+ * The current message, from this kind of source, was sent to the links of `count` subscriptions. Returns whether it has entered the mesh here.
  * A direct get is also logged where it crosses a leaf node link, because its entry server notices no failure beyond that link.
  */
 export function logSent(kind: u32, chosen: usize, count: u32): bool {
@@ -205,6 +205,16 @@ export function logSent(kind: u32, chosen: usize, count: u32): bool {
 }
 
 /** A consumer's deliveries are not requests. */
+export function expectsResponse(): bool {
+  const length = message.replyLength;
+  return length > 0 && (length < 4 || load<u32>(message.reply) != STREAMS);
+}
+
+/** Logs only the subject of the current message. */
+export function logSample(): void {
+  add(0, 0, 0);
+}
+
 function logRequest(isGet: bool, link: u32): void {
   const replyLength = message.replyLength;
   const bodyLength = message.payloadLength - message.headerLength;
@@ -217,7 +227,7 @@ function logRequest(isGet: bool, link: u32): void {
     if (bodyLength <= MAX_BODY_BYTES) {
       add(replyLength, bodyLength, link << KIND_BITS);
     }
-  } else if (replyLength > 0 && (replyLength < 4 || load<u32>(message.reply) != STREAMS)) {
+  } else if (expectsResponse()) {
     if (takesPayload()) {
       add(replyLength, <u32>offsetof<Payload>(), KIND_WITH_PAYLOAD);
     } else {

@@ -9,10 +9,19 @@ export const holdRole = {
    * only those from this server's clients and leaf nodes, and from the server itself.
    */
   gate: 2,
-  /** It receives such messages only if they were sent to a route or gateway, and does not count as a receiver. */
+  /** It sees the forwarded messages that its key selects (`observed`), and does not count as a receiver. */
   observer: 3,
 } as const;
 export type HoldRole = (typeof holdRole)[keyof typeof holdRole];
+
+export const observed = {
+  /** Those that enter the cluster at this server and go to a route or gateway. */
+  entered: 0,
+  /** The same, if they expect no response. The traffic log gets the subject of one a second, and the observer gets nothing. */
+  samples: 1,
+  /** Those for a literal subscription or a domain that cross a leaf node link, or go from a hub to a route. `origin` is the outgoing link. */
+  crossings: 2,
+} as const;
 
 /** The keys of streams are whole numbers from 1 to this, so that they have at most nine digits. */
 export const maxHoldKey = 999_999_999;

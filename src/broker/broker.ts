@@ -391,12 +391,18 @@ export class Broker {
 
   get #peerView(): Pick<
     InternalDelivery,
-    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sessionKindAt" | "probeIfQuiet"
+    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sourceAt" | "probeIfQuiet"
   > {
     return {
       serverId: this.#deps.serverInfo.serverId,
       connectionIdAt: (slot) => this.connections.at(slot)?.connection.cid ?? 0,
-      sessionKindAt: (slot) => this.connections.at(slot)?.session.kind,
+      sourceAt: (slot) => {
+        const session = this.connections.at(slot)?.session;
+        if (session?.kind === "leafnode") {
+          return session.isSpoke ? "hub" : session.kind;
+        }
+        return session?.kind === "route" || session?.kind === "gateway" ? session.kind : "local";
+      },
       probeIfQuiet: (slot) => {
         const session = this.connections.at(slot)?.session;
         return (

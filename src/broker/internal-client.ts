@@ -4,7 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch } from "../base/delivery-batch.ts";
-import { holdRole, type LoggedMessage, type Tally } from "../base/holds.ts";
+import { holdRole, type LoggedMessage, observed, type Tally } from "../base/holds.ts";
 import { newNuid } from "../base/ids.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { PendingTable } from "../base/pending-table.ts";
@@ -35,6 +35,9 @@ import type { Backlog, Subscriber } from "./subscriber.ts";
 const noHeaders = new Uint8Array(0);
 const noShadows: InternalShadowsOf = () => [];
 
+/** How a message has reached a subscription: through a kind of link, through a stream import, or neither. */
+export type MessageSource = "local" | "route" | "gateway" | "leafnode" | "hub" | "import";
+
 /** The broker services that an internal client uses. */
 export interface InternalDelivery {
   readonly fabric: Fabric;
@@ -50,7 +53,7 @@ export interface InternalDelivery {
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly serverId?: string;
   readonly connectionIdAt?: (slot: SlotIndex) => number;
-  readonly sessionKindAt?: (slot: SlotIndex) => string | undefined;
+  readonly sourceAt?: (slot: SlotIndex) => MessageSource;
   /** `Link.probeIfQuiet` of the slot, or false if it is no link. */
   readonly probeIfQuiet?: (slot: SlotIndex) => boolean;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
@@ -154,12 +157,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.connectionIdAt?.(origin) ?? 0;
   }
 
-  sourceOf({ origin, account }: PassingMessage): "local" | "route" | "indirect" {
-    const kind = this.#delivery.sessionKindAt?.(origin);
-    if (account !== this.account || kind === "gateway" || kind === "leafnode") {
-      return "indirect";
-    }
-    return kind === "route" ? kind : "local";
+  sourceOf({ origin, account }: PassingMessage): MessageSource {
+    return account === this.account ? (this.#delivery.sourceAt?.(origin) ?? "local") : "import";
   }
 
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
@@ -167,8 +166,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.fabric.linkCounters(this.account, linkKind.hub).inMessages > 0;
   }
 
-  get logTurnover(): number {
-    return this.#delivery.fabric.holds.logTurnover;
+  /** Whether a stream import brings messages to this pattern. */
+  isImported(pattern: string): boolean {
+    return this.#shadowsOf(this.account, pattern).length > 0;
   }
 
   /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */
@@ -203,21 +203,22 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /** The connections with the most specific subscriptions to a reply subject, so that a monitoring wildcard does not count. */
-  inboxSlotsOf(reply: string): readonly SlotIndex[] {
-    const matched = this.fabric.match(this.account, reply).filter(({ subject }) => subject !== ">");
+  #inboxSlotsOf(reply: string): readonly SlotIndex[] {
+    const matched = this.fabric
+      .match(this.account, reply)
+      .filter(({ subject }) => subject.length > 1);
     const longest = matched.reduce((max, { subject }) => Math.max(max, subject.length), 0);
     return matched.filter(({ subject }) => subject.length === longest).map(({ slot }) => slot);
   }
 
-  isBehindGateway(reply: string): boolean {
-    return this.inboxSlotsOf(reply).some(
-      (slot) => this.#delivery.sessionKindAt?.(slot) === "gateway",
-    );
+  /** The kinds of connection that lead to the subscribers of a reply subject. */
+  locateInbox(reply: string): readonly MessageSource[] {
+    return this.#inboxSlotsOf(reply).map((slot) => this.#delivery.sourceAt?.(slot) ?? "local");
   }
 
   /** Whether the subscriber of a reply subject can only be reached through servers that may be dead. */
   isBehindQuietLink(reply: string): boolean {
-    const slots = this.inboxSlotsOf(reply);
+    const slots = this.#inboxSlotsOf(reply);
     return slots.length > 0 && slots.every((slot) => this.#delivery.probeIfQuiet?.(slot));
   }
 
@@ -315,17 +316,22 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return receivers;
   }
 
-  /**
-   * Until the result is disposed of, the account's forwarded requests are logged, and those on `subject` are also passed to
-   * `deliver`.
-   */
-  watchForwarded(subject: string, deliver: Subscriber["deliver"]): Disposable {
+  /** Subscribes observers with a key of `observed`. Unless they observe crossings, the account's forwarded requests are logged meanwhile. */
+  observe(
+    patterns: readonly string[],
+    key: number,
+    deliver: Subscriber["deliver"] = () => undefined,
+  ): DisposableStack {
     const { holds } = this.#delivery.fabric;
     const resources = new DisposableStack();
-    const observer = { deliver, holding: { role: holdRole.observer, key: 0 } };
-    resources.use(this.subscribe(subject, observer, "", interestSource.unshared));
-    holds.setLogsTraffic(this.account, ++this.#watches > 0);
-    resources.defer(() => holds.setLogsTraffic(this.account, --this.#watches > 0));
+    const observer = { deliver, holding: { role: holdRole.observer, key } };
+    for (const pattern of patterns) {
+      resources.use(this.subscribe(pattern, observer, "", interestSource.unshared));
+    }
+    if (key !== observed.crossings) {
+      holds.setLogsTraffic(this.account, ++this.#watches > 0);
+      resources.defer(() => holds.setLogsTraffic(this.account, --this.#watches > 0));
+    }
     return resources;
   }
 

@@ -233,6 +233,13 @@ export class RaftNode {
     }
   }
 
+  /** Gives up a leader that `silent` has kept, unless it has returned. */
+  abandonSilentLeader(): void {
+    if (this.#silent.has(this.#leader)) {
+      this.#loseLeader();
+    }
+  }
+
   onPeerActive(id: MemberId): void {
     this.#silent.delete(id);
     this.#leadership?.probe(id);

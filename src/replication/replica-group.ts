@@ -467,7 +467,7 @@ export class ReplicaGroup {
   /** Reports that a member is down. A leader may step down now, so it first appends the changes that it has accepted. */
   silent(id: MemberId, mayReturn = false): void {
     this.isLeading && this.#flushState(false);
-    this.withNode((node) => node.silent(id, mayReturn && this.state.electionGrace?.isNeeded));
+    this.withNode((node) => node.silent(id, mayReturn && this.state.electionGrace?.begin(id)));
   }
 
   /** Passes an event to the Raft node and schedules the resulting work. An exception halts the replica, as in `guard`. */

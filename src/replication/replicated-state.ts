@@ -59,8 +59,8 @@ export interface StateCaching extends CachePolicy {
 
 export interface ReplicatedState {
   readonly caching?: StateCaching;
-  /** While it is needed, the group keeps its leader until a silent server is overdue. See `PeersOwner.silent`. */
-  readonly electionGrace?: { readonly isNeeded: boolean };
+  /** Decides whether the group keeps its leader until this silent member is overdue. See `PeersOwner.silent`. */
+  readonly electionGrace?: { begin(silent: MemberId): boolean };
   /** If true, the state and its log are only in memory, and both are empty after a restart. See volatile-log.ts. */
   readonly isVolatile?: boolean;
   /** If true, a replica that is catching up applies its backlog over several turns. */

@@ -7,7 +7,6 @@ import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
-import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
 import type { Sender } from "../jetstream/holding/notice.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
@@ -20,6 +19,7 @@ import { MeshSession } from "../links/mesh-session.ts";
 import type { SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
+import { UnconfirmedPulls } from "./unconfirmed-pulls.ts";
 
 /** These are read on each use, because the links and JetStream are created later. */
 export interface HoldingServiceDeps extends ServerParts {
@@ -79,7 +79,6 @@ export class HoldingService implements Service {
         ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
       linkedSince: (to) =>
         this.#linksTo(to).reduce((max, { connection }) => Math.max(max, connection.startMillis), 0),
-      locateInbox: (client, reply) => this.#locateInbox(client, reply),
       pingRoutes: () => this.#pingRoutes(),
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) =>
@@ -99,15 +98,24 @@ export class HoldingService implements Service {
     broker.memory.report("held_messages", () => this.holding.heldBytes);
     broker.accountListeners.add({ onAccountClosing: (one) => this.holding.dropAccount(one) });
     const { leafnodes } = this.#deps.leafnodes;
-    leafnodes.onJoined = (link): void => this.holding.onLinkJoined(link);
+    const pulls = this.#resources.use(new UnconfirmedPulls(this.#deps));
+    broker.accountListeners.add(pulls);
+    leafnodes.onJoined = (link): void => {
+      link.account && pulls.watch(broker.internalClient(link.account));
+      this.holding.onLinkJoined(link);
+    };
     leafnodes.onLeft = (link): unknown => this.#resources.disposed || this.#onLinkLeft(link);
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
     leafnodes.onNotice = (link, notice): unknown =>
       this.#resources.disposed || this.holding.leaves.onLinkNotice(link, notice);
     broker.silentPeers.listeners.add(({ links: [link], isSilent }) => {
       const session = isSilent && link && broker.connections.at(link.slot)?.session;
-      // Another server of the leaf cluster can respond.
-      session instanceof LeafnodeSession && !session.isSpoke && this.#repeatGets(session);
+      if (session instanceof MeshSession && session.kind === "route") {
+        this.holding.onLost(session.info.serverId, "mesh", "silent");
+      } else if (session instanceof LeafnodeSession && !session.isSpoke) {
+        // Another server of the leaf cluster can respond.
+        this.#repeatGets(session);
+      }
     });
     if (accounts.system === null || (options.cluster === null && options.gateway === null)) {
       return;
@@ -116,12 +124,6 @@ export class HoldingService implements Service {
     const flush = (onFlushed: () => void): void => flushAll(this.#linksTo("cluster"), onFlushed);
     this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host, flush));
     cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
-    broker.silentPeers.listeners.add(({ serverName, isSilent }) => {
-      const server = [...cluster.mesh.servers].find(({ info }) => info.serverName === serverName);
-      if (isSilent && server !== undefined) {
-        this.holding.onLost(server.id, "mesh", "silent");
-      }
-    });
   }
 
   close(): void {
@@ -156,17 +158,6 @@ export class HoldingService implements Service {
     const session = this.#deps.broker.connections.at(slot)?.session;
     const isRoute = session instanceof MeshSession && session.kind === "route";
     return isRoute ? session.info.serverId : session?.kind === "gateway" ? unknownEntry : noEntry;
-  }
-
-  #locateInbox(client: InternalClient, reply: string): ReturnType<HoldingDeps["locateInbox"]> {
-    const { connections } = this.#deps.broker;
-    const sessions = client.inboxSlotsOf(reply).map((slot) => connections.at(slot)?.session);
-    const leaves = sessions.filter((one) => one instanceof LeafnodeSession);
-    if (sessions.length === 0 || leaves.some(({ isSpoke }) => isSpoke)) {
-      return "elsewhere";
-    }
-    const isShared = sessions.some((one) => one instanceof MeshSession);
-    return isShared ? (leaves.length > 0 ? "leaf cluster" : "elsewhere") : "here";
   }
 
   #pingRoutes(): (slot: SlotIndex) => boolean {

@@ -737,8 +737,8 @@ export interface Holds {
   openTally(account: AccountIndex, reply: string, mutes?: boolean): Tally | null;
   /** The position of the next logged message. */
   readonly logPosition: number;
-  /** The log keeps a message and its payload at least until this has grown by one. */
-  readonly logTurnover: number;
+  /** The log has dropped no message that is newer than this. */
+  readonly logStartMillis: number;
   /** The account's messages that the log has at this call, from a position and a time on, oldest first. They are decoded as they are read. */
   readLog(account: AccountIndex, from: number, sinceMillis?: number): Iterable<LoggedMessage>;
   /** Returns a copy, or null if the log does not have it. */

@@ -6,7 +6,6 @@ import {
   type HoldRole,
   type LoggedMessage,
   maxLoggedPayloadBytes,
-  maxTrafficLogBytes,
   type Tally,
 } from "../base/holds.ts";
 import type { AccountIndex, Holds, PublishOptions, SubscriptionRef } from "./fabric.ts";
@@ -72,15 +71,17 @@ export class WasmHolds implements Holds {
     return this.#deps.exports.trafficLogPosition();
   }
 
-  get logTurnover(): number {
-    const payloadBytes = this.#deps.exports.payloadRingPosition();
-    return this.logPosition / maxTrafficLogBytes + payloadBytes / maxLoggedPayloadBytes;
+  get logStartMillis(): number {
+    const [older, current] = [this.#half(1), this.#half(0)];
+    const isWhole = older.length + current.length === this.logPosition;
+    return isWhole ? Number.NEGATIVE_INFINITY : this.#view.getFloat64(older.byteOffset, true);
   }
 
   readLog(account: AccountIndex, from: number, sinceMillis = 0): Iterable<LoggedMessage> {
     const end = this.logPosition;
     // After a failure the log is read once for each account, and they share one copy.
-    const bytes = (this.#copiedEnd === end && this.#copy?.deref()) || concatBytes(this.#halves());
+    const bytes =
+      (this.#copiedEnd === end && this.#copy?.deref()) || concatBytes([1, 0].map(this.#half));
     this.#copy = new WeakRef(bytes);
     this.#copiedEnd = end;
     return entriesOf(bytes, end - bytes.length, account, from, sinceMillis);
@@ -99,14 +100,11 @@ export class WasmHolds implements Holds {
     return { headers: bytes.slice(start, body), body: bytes.slice(body, start + payload.length) };
   }
 
-  /** The older one comes first. */
-  #halves(): readonly Uint8Array[] {
+  readonly #half = (isOlder: number): Uint8Array => {
     const { exports, bytes } = this.#deps;
-    return [1, 0].map((isOlder) => {
-      const start = unsigned(exports.trafficLogStart(isOlder));
-      return bytes.subarray(start, start + exports.trafficLogBytes(isOlder));
-    });
-  }
+    const start = unsigned(exports.trafficLogStart(isOlder));
+    return bytes.subarray(start, start + exports.trafficLogBytes(isOlder));
+  };
 }
 
 class WasmTally implements Tally {

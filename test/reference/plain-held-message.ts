@@ -110,12 +110,6 @@ export class HeldMessage {
       : this.#keys.size < maxKeys && !this.#has(key);
   }
 
-  offerToObservers(plain: readonly PlainSubscription[]): void {
-    for (const one of plain.filter(({ hold }) => hold?.role === holdRole.observer)) {
-      this.#offer(one);
-    }
-  }
-
   /** Whether a subscription of this server may receive the message in the ordinary way. */
   allows({ hold }: PlainSubscription): boolean {
     if (hold === undefined) {

@@ -20,8 +20,8 @@ export function plainHolds(
     get logPosition(): number {
       return state.trafficLog.position;
     },
-    get logTurnover(): number {
-      return state.trafficLog.turnover;
+    get logStartMillis(): number {
+      return state.trafficLog.startMillis;
     },
     openTally: (account, reply, mutes = false) =>
       state.trafficLog.tallies.open(account, reply, mutes),

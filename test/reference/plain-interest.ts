@@ -43,6 +43,7 @@ export interface PlainSubscription {
   readonly shadows: PlainSubscription[];
   /** For a slot's subscription whose messages become rows: their receiver number. */
   handedTo?: number | undefined;
+  sampledSecond?: number;
   hold?: { readonly role: HoldRole; readonly key: number };
   delivered: number;
   max: number;

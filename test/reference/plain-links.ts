@@ -31,6 +31,7 @@ import {
 } from "./plain-interest.ts";
 import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
+import { observe } from "./plain-observers.ts";
 import { hasStandby, isForStandby, originOfResponse } from "./plain-standby.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 
@@ -183,9 +184,11 @@ export class LinkDelivery {
     const isLogged = account.logsTraffic && ofLeaves.length < this.#chosen.length;
     if (isLogged && this.#held.isForwardedFromHere) {
       trafficLog.forwarded(message, now);
-      this.#held.offerToObservers(this.#plain);
     } else if (isLogged && isGet && this.#from.kind === hub) {
       trafficLog.forwarded(message, now);
+    }
+    for (const one of this.#held.isForwarded ? this.#plain : []) {
+      observe(this.#state, one, message, this.#chosen, isLogged && this.#held.isForwardedFromHere);
     }
   }
 
@@ -444,7 +447,10 @@ export class LinkDelivery {
     if (kind === route) {
       return link?.isNatsServer === true ? "" : rerouted;
     }
-    if (this.#message.reply !== "" && this.#from.hubAccount === this.#message.account) {
+    const sender = this.#state.slots.get(this.#message.origin);
+    const account =
+      kind === 0 && sender?.link?.kind === hub ? sender.options.account : this.#from.hubAccount;
+    if (this.#message.reply !== "" && account === this.#message.account) {
       return mappedRequest;
     }
     return kind === leaf || kind === hub ? cluster : "";

@@ -38,8 +38,13 @@ export class PlainTrafficLog {
   #current: Entry[] = [];
   readonly #inboxInitials: Set<string> = new Set("_");
 
-  get turnover(): number {
-    return this.position / maxTrafficLogBytes + this.#payloadPosition / maxLoggedPayloadBytes;
+  get startMillis(): number {
+    const [oldest] = this.#older;
+    return oldest?.position ? oldest.millis : Number.NEGATIVE_INFINITY;
+  }
+
+  sample(message: Seen, millis: number): void {
+    this.#add({ ...message, reply: "", body: "" }, millis, false);
   }
 
   forwarded(message: Seen, millis: number): void {

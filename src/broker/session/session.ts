@@ -24,6 +24,8 @@ export interface Link extends ConnectionSession {
   probeIfQuiet?(): boolean;
   /** Whether the peer's messages may be forwarded to a hub or to an outbound gateway, and can wait while that link moves. */
   readonly waitsForMoves: boolean;
+  /** Whether the peer is this server's hub. */
+  readonly isSpoke?: boolean;
   /** Whether the peer is this server's hub, and knows the standby groups of stopping servers. */
   readonly isMidgeHub?: boolean;
   /** For a leaf node link, the cluster of the peer as the fabric knows it, or "" if it is isolated from other leaf nodes. */

@@ -145,7 +145,7 @@ export class ApiRouter {
       const patterns = subjects.map((subject) => ofDomain + subject);
       subscriptions.push(...this.#listen(account, 3, patterns));
       if (!isSystem) {
-        subscriptions.push(forwardPulls(accountClient, ofDomain));
+        subscriptions.push(forwardPulls(this.#context, accountClient, ofDomain));
       }
       if (account.isEnabled) {
         subscriptions.push(...forwardBuckets(accountClient, ofDomain));

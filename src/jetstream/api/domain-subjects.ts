@@ -1,11 +1,22 @@
 // Serves the subjects `$JS.<domain>.API.…` that clients of other JetStream domains use. The API, streams and consumers subscribe
 // to their own prefixed subjects; this file forwards pull requests and the subjects of key-value and object stores.
 
-import type { PassingMessage } from "../../broker/message.ts";
+import { Timer } from "../../base/timer.ts";
+import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
+import type { Host } from "../../ports/host.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import { markedAsOfHub } from "../consumer/receive/resumed-pull.ts";
 
 /** Every server of a cluster subscribes. The queue group ensures that only one forwards each message. */
-const domainQueue = "_midge_domain_";
+export const domainQueue = "_midge_domain_";
+
+/** For this long after its start, a server keeps a hub's pull requests that find no consumer, because its routes may not be up yet. */
+const maxEarlyMillis = 10_000;
+/** The pull requests of one account that a starting server keeps for a hub. */
+const maxEarlyPulls = 4096;
+/** A starting server keeps a hub's pull request only if its headers and body are no larger. */
+const maxEarlyPullBytes = 4096;
+const retryMillis = 50;
 
 /** Subjects after `$JS.<domain>.API.` that are republished without that prefix. */
 const bucketRoots: readonly string[] = ["$KV.>", "$OBJ.>"];
@@ -51,11 +62,34 @@ export function forwardBuckets(client: AccountClient, prefix: string): readonly 
  * Forwards pull requests under the domain's `prefix` to the consumers' plain subjects, keeping the original sender. One
  * subscription serves all consumers, so that they need no second one each.
  */
-export function forwardPulls(client: AccountClient, prefix: string): Disposable {
-  const deliver = (message: PassingMessage): void => {
-    const { subject, reply, origin } = message;
-    const options = { reply, headers: message.headers.slice(), origin };
-    client.publish(`$JS.API.${subject.slice(prefix.length)}`, message.body.slice(), options);
+export function forwardPulls(
+  { clock, timers }: Pick<Host, "clock" | "timers">,
+  client: AccountClient,
+  prefix: string,
+): Disposable {
+  const resources = new DisposableStack();
+  const timer = new Timer();
+  const startedMillis = clock.monotonicMillis();
+  const isStarting = (): boolean => clock.monotonicMillis() < startedMillis + maxEarlyMillis;
+  let early: Pick<KeptMessage, "subject" | "reply" | "headers" | "body">[] = [];
+  const retry = (): void => {
+    early = early.filter((one) => client.publish(one.subject, one.body, one) === 0 && isStarting());
+    early.length > 0 && timer.start(timers, retryMillis, retry);
   };
-  return client.subscribe(`${prefix}CONSUMER.MSG.NEXT.>`, { deliver }, domainQueue);
+  const deliver = (message: PassingMessage): void => {
+    const { reply, origin } = message;
+    const isOfHub = client.sourceOf?.(message) === "hub";
+    const subject = `$JS.API.${message.subject.slice(prefix.length)}`;
+    const headers = isOfHub ? markedAsOfHub(message.headers) : message.headers.slice();
+    const body = message.body.slice();
+    const isLost = client.publish(subject, body, { reply, headers, origin }) === 0;
+    const fits = early.length < maxEarlyPulls && headers.length + body.length <= maxEarlyPullBytes;
+    if (isLost && isOfHub && fits && isStarting()) {
+      early.push({ subject, reply, headers, body });
+      timer.ensure(timers, retryMillis, retry);
+    }
+  };
+  resources.defer(() => timer.close());
+  resources.use(client.subscribe(`${prefix}CONSUMER.MSG.NEXT.>`, { deliver }, domainQueue));
+  return resources;
 }

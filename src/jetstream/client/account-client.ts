@@ -5,7 +5,11 @@ import type { Answers } from "../../base/answers.ts";
 import type { DeliveryBatch } from "../../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../base/stored-reply.ts";
-import type { InternalPublishOptions, OnReply } from "../../broker/internal-client.ts";
+import type {
+  InternalPublishOptions,
+  MessageSource,
+  OnReply,
+} from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Backlog, Subscriber } from "../../broker/subscriber.ts";
 
@@ -23,12 +27,11 @@ export interface AccountClient {
   linkBacklogMillis(origin: PassingMessage["origin"] | "longest"): number;
   /** Identifies the connection that a message came from; 0 if there is none. */
   connectionIdAt?(origin: PassingMessage["origin"]): number;
-  /** A message is "indirect" if it came through a gateway, a leaf node link or a stream import. */
-  sourceOf?(message: PassingMessage): "local" | "route" | "indirect";
+  sourceOf?(message: PassingMessage): MessageSource;
   /** Whether the account has received messages from a hub. */
   readonly isFedByHub?: boolean;
-  /** See `Holds.logTurnover`. */
-  readonly logTurnover?: number;
+  /** Whether a stream import brings messages to this pattern. */
+  isImported?(pattern: string): boolean;
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
@@ -59,8 +62,8 @@ export interface AccountClient {
   isOnStandby?(subject: string): boolean;
   /** Whether the subscriber's server may be dead. A client without links may omit it. */
   isBehindQuietLink?(reply: string): boolean;
-  /** Whether the subscriber is in another cluster. A client without links may omit it. */
-  isBehindGateway?(reply: string): boolean;
+  /** The kinds of connection that lead to the subscriber. A client without links may omit it. */
+  locateInbox?(reply: string): readonly MessageSource[];
   /**
    * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
    * omitted.

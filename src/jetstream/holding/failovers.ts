@@ -19,6 +19,8 @@ import { failPublish } from "./refusals.ts";
 export const graceMillis = 200;
 /** Messages are repeated from this long before the failure was noticed, which is at the latest after an election grace. */
 const maxRepeatedMillis = 4700;
+/** The longest time to detect a silent leader in the local cluster. A remote failure may be detected only at the takeover. */
+export const maxNoticeMillis = 3000;
 /** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
 export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */
@@ -37,7 +39,7 @@ export interface Failover {
   readonly isSettled: () => boolean;
   readonly repeat: (ack: KeptMessage, sentMillis: number) => void;
   /** Called afterwards, also if there was nothing to do. */
-  readonly onDone: (lost?: LostPublishes) => void;
+  readonly onDone: (lost?: LostPublishes, areRepeatable?: boolean) => void;
 }
 
 export class Failovers {
@@ -79,7 +81,10 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
       wanted.add(pattern, [failover, acks.includes(pattern)]);
     }
   }
-  const log = new LogReader(client, first, (failovers[0]?.noticedMillis ?? 0) - ageMillis);
+  const noticedMillis = failovers[0]?.noticedMillis ?? 0;
+  const { holds } = client.fabric;
+  const isLogWhole = holds.logStartMillis < noticedMillis - maxNoticeMillis;
+  const log = new LogReader(client, first, noticedMillis - ageMillis);
   const lost: Map<Failover, LoggedMessage[]> = new Map();
   const onPublish = (failover: Failover, publish: LoggedMessage): void => {
     const { stream } = failover;
@@ -109,6 +114,11 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
   });
   for (const failover of failovers) {
     const publishes = lost.get(failover);
-    failover.onDone(publishes && loggedPublishes(failover.stream, log, publishes));
+    // The log drops the payload of the first publish before the others.
+    let areRepeatable = isLogWhole && !(publishes?.[0] && !holds.payloadOf(publishes[0]));
+    yield* forEachInBatches(publishes ?? [], stepEntries, (one) => {
+      areRepeatable &&= one.payload !== null && log.isIdentified(one);
+    });
+    failover.onDone(publishes && loggedPublishes(failover.stream, log, publishes), areRepeatable);
   }
 }

@@ -8,21 +8,23 @@ import { returnAddressOf } from "../../broker/imports/return-address.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
-import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
 import {
   endedMessage,
+  expiryOf,
+  isOfHub,
   lastDeliveryMessage,
   type Owed,
   type ResumedPull,
   type ResumedTally,
   type ResumeMessage,
+  readPull,
   resumeMessage,
-  resumptionOf,
+  type SentPull,
 } from "../consumer/receive/resumed-pull.ts";
 import { endOfImport } from "../consumer/receive/status-headers.ts";
 import { noEntry, type OpenPull, unknownEntry } from "../stream/receiver-state.ts";
 import { type HoldingDeps, isAway } from "./holding-deps.ts";
-import { endPull, maxNoWaitMillis } from "./refusals.ts";
+import { endPull } from "./refusals.ts";
 
 /** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
 const maxForwardedInboxes = 65_536;
@@ -37,18 +39,12 @@ const failoverMillis = 5000;
 /** The time in which a forwarded request reaches the leader, and its followers get a copy. */
 const reportMillis = 1500;
 
-const reader: PullRequestReader = new PullRequestReader();
-
-interface Pull {
-  readonly subject: string;
-  readonly wanted: PullSpec;
-  readonly sinceMillis: number;
-}
+type Rest = SentPull & ResumedPull;
 
 interface Inbox {
   readonly tally: Tally;
   /** Oldest first, and never empty. What the tally still expects belongs to the newest ones. */
-  readonly pulls: Pull[];
+  readonly pulls: SentPull[];
   /** The sum of their batch sizes. */
   requested: number;
   /** The ID of the connection that sent the last request, the number of its requests, and the time of the first. */
@@ -75,7 +71,7 @@ export class ForwardedPulls {
   /** By reply subject, least recently used first. */
   readonly #inboxes: Map<string, Inbox> = new Map();
   /** The requests with heartbeats that got "no responders" from this server. */
-  readonly #refused: Map<string, Pull> = new Map();
+  readonly #refused: Map<string, SentPull> = new Map();
   #sweepAt = minSweptInboxes;
   #sweeping: Gradual<void> | null = null;
 
@@ -85,30 +81,30 @@ export class ForwardedPulls {
   }
 
   add(request: PassingMessage, isFar: boolean): void {
-    const { subject, reply, bytes, bodyStart, bodyLength, headerLength, origin } = request;
-    const parsed = reader.read(bytes, bodyStart, bodyLength);
-    const isResumed = headerLength > 0 && resumptionOf(request.headers, 0) !== null;
-    if (reply !== "" && parsed.ok && !isResumed) {
-      this.#remember(reply, subject, parsed.value, isFar, this.#client.connectionIdAt(origin));
+    const pull = readPull(request, this.#deps.clock.monotonicMillis());
+    if (pull !== null && !isOfHub(request)) {
+      this.#remember(pull, isFar, this.#client.connectionIdAt(request.origin));
     }
   }
 
   /** A former leader remains the entry server of the requests that came through its service imports. */
   addHandedOver(stream: string, pulls: readonly OpenPull[]): void {
+    const sinceMillis = this.#deps.clock.monotonicMillis();
     for (const pull of pulls.filter(({ reply }) => this.#client.isImportedReply(reply))) {
-      const leftMillis = Math.max(1, pull.expiresAt - this.#deps.clock.monotonicMillis());
-      const expiresMillis = Number.isFinite(leftMillis) ? leftMillis : 0;
-      this.#remember(pull.reply, nextSubject(stream, pull.consumer), { ...pull, expiresMillis });
+      const leftMillis = Math.max(1, pull.expiresAt - sinceMillis);
+      const wanted = { ...pull, expiresMillis: Number.isFinite(leftMillis) ? leftMillis : 0 };
+      const subject = nextSubject(stream, pull.consumer);
+      this.#remember({ subject, reply: pull.reply, wanted, sinceMillis });
     }
   }
 
-  #remember(reply: string, subject: string, wanted: PullSpec, isFar = false, connection = 0): void {
+  #remember(pull: SentPull, isFar = false, connection = 0): void {
+    const { reply, sinceMillis } = pull;
     const known = this.#inboxes.get(reply);
     const tally = known?.tally ?? this.#client.openTally(reply);
     if (tally === null) {
       return;
     }
-    const sinceMillis = this.#deps.clock.monotonicMillis();
     const inbox = known ?? {
       tally,
       pulls: [],
@@ -124,35 +120,28 @@ export class ForwardedPulls {
       Object.assign(inbox, { count: 0, sinceMillis });
     }
     inbox.connection = connection || inbox.connection;
-    append(inbox, { subject, wanted, sinceMillis });
+    append(inbox, pull);
     this.#inboxes.delete(reply);
     this.#inboxes.set(reply, inbox);
     if (this.#inboxes.size > maxForwardedInboxes) {
       this.#forget(this.#inboxes.keys().next().value ?? "");
     }
-    if (this.#inboxes.size >= this.#sweepAt) {
+    if (this.#inboxes.size >= Math.min(this.#sweepAt, maxForwardedInboxes)) {
       this.#sweeping ??= this.#sweep();
     }
     if (this.#sweeping?.next().done === true) {
       this.#sweeping = null;
-      this.#sweepAt = Math.min(
-        Math.max(minSweptInboxes, 2 * this.#inboxes.size),
-        maxForwardedInboxes,
-      );
+      this.#sweepAt = Math.max(minSweptInboxes, 2 * this.#inboxes.size);
     }
   }
 
   /** After "no responders", a client that consumes continuously pulls again only when it misses heartbeats or gets a timeout status. */
-  addRefused({ subject, reply, body }: KeptMessage): void {
-    const parsed = reader.read(body, 0, body.length);
-    if (parsed.ok && parsed.value.heartbeatMillis > 0) {
+  addRefused(request: KeptMessage): void {
+    const pull = readPull(request, this.#deps.clock.monotonicMillis());
+    if (pull !== null && pull.wanted.heartbeatMillis > 0) {
       const [oldest = ""] = this.#refused.size < maxForwardedInboxes ? [] : this.#refused.keys();
       this.#refused.delete(oldest);
-      this.#refused.set(reply, {
-        subject,
-        wanted: parsed.value,
-        sinceMillis: this.#deps.clock.monotonicMillis(),
-      });
+      this.#refused.set(pull.reply, pull);
     }
   }
 
@@ -179,7 +168,7 @@ export class ForwardedPulls {
     yield* this.#each(this.#refused, (reply, pull, now) => {
       this.#refused.delete(reply);
       if (!isOver(pull, now)) {
-        endPull(client, reply, pull.wanted);
+        endPull(client, pull);
       }
     });
   }
@@ -194,14 +183,14 @@ export class ForwardedPulls {
       return [];
     }
     const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;
-    const isRecent = ({ sinceMillis }: Pull): boolean =>
+    const isRecent = ({ sinceMillis }: SentPull): boolean =>
       sinceMillis >= noticedMillis - delayMillis - reportMillis;
     const hasMoved = messages > 0 && !this.#seesDeliveriesTo(reply);
-    const open = openPullsOf(reply, inbox, now);
+    const open = openPullsOf(inbox, now);
     if (hasMoved) {
       this.#forget(reply);
       // The tally is wrong from now on, and the next leader has copies of all but the latest requests.
-      if (!open.some(([pull, { expiresAt }]) => isRecent(pull) && now < expiresAt)) {
+      if (!open.some((pull) => isRecent(pull) && now < pull.expiresAt)) {
         return [];
       }
     }
@@ -215,12 +204,12 @@ export class ForwardedPulls {
           hasMoved,
           owed,
           spare: { messages: messages - owed.messages, bytes: bytes - owed.bytes },
-          reported: sumOf(open.filter(([pull]) => !isRecent(pull))),
+          reported: sumOf(open.filter((pull) => !isRecent(pull))),
           count: inbox.count,
           sinceAt: inbox.sinceMillis,
         };
-    return open.map(([{ subject }, rest], at) => [
-      subject,
+    return open.map((rest, at) => [
+      rest.subject,
       resumeMessage(rest, "entry", at === 0, now, { isIdle, tally }),
     ]);
   }
@@ -229,14 +218,14 @@ export class ForwardedPulls {
   endImported(): boolean {
     const now = this.#deps.clock.monotonicMillis();
     const open = [...this.#inboxes].flatMap(([reply, inbox]) =>
-      this.#client.isImportedReply(reply) ? openPullsOf(reply, inbox, now) : [],
+      this.#client.isImportedReply(reply) ? openPullsOf(inbox, now) : [],
     );
-    for (const [{ subject }, pull] of open) {
+    for (const pull of open) {
       const address = returnAddressOf(pull.reply);
       // The leader sends the status to a client that is still reconnecting, as after a crash.
       if (address === null || !isAway(this.#deps, address)) {
         this.#client.publish(pull.reply, "", { headers: endOfImport(pull) });
-        this.#client.publish(subject, "", endedMessage(pull.reply));
+        this.#client.publish(pull.subject, "", endedMessage(pull.reply));
       }
       this.#forget(pull.reply);
     }
@@ -263,7 +252,7 @@ export class ForwardedPulls {
 
   /** Forgets the reply subjects that no longer wait, except for the one with each consumer's last delivery. */
   *#sweep(): Gradual<void> {
-    const lastOf: Map<string, readonly [string, Pull]> = new Map();
+    const lastOf: Map<string, readonly [string, SentPull]> = new Map();
     let checked = 0;
     for (const [reply, { tally, pulls }] of this.#inboxes) {
       const now = this.#deps.clock.monotonicMillis();
@@ -288,7 +277,7 @@ export class ForwardedPulls {
   }
 
   /** The subscriber of a recent request may be reconnecting. */
-  #isAbandoned(reply: string, { sinceMillis }: Pull, now: number): boolean {
+  #isAbandoned(reply: string, { sinceMillis }: SentPull, now: number): boolean {
     return now >= sinceMillis + failoverMillis && !this.#client.hasInterest(reply);
   }
 
@@ -305,23 +294,23 @@ export class ForwardedPulls {
   }
 }
 
-function batchOf({ wanted }: Pull): number {
+function batchOf({ wanted }: SentPull): number {
   return Math.max(1, wanted.batch);
 }
 
-function sumOf(open: readonly (readonly [Pull, ResumedPull])[]): Owed {
+function sumOf(open: readonly Rest[]): Owed {
   return {
-    messages: open.reduce((sum, [, { batch }]) => sum + batch, 0),
-    bytes: open.reduce((sum, [, { maxBytes }]) => sum + maxBytes, 0),
+    messages: open.reduce((sum, { batch }) => sum + batch, 0),
+    bytes: open.reduce((sum, { maxBytes }) => sum + maxBytes, 0),
   };
 }
 
-function isOver({ wanted, sinceMillis }: Pull, now: number): boolean {
+function isOver({ wanted, sinceMillis }: SentPull, now: number): boolean {
   return wanted.expiresMillis !== 0 && now >= sinceMillis + wanted.expiresMillis + failoverMillis;
 }
 
 /** Drops the oldest requests that are complete, or whose end this server has missed, and adds a new one. */
-function append(inbox: Inbox, pull: Pull): void {
+function append(inbox: Inbox, pull: SentPull): void {
   const { tally, pulls } = inbox;
   for (let oldest = pulls[0]; oldest !== undefined; oldest = pulls[0]) {
     const rest = inbox.requested - batchOf(oldest);
@@ -342,26 +331,18 @@ function append(inbox: Inbox, pull: Pull): void {
   pulls.push(pull);
 }
 
-/** Each open request with its rest, oldest first. */
-function openPullsOf(
-  reply: string,
-  { tally, pulls }: Inbox,
-  now: number,
-): readonly (readonly [Pull, ResumedPull])[] {
-  const open: [Pull, ResumedPull][] = [];
+/** The rest of each open request, oldest first. */
+function openPullsOf({ tally, pulls }: Inbox, now: number): readonly Rest[] {
+  const open: Rest[] = [];
   let { messages, bytes } = tally;
   for (const pull of pulls.toReversed()) {
-    const { wanted, sinceMillis } = pull;
+    const { wanted } = pull;
     const batch = Math.min(messages, batchOf(pull));
     const maxBytes = Math.min(bytes, Math.max(0, wanted.maxBytes));
     messages -= batch;
     bytes -= maxBytes;
-    // The client of an old `no_wait` request no longer expects messages, but may still wait for a status.
-    const isStale = wanted.noWait && now >= sinceMillis + maxNoWaitMillis;
-    const expiresAt =
-      sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
     if (batch > 0 && (maxBytes > 0 || wanted.maxBytes <= 0)) {
-      open.unshift([pull, { ...wanted, reply, batch, maxBytes, expiresAt }]);
+      open.unshift({ ...wanted, ...pull, batch, maxBytes, expiresAt: expiryOf(pull, now) });
     }
   }
   return open;

@@ -42,11 +42,6 @@ export interface HoldingDeps {
   readonly maxRoundTripMillis: () => number;
   /** When the newest of the links that lead to a server was opened. */
   readonly linkedSince: (to: Sender) => number;
-  /** Locates a reply subject's most specific subscribers. A leaf cluster may also have links to other servers. */
-  readonly locateInbox: (
-    client: InternalClient,
-    reply: string,
-  ) => "here" | "leaf cluster" | "elsewhere";
   /** Sends a PING on every route. The result tells whether a connection is one of those that have not responded yet. */
   readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;

@@ -93,25 +93,33 @@ export class Holding implements NoticeListener, Disposable {
     return this.#deps.isSupported() && !this.#deps.clientOf(account)?.isFedByHub;
   }
 
-  /** On a new leader before it serves: has the entry servers hold, so that no publish overtakes those that they will repeat. */
-  takeOver(stream: StreamName, onHeld: () => void): void {
+  /** Whether the stream's last leader is still linked, and has not handed it over. All servers notice one whose links have closed. */
+  hasSilentLeader(stream: StreamName): boolean {
+    const known = this.known.get(idOf(stream));
+    const others = this.#deps.notices.serversOf("mesh").slice(0, -1);
+    const isSilent = known?.isInHandover === false && others.includes(known.tenure.leader.id);
+    return isSilent && this.#deps.notices.isSupported("takeover");
+  }
+
+  /**
+   * Has the entry servers hold, so that no publish overtakes those that they will repeat. After "suspect", it calls back only if none of
+   * them would lose a publish in an election. A hub cannot tell that.
+   */
+  replace(kind: "suspect" | "takeover", stream: StreamName, onHeld: () => void): void {
+    const { notices, rounds, hubLinksOf, maxRoundTripMillis } = this.#deps;
     const id = idOf(stream);
-    const known = this.known.get(id);
-    const [former, tenure] = [known?.tenure.leader.id ?? "", known?.tenure.number ?? 0];
-    const servers = this.#deps.notices.serversOf("mesh");
-    // All servers notice a leader whose links have closed.
-    const isLinked = servers.slice(0, -1).includes(former);
-    if (known?.isInHandover || !isLinked || !this.#deps.notices.isSupported("takeover")) {
+    const { leader, number: tenure = 0 } = this.known.get(id)?.tenure ?? {};
+    const former = leader?.id ?? "";
+    const parties = notices.serversOf("mesh").filter((server) => server !== former);
+    const notice = (round: number): Notice => ({ kind, id, former, tenure, round });
+    const timeoutMillis = Math.min(maxTakeoverMillis, takeoverMillis + 2 * maxRoundTripMillis());
+    if (!this.hasSilentLeader(stream)) {
       onHeld();
-      return;
+    } else if (kind === "takeover") {
+      rounds.ask({ scope: "mesh", notice, parties, timeoutMillis }, onHeld);
+    } else if (hubLinksOf(stream.account).length === 0) {
+      rounds.ask({ scope: "mesh", notice, parties }, (end) => end.outcome === "agreed" && onHeld());
     }
-    const parties = servers.filter((server) => server !== former);
-    const notice = (round: number): Notice => ({ kind: "takeover", id, former, tenure, round });
-    const timeoutMillis = Math.min(
-      maxTakeoverMillis,
-      takeoverMillis + 2 * this.#deps.maxRoundTripMillis(),
-    );
-    this.#deps.rounds.ask({ scope: "mesh", notice, parties, timeoutMillis }, onHeld);
   }
 
   /** See `LedStreams.serving`. With `isReelected`, no other server can have stored what this one has received since it stepped down. */
@@ -229,6 +237,11 @@ export class Holding implements NoticeListener, Disposable {
           from.id === this.#deps.self().id && known.hold?.keepStrays();
         }
         return response(notice.id, notice.round);
+      case "suspect": {
+        const agree = response(notice.id, notice.round);
+        known?.isLedBy(notice.former, notice.tenure) ? known.suspected(agree) : agree();
+        return null;
+      }
       case "takeover":
         known?.isLedBy(notice.former, notice.tenure) && known.failed("replaced");
         return response(notice.id, notice.round);

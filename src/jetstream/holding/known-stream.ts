@@ -2,11 +2,19 @@
 // failed one has lost, and then the held messages.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { observed } from "../../base/holds.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
 import type { UncommittedPublish } from "../stream/publish/repeated-publish.ts";
 import { holdKeyOf, idOf } from "../stream/stream-name.ts";
-import { type Failovers, graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
+import {
+  type Failovers,
+  graceMillis,
+  maxNoticeMillis,
+  recentLogBytes,
+  repeatedMillis,
+} from "./failovers.ts";
 import { ForwardedPulls, type NoticedFailure } from "./forwarded-pulls.ts";
 import { type HeldStream, pullPatternOf } from "./held-stream.ts";
 import { type LostPublishes, ownPublishes } from "./lost-publishes.ts";
@@ -18,8 +26,6 @@ import { maxHoldMillis, type StreamHold } from "./stream-hold.ts";
 const askMillis = 500;
 /** The meta state of this server may lag behind the notice of a new stream by this much. */
 const metaLagMillis = 1000;
-/** The longest time to detect a silent leader in the local cluster. A remote failure is detected only at the takeover. */
-const maxNoticeMillis = 3000;
 /** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
 const maxLeaderlessMillis = 60_000;
 const never = Number.POSITIVE_INFINITY;
@@ -42,7 +48,8 @@ interface Loss extends NoticedFailure {
   /** The leader has lost nothing if it continues. */
   isOnlySilent: boolean;
   /** Set while the traffic log is read, for which the recovery waits. */
-  onRead?: (() => void) | null;
+  onRead?: (() => void)[] | null;
+  areRepeatable?: boolean;
   /** These wait for the next leader. */
   publishes?: LostPublishes | null;
 }
@@ -67,7 +74,7 @@ export class KnownStream {
   #loss: Loss | null = null;
   /** Each event that makes the stream wait for a leader replaces it, which ends a recovery. */
   #outage = { isRecovering: false };
-  #watch: Disposable | undefined;
+  #watch: DisposableStack | undefined;
 
   constructor(deps: KnownStreamDeps, stream: HeldStream, tenure: Tenure) {
     this.#deps = deps;
@@ -127,8 +134,9 @@ export class KnownStream {
       this.#former = this.tenure;
       this.tenure = { leader, number };
     }
+    const hasNewSubjects = `${this.stream.subjects}` !== `${stream.subjects}`;
     this.stream = stream;
-    this.#reviewWatch();
+    this.#reviewWatch(hasNewSubjects);
     const outage = this.#outage;
     return this.hold || this.#loss ? (): void => this.#proceed(outage) : null;
   }
@@ -145,6 +153,14 @@ export class KnownStream {
   failed(cause: LossCause): void {
     this.openHold()?.leaderFailed();
     this.#failOver(cause);
+  }
+
+  /** Calls `onAgreed` if this server could repeat all its publishes to a successor of the silent leader. */
+  suspected(onAgreed: () => void): void {
+    this.failed("silent");
+    const loss = this.#loss;
+    const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
+    loss?.onRead ? loss.onRead.push(respond) : respond();
   }
 
   /** Call it after this server has stepped down. It has lost no pull requests, so the tenure counts as settled. */
@@ -204,14 +220,15 @@ export class KnownStream {
   }
 
   /** Forwarded requests are tracked while another server leads the stream, or may still respond. */
-  #reviewWatch(): void {
-    if (this.#deps.known.get(this.#id) === this && (this.#loss !== null || !this.#isLedHere)) {
-      this.#watch ??= this.#client?.watchForwarded(pullPatternOf(this.stream), (pull) =>
-        this.openPulls()?.add(pull, this.#isFar),
-      );
-    } else {
-      this.#watch?.[Symbol.dispose]();
-      this.#watch = undefined;
+  #reviewWatch(hasNewSubjects = false): void {
+    const isWanted = this.#deps.known.get(this.#id) === this && (this.#loss || !this.#isLedHere);
+    if (hasNewSubjects || !isWanted) {
+      this.#watch?.dispose();
+    }
+    if (isWanted && this.#watch?.disposed !== false) {
+      const add = (pull: PassingMessage): void => this.openPulls()?.add(pull, this.#isFar);
+      this.#watch = this.#client?.observe([pullPatternOf(this.stream)], observed.entered, add);
+      this.#watch?.use(this.#client?.observe(this.stream.subjects, observed.samples));
     }
   }
 
@@ -244,7 +261,8 @@ export class KnownStream {
     } else if (cause !== null) {
       this.#loss = loss;
     }
-    loss.onRead = (): void => undefined;
+    const onRead: (() => void)[] = [];
+    loss.onRead = onRead;
     this.#deps.failovers.add({
       stream,
       from,
@@ -257,14 +275,15 @@ export class KnownStream {
           ? this.#client?.release(repeatedAck(ack, ageMillis), holdKeyOf(stream), false)
           : this.hold.repeatAck(ack, sentMillis);
       },
-      onDone: (publishes) => {
-        const { onRead } = loss;
-        Object.assign(loss, { publishes, onRead: null });
+      onDone: (publishes, areRepeatable) => {
+        Object.assign(loss, { publishes, areRepeatable, onRead: null });
         // Without a hold, later publishes have overtaken these.
         if (hold === null || this.hold !== hold || this.#loss !== loss) {
           this.#failPublishes(loss);
         }
-        onRead?.();
+        for (const step of onRead) {
+          step();
+        }
       },
     });
   }
@@ -279,7 +298,7 @@ export class KnownStream {
       loss.replacedMillis = Math.min(loss.replacedMillis, this.#deps.clock.monotonicMillis());
     }
     if (loss?.onRead) {
-      loss.onRead = (): void => this.#proceed(outage);
+      loss.onRead.push(() => this.#proceed(outage));
       return;
     }
     // A gateway may end at the former leader, which has only now passed the requests on to its successor.

@@ -70,8 +70,9 @@ export class LogReader {
     return response !== undefined && response.position > position ? response : null;
   }
 
-  hasOwnReply({ reply, position }: LoggedMessage): boolean {
-    return this.#firstAt.get(reply) === position;
+  /** Whether its reply subject is unique, and its client still waits here. */
+  isIdentified({ reply, position }: LoggedMessage): boolean {
+    return reply !== "" && this.#firstAt.get(reply) === position && isOwnInbox(this.client, reply);
   }
 }
 
@@ -88,7 +89,7 @@ export function loggedPublishes(
   log: LogReader,
   publishes: readonly LoggedMessage[],
 ): LostPublishes {
-  return function* ({ locateInbox, later }, client, sinceMillis) {
+  return function* ({ later }, client, sinceMillis) {
     const repeats: HeldMessage[] = [];
     const mutes: Map<LoggedMessage, Tally | null> = new Map();
     later(muteMillis, () => {
@@ -99,10 +100,8 @@ export function loggedPublishes(
     });
     // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
     yield* forEachInBatches(publishes, stepPublishes, (publish) => {
-      const { reply, millis } = publish;
-      const isIdentified = millis > sinceMillis && log.hasOwnReply(publish);
-      if (isIdentified && locateInbox(client, reply) !== "elsewhere") {
-        mutes.set(publish, client.fabric.holds.openTally(client.account, reply, true));
+      if (publish.millis > sinceMillis && log.isIdentified(publish)) {
+        mutes.set(publish, client.fabric.holds.openTally(client.account, publish.reply, true));
       }
     });
     yield* log.update();
@@ -122,13 +121,20 @@ export function loggedPublishes(
   };
 }
 
-/** On a former leader. Only a reply subject tells which publishes have entered the cluster here. */
+/** Whether the subscriber is still a client or leaf node of this server. A leaf cluster may also have links to other servers. */
+function isOwnInbox(client: InternalClient, reply: string): boolean {
+  const ways = client.locateInbox(reply);
+  const isLocal = ways.length > 0 && ways.every((way) => way === "local");
+  return isLocal || (ways.includes("leafnode") && !ways.includes("hub"));
+}
+
+/** For those that have entered the cluster at a former leader. */
 export function ownPublishes(publishes: Iterable<UncommittedPublish>): LostPublishes {
-  return function* ({ locateInbox, clock }, client, sinceMillis) {
+  return function* ({ clock }, client, sinceMillis) {
     const sentMillis = clock.monotonicMillis();
     const repeats: HeldMessage[] = [];
     yield* forEachInBatches(sentMillis < sinceMillis ? [] : publishes, stepPublishes, (publish) => {
-      if (locateInbox(client, publish.reply) === "here") {
+      if (publish.reply === "" || isOwnInbox(client, publish.reply)) {
         repeats.push({ ...client.messageOf(publish), ...publish, sentMillis });
       }
     });

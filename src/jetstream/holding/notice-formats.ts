@@ -8,7 +8,7 @@ import type { LeafSite, Notice, Scope, Sender } from "./notice.ts";
 
 /**
  * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an isolated one. Those before 1.4.0 lack
- * "takeover", and would store a repeated publish twice.
+ * "takeover", and would store a repeated publish twice. Those before 1.4.3 ignore "suspect", which counts as an objection.
  */
 export type Channel = Scope | "isolated" | "takeover";
 
@@ -27,6 +27,7 @@ type Kinds<Names, Fields> =
 
 const id = text();
 const round = number;
+const replacement = { id, former: text(), tenure: number, round };
 const from = record<Sender>({ id: text(/^[\w-]+$/), cluster: text() });
 
 /** A field that the format does not carry. */
@@ -85,7 +86,10 @@ export const formats: Readonly<Record<Channel, Format>> = {
   ),
   takeover: batched(
     "$MIDGE.TAKEOVER.",
-    variants<Kind<"takeover">>({ takeover: [0, { id, former: text(), tenure: number, round }] }),
+    variants<Kind<"takeover" | "suspect">>({
+      takeover: [0, replacement],
+      suspect: [1, replacement],
+    }),
   ),
   hub: ofHub("$MIDGE.LEAFHOLD.", false),
   isolated: ofHub("$MIDGE.LEAFHOLD.ISOLATED.", true),

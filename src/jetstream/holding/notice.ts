@@ -31,6 +31,8 @@ export interface LeafSite {
 /** The round of a hub's hold after the leader's link has closed. Its responses are paired by the stream's id. */
 export const failureRound = 0;
 
+type Replacement = Readonly<{ id: string; former: string; tenure: number; round: number }>;
+
 /** `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding" with its request. `id` is that of a stream. */
 export type Notice =
   | { readonly kind: "leading"; readonly stream: HeldStream; readonly tenure: number }
@@ -58,14 +60,10 @@ export type Notice =
   | { readonly kind: "left"; readonly id: string; readonly tenure: number }
   /** The leader has stopped without a complete handover. */
   | { readonly kind: "deposed"; readonly id: string; readonly round: number }
+  /** The sender would replace the silent server `former` before its election grace ends. An entry server that objects does not respond. */
+  | ({ readonly kind: "suspect" } & Replacement)
   /** The sender was elected in place of the server `former`, and serves once the entry servers hold. */
-  | {
-      readonly kind: "takeover";
-      readonly id: string;
-      readonly former: string;
-      readonly tenure: number;
-      readonly round: number;
-    }
+  | ({ readonly kind: "takeover" } & Replacement)
   /** The sender no longer leads the stream, and its messages need not or cannot be held. */
   | { readonly kind: "gone"; readonly id: string }
   /** Repeated during a hold. The leader responds with its latest notice. */

@@ -53,15 +53,10 @@ export class Notices implements Disposable {
   /** A server joins "domain" only when it has a link that shares streams, or sees another server join. */
   join(channel: Channel): void {
     const { prefix, codec } = formats[channel];
+    const scope = channel === "isolated" ? "hub" : channel === "takeover" ? "mesh" : channel;
     const deliver = ({ body }: { readonly body: Uint8Array }): void => {
       const message = decode(codec, body);
-      if (message !== null) {
-        this.#listener.onNotices(
-          channel === "isolated" ? "hub" : channel === "takeover" ? "mesh" : channel,
-          message.from,
-          message.notices,
-        );
-      }
+      message && this.#listener.onNotices(scope, message.from, message.notices);
     };
     if (this.#client !== null && !this.#joined.has(channel)) {
       this.#joined.add(channel);
@@ -103,7 +98,7 @@ export class Notices implements Disposable {
   send(scope: Scope, notice: Notice, servers: readonly string[] = this.serversOf(scope)): void {
     const self = this.#deps.self();
     const isIsolated = notice.kind === "leaving" && notice.site?.isIsolated;
-    const usual = notice.kind === "takeover" ? notice.kind : scope;
+    const usual = "former" in notice ? "takeover" : scope;
     const channel = isIsolated && this.isSupported("isolated") ? "isolated" : usual;
     for (const server of servers) {
       server === self.id

@@ -3,10 +3,9 @@
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
-import type { KeptMessage } from "../../broker/message.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { apiErrors } from "../api-error.ts";
-import { PullRequestReader, type PullSpec } from "../consumer/receive/pull-request.ts";
+import type { SentPull } from "../consumer/receive/resumed-pull.ts";
 import { endOfRequest } from "../consumer/receive/status-headers.ts";
 import { refusalBody, reportsOutageAsError } from "../stream/publish/publish-ack.ts";
 import type { HeldStream } from "./held-stream.ts";
@@ -37,21 +36,7 @@ export function sendNoResponders(client: InternalClient, reply: string): void {
   }
 }
 
-/** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
-export const maxNoWaitMillis = 700;
-const pullReader: PullRequestReader = new PullRequestReader();
-
-/** Ends a `no_wait` pull request that has no expiry. Returns false for any other. */
-export function expireNoWait(client: InternalClient, { reply, body }: KeptMessage): boolean {
-  const parsed = pullReader.read(body, 0, body.length);
-  if (reply === "" || !parsed.ok || !parsed.value.noWait || parsed.value.expiresMillis !== 0) {
-    return false;
-  }
-  endPull(client, reply, parsed.value);
-  return true;
-}
-
-export function endPull(client: InternalClient, reply: string, rest: PullSpec): void {
-  const headers = endOfRequest("408 Request Timeout", rest.batch, rest.maxBytes);
+export function endPull(client: InternalClient, { reply, wanted }: SentPull): void {
+  const headers = endOfRequest("408 Request Timeout", wanted.batch, wanted.maxBytes);
   client.publish(reply, "", { headers });
 }

@@ -17,12 +17,13 @@ import type { Backlog } from "../../broker/subscriber.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import { repeatedAck } from "../consumer/ack/repeated-ack.ts";
+import { expiryOf, readPull } from "../consumer/receive/resumed-pull.ts";
 import { type Repetition, repeatedPublish } from "../stream/publish/repeated-publish.ts";
 import { noEntry } from "../stream/receiver-state.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
-import { expireNoWait, failPublish, maxNoWaitMillis, sendNoResponders } from "./refusals.ts";
+import { endPull, failPublish, sendNoResponders } from "./refusals.ts";
 
 export const tickMillis = 100;
 /** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
@@ -422,8 +423,9 @@ export class StreamHold implements Backlog {
   /** Returns false, and holds on, if a publish finds no way to the leader. */
   #send(held: Held, now: number): boolean {
     const { kind, message, sinceMillis } = held;
-    const isStalePull = kind === "pull" && now - sinceMillis >= maxNoWaitMillis;
-    const isExpired = isStalePull && expireNoWait(this.#client, message);
+    const pull = kind === "pull" ? readPull(message, sinceMillis) : null;
+    const isExpired = pull?.wanted.expiresMillis === 0 && expiryOf(pull, now) <= now;
+    isExpired && endPull(this.#client, pull);
     const receivers = isExpired ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.

@@ -3,53 +3,81 @@
 
 import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { Stream } from "../stream/stream.ts";
 import { graceReport } from "./receipt-reports.ts";
 
 /** A publish that cannot be repeated gives its stream an election grace for this long. Seconds without a new message do not count. */
 export const maxGraceSeconds = 600;
-/** The traffic log must reach back to the start of a leader's silence, which is at most this long before the election. */
-const loggedSeconds = 3;
+
+interface Replica {
+  readonly stream: Stream;
+  readonly group: ReplicaGroup | null;
+}
 
 export class ElectionGrace {
-  readonly #stream: Stream;
+  /** Calls back if all entry servers could repeat what they have sent to the silent leader. */
+  askToWaive: (onAgreed: () => void) => void = (onAgreed) => onAgreed();
+  readonly #replica: Replica;
   #secondsLeft = 0;
   #lastSequence = 0;
   #isReported = false;
-  /** One sample of `logTurnover` for each recent second, oldest first. */
-  readonly #turnovers: number[] = [];
+  /** The last log index before this leader's first report. A later commit shows that a quorum has the report. */
+  #reportedAfter = -1;
 
-  constructor(stream: Stream) {
-    this.#stream = stream;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
-  get isNeeded(): boolean {
-    const { logTurnover = 0, isFedByHub = false } = this.#stream.accountClient;
-    const isLogShort = logTurnover - (this.#turnovers[0] ?? logTurnover) > 1;
-    return this.#secondsLeft > 0 || isFedByHub || isLogShort;
+  /** A member has fallen silent. Returns whether the group keeps its leader for now. */
+  begin(silent: ReplicaId): boolean {
+    const { stream, group } = this.#replica;
+    const isRenewed = this.#secondsLeft > 0 && (group?.committed ?? 0) > this.#reportedAfter;
+    const isNeeded = isRenewed || this.#isPermanent || stream.accountClient.isFedByHub === true;
+    if (isNeeded || group?.leader !== silent) {
+      return isNeeded;
+    }
+    const { term } = group;
+    let isWaived = false;
+    this.askToWaive(() => {
+      isWaived = true;
+      group.term === term && group.withNode((node) => node.abandonSilentLeader());
+    });
+    return !isWaived;
+  }
+
+  /** Whether the configuration admits publishes that cannot be repeated, which the traffic log would not show. */
+  get #isPermanent(): boolean {
+    const { config, accountClient } = this.#replica.stream;
+    const isChanged = config.allowCounter || config.subjectTransform !== null;
+    const isSpecial = isChanged || config.noAck || config.allowAtomic || config.allowBatched;
+    return config.subjects.some((one) => isSpecial || accountClient.isImported?.(one));
   }
 
   /** The stream has received a publish that cannot be repeated. A leader reports that at most once a second. */
-  renew(group: ReplicaGroup | null): void {
-    this.#secondsLeft = maxGraceSeconds;
+  renew(): void {
+    const { group } = this.#replica;
     if (!this.#isReported && group?.isLeading) {
       this.#isReported = true;
+      this.#reportedAfter = this.#secondsLeft > 0 ? this.#reportedAfter : group.log.lastIndex;
       for (const peer of group.peers) {
         if (hasFeature(group.levelOf(peer), "receipts")) {
           group.sendToReplica("request", peer, graceReport);
         }
       }
     }
+    this.#secondsLeft = maxGraceSeconds;
   }
 
   /** Call this once a second. */
   maintain(): void {
-    const { accountClient, store } = this.#stream;
+    const { lastSequence } = this.#replica.stream.store.state;
     this.#isReported = false;
-    this.#secondsLeft -= store.state.lastSequence > this.#lastSequence ? 1 : 0;
-    this.#lastSequence = store.state.lastSequence;
-    if (this.#turnovers.push(accountClient.logTurnover ?? 0) > loggedSeconds) {
-      this.#turnovers.shift();
+    if (lastSequence > this.#lastSequence) {
+      this.#secondsLeft--;
+      // Followers before release 1.4.3 do not derive a grace from the configuration.
+      this.#isPermanent && this.renew();
     }
+    this.#lastSequence = lastSequence;
   }
 }

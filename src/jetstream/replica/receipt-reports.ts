@@ -32,21 +32,20 @@ export class ReceiptReports {
   readonly receipts: Receipts = new Receipts();
   /** The term of the leader that assigned the last of the receipts. */
   #term = 0;
-  /** On the leader: the last sequence of its predecessor, and the last one that it has reported to each follower. */
-  #inherited = 0;
+  /** On the leader: the last sequence that it has reported to each follower. */
   readonly #reported: Map<ReplicaId, number> = new Map();
 
   /** The receipts describe the log only if they are from the leader that wrote its end. */
   lead(group: ReplicaGroup, lastSequence: number, nowMillis: number): void {
     this.receipts.lead(lastSequence, termBefore(group) === this.#term, nowMillis);
+    this.receipts.predecessor = { term: termBefore(group), lastSequence };
     this.#term = group.term;
-    this.#inherited = lastSequence;
     this.#reported.clear();
   }
 
   /** `last` is the last sequence that the leader has proposed. A report goes only with entries, so it shares their flow control. */
   beforeSend(group: ReplicaGroup, peer: ReplicaId, message: Message, last: number): void {
-    const reported = this.#reported.get(peer) ?? this.#inherited;
+    const reported = this.#reported.get(peer) ?? this.receipts.predecessor.lastSequence;
     if (
       reported < last &&
       hasRecentEntries(group, message) &&

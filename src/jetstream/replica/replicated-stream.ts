@@ -176,8 +176,8 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.#committer = committer;
     this.stream.publishing.receipts = this.#reports.receipts;
-    this.electionGrace = new ElectionGrace(this.stream);
-    this.#reports.receipts.onUnrepeatable = (): void => this.electionGrace.renew(this.group);
+    this.electionGrace = new ElectionGrace(this);
+    this.#reports.receipts.onUnrepeatable = (): void => this.electionGrace.renew();
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
@@ -443,7 +443,9 @@ export class ReplicatedStream implements ReplicatedState {
       this.replica.isLocalLeader = false;
       const abandoned = this.#committer.abandon();
       this.#lateReplies.keep(this.#term, abandoned);
-      this.uncommitted = uncommittedPublishes(this.stream, abandoned);
+      // After a later term has begun, this server may have routed its last publishes to the successor too.
+      const term = this.group?.term === this.#term ? this.#term : null;
+      this.uncommitted = uncommittedPublishes(this.stream, abandoned, term);
       this.stream.stop();
       this.uncommitted = null;
       this.#deps.consumers.stopLeading();

@@ -14,14 +14,18 @@ const maxUncommittedPublishes = 32 * 1024;
 
 type Content = StreamEntry | Uint8Array;
 
-/** The result is decoded as it is read. It is null if the entries do not have the messages as they were published. */
+/**
+ * The result is decoded as it is read. It is null if the entries do not have the messages as they were published. Without a `term`, it
+ * omits the publishes that no reply subject identifies.
+ */
 export function uncommittedPublishes(
-  { config, store }: Stream,
+  { config, store, publishing }: Stream,
   { entries, ofStream }: Abandoned,
+  term: number | null,
 ): Iterable<UncommittedPublish> | null {
-  const isAsPublished = config.subjectTransform === null && !config.allowCounter;
-  const replies = ofStream.repliesBySequence(isAsPublished ? maxUncommittedPublishes : 0);
-  if (replies.size === 0) {
+  const lowestSequence = store.state.lastSequence + 1;
+  const own = new Set(publishing.receipts?.takeOwn(lowestSequence).take(maxUncommittedPublishes));
+  if (own.size === 0 || config.subjectTransform !== null || config.allowCounter) {
     return null;
   }
   const contents: Content[] = [];
@@ -33,32 +37,46 @@ export function uncommittedPublishes(
       contents.push(content instanceof Uint8Array ? content.slice() : content);
     }
   }
-  return publishesIn(contents, replies, store.state.lastSequence + 1);
+  const replies = ofStream.repliesBySequence(maxUncommittedPublishes);
+  return identified(messagesIn(contents), { own, replies, lowestSequence, term });
 }
 
-function* publishesIn(
-  contents: readonly Content[],
-  replies: ReadonlyMap<number, string>,
-  lowestSequence: number,
+interface Identities {
+  readonly own: ReadonlySet<number>;
+  readonly replies: ReadonlyMap<number, string>;
+  readonly lowestSequence: number;
+  readonly term: number | null;
+}
+
+type Message = Pick<UncommittedPublish, "subject" | "headers" | "body">;
+
+function* identified(
+  messages: Iterable<readonly [sequence: number, Message]>,
+  { own, replies, lowestSequence, term }: Identities,
 ): Iterable<UncommittedPublish> {
   const uses = Map.groupBy(replies.values(), (reply) => reply);
+  for (const [sequence, message] of messages) {
+    const reply = replies.get(sequence) ?? "";
+    if (own.has(sequence) && uses.get(reply)?.length === 1) {
+      yield { ...message, reply, lowestSequence };
+    } else if (own.has(sequence) && term !== null) {
+      yield { ...message, reply, lowestSequence: sequence, term };
+    }
+  }
+}
+
+function* messagesIn(contents: readonly Content[]): Iterable<readonly [number, Message]> {
   for (const draft of contents.values().flatMap(draftsIn)) {
     for (const group = draft.groups(); !draft.isUnwanted && group.next(); ) {
       for (let index = 0; index < group.count; index++) {
-        const reply = replies.get(draft.sequence + group.first + index) ?? "";
         const { headerBytes, headerStart, headerLength, bodyBytes, bodyStart, bodyLength } =
           group.select(index);
         const headers = headerBytes.subarray(headerStart, headerStart + headerLength);
         const body = bodyBytes.subarray(bodyStart, bodyStart + bodyLength);
-        if (uses.get(reply)?.length === 1) {
-          yield {
-            subject: group.subject.text,
-            reply,
-            headers,
-            lowestSequence,
-            body,
-          };
-        }
+        yield [
+          draft.sequence + group.first + index,
+          { subject: group.subject.text, headers, body },
+        ];
       }
     }
   }

@@ -1,5 +1,6 @@
 // Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
 
+import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -81,6 +82,8 @@ export interface StreamAccess {
   whenDurable?(onDone: OnStreamDone): void;
   /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
   purge(request: PurgeRequest, onDone: OnPurged): void;
+  /** See `Ingest.isStale`, which applies to pull requests too. */
+  readonly ingest?: { readonly isStale: ((origin: PassingMessage["origin"]) => boolean) | null };
   /** Absent or null on a standalone server. */
   readonly pullCluster?: PullCluster | null;
 }

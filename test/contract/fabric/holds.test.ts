@@ -9,6 +9,7 @@ import {
   maxLoggedPayloadBytes,
   maxTrafficLogBytes,
   moveHoldKey,
+  observed,
 } from "../../../src/base/holds.ts";
 import {
   type InternalSource,
@@ -302,6 +303,40 @@ describeFabrics("holds", ({ create }) => {
     expect(receivers()).toEqual([observer]);
   });
 
+  test("an observer of samples logs one message that expects no response, and receives nothing", () => {
+    const { holds } = here.fabric;
+    listen(observer, holdRole.observer, observed.samples, interestSource.unshared);
+    holds.setLogsTraffic(here.account, true);
+    link(route, ">");
+    here.client().send("PUB t 0\r\n\r\nPUB s r 0\r\n\r\nPUB s $JS.ACK.a 0\r\n\r\nPUB s 0\r\n\r\n");
+    expect(
+      Array.from(holds.readLog(here.account, 0), ({ subject, reply }) => [subject, reply]),
+    ).toEqual([
+      ["s", "r"],
+      ["s", ""],
+    ]);
+    expect([receivers(), holds.logStartMillis]).toEqual([[], Number.NEGATIVE_INFINITY]);
+  });
+
+  test("an observer of crossings sees each leaf node link that leads to a responder, and a route only after a hub", () => {
+    const { fabric, account } = here;
+    const subject = "$JS.x";
+    const ref = fabric.subscribeInternal(account, subject, "", observer, interestSource.unshared);
+    fabric.holds.assign(ref, holdRole.observer, observed.crossings);
+    const responders = [link(leaf, subject), link(leaf, "$JS.>", "_midge_domain_")].map(
+      ({ slot }) => slot,
+    );
+    const [peer, above] = [link(route, subject), link(hub, ">")];
+    link(leaf, "$JS.>", "workers");
+    const crossed = (origin: Client["slot"]) => {
+      fabric.publish({ account, origin, subject, reply: "r", headers: bytes(""), body: bytes("") });
+      here.routeRows();
+      return new Set(here.rows.splice(0).map((row) => row.origin));
+    };
+    expect(crossed(noSlot)).toEqual(new Set(responders));
+    expect(crossed(above.slot)).toEqual(new Set([...responders, peer.slot]));
+  });
+
   test("the log has forwarded requests and acknowledgements, and the responses that may be a stream's", () => {
     const { holds } = here.fabric;
     const [other, client] = [link(route, ">"), here.client()];
@@ -358,5 +393,6 @@ describeFabrics("holds", ({ create }) => {
     }
     const numbers = [...holds.readLog(here.account, 0)].map(({ reply }) => Number(reply));
     expect(numbers).toEqual(Array.from({ length: entries + 1 }, (_, at) => entries + at));
+    expect([...holds.readLog(here.account, 0)][0]?.millis).toBe(holds.logStartMillis);
   });
 });

@@ -6,7 +6,7 @@ import { KnownStream } from "../../../src/jetstream/holding/known-stream.ts";
 import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
-import { elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
+import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";
 import {
   clientsAt,
   consumer,
@@ -75,25 +75,82 @@ const traffic: Readonly<Record<string, readonly [config: object, Publish]>> = {
   ],
 };
 
+/** Publishes for five seconds through these servers, and expects every message to be stored once and in order. */
+async function publishAll(
+  cluster: StreamCluster,
+  servers: readonly number[],
+  publish: Publish,
+): Promise<void> {
+  const publishers = clientsAt(cluster, servers).map(async (client) => {
+    const bodies = Array.from({ length: 150 }, (_value, count) => `${client.name} ${count}`);
+    client.subscribe(`${client.name}.>`, () => undefined);
+    for (const [count, body] of bodies.entries()) {
+      publish(client, body, count);
+      await cluster.pause(35);
+    }
+    return [client.name, bodies] as const;
+  });
+  const sent = await Promise.all(publishers);
+  const stored = (await storedBodies(cluster, cluster.client(0))).slice(1);
+  expect(Map.groupBy(stored, (body) => body.split(" ")[0])).toEqual(new Map(sent));
+}
+
+const entries: Readonly<
+  Record<string, (cluster: StreamCluster, leader: number) => readonly number[]>
+> = {
+  "the leader": (_, leader) => [leader],
+  "one other server": (cluster, leader) => [
+    cluster.simulation.random.pick(othersOf(cluster, leader)),
+  ],
+  "all servers": (cluster) => cluster.alive,
+};
+
 for (const [kind, [config, publish]] of Object.entries(traffic)) {
-  test.each(runs(1))(`publishes ${kind} are stored in order in %s: seed %d`, (_, seed, event) =>
+  const playWith = (seed: number, story: Event): Promise<void> =>
     play(new StreamCluster(seed, [0, 1, 2, 3]), {}, async (cluster, leader) => {
       await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...stream, ...config }, succeeded);
-      const publishers = clientsAt(cluster, cluster.alive).map(async (client) => {
-        const bodies = Array.from({ length: 150 }, (_value, count) => `${client.name} ${count}`);
-        client.subscribe(`${client.name}.>`, () => undefined);
-        for (const [count, body] of bodies.entries()) {
-          publish(client, body, count);
-          await cluster.pause(35);
-        }
-        return [client.name, bodies] as const;
-      });
       await cluster.pause(500);
-      await event(cluster, leader);
-      const sent = await Promise.all(publishers);
-      const stored = (await storedBodies(cluster, cluster.client(0))).slice(1);
-      expect(Map.groupBy(stored, (body) => body.split(" ")[0])).toEqual(new Map(sent));
+      await story(cluster, leader);
+    });
+
+  test.each(runs(1))(`publishes ${kind} are stored in order in %s: seed %d`, (_, seed, event) =>
+    playWith(seed, async (cluster, leader) => {
+      void cluster.pause(500).then(() => event(cluster, leader));
+      await publishAll(cluster, cluster.alive, publish);
     }),
+  );
+
+  for (const [name, serversOf] of Object.entries(entries)) {
+    test.each(runs(1))(
+      `the first publishes ${kind} through ${name} are stored in %s: seed %d`,
+      (_, seed, event) =>
+        playWith(seed, async (cluster, leader) => {
+          void event(cluster, leader);
+          await cluster.pause(cluster.simulation.random.below(2000));
+          await publishAll(cluster, serversOf(cluster, leader), publish);
+        }),
+    );
+  }
+}
+
+for (const [region, joint] of [
+  ["D", "gateways"],
+  ["H", "leafnodes"],
+  ["L", "leafnodes"],
+] as const) {
+  test.each(runs(3))(
+    `the first publishes from cluster ${region} through ${joint} are stored in %s: seed %d`,
+    (_, seed, event) =>
+      play(
+        new StreamCluster(seed, [0, 1, 2, 3], {}, ["C", "C", "C", region], joint),
+        {},
+        async (cluster, leader) => {
+          // After a longer outage, the link may move to another server.
+          void event(cluster, leader, 3100);
+          await cluster.pause(cluster.simulation.random.below(2000));
+          await publishAll(cluster, [3], (client, body) => client.publish("s.a", body));
+        },
+      ),
   );
 }
 
@@ -133,6 +190,55 @@ test.each(runs(2))("no publish from a hub fails in %s: seed %d", (_, seed, event
     expect((await publishDuring(cluster, [0], () => event(cluster, leader))).length).toBe(0);
   }),
 );
+
+test.each(runs(2))(
+  "the copies for a subscriber on the next leader are not stored in %s: seed %d",
+  (_, seed, event) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      const seen = clientsAt(cluster, othersOf(cluster, leader)).map((client) => {
+        const bodies: string[] = [];
+        client.subscribe("s.>", ({ body }) => bodies.push(body));
+        return bodies;
+      });
+      await cluster.pause(200);
+      void event(cluster, leader);
+      await publishAll(cluster, [leader], (client, body) => client.publish("s.a", body));
+      expect(seen.map(({ length }) => length)).toEqual([150, 150]);
+    }),
+);
+
+test("publishes whose reply subjects have no subscriber are stored in a freeze", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    void freeze(cluster, leader);
+    await publishAll(cluster, othersOf(cluster, leader), (client, body, count) =>
+      client.publish("s.a", body, `nowhere.${count}`),
+    );
+  }));
+
+test("the first publishes to a subject that an update has added are stored in a freeze", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    await cluster.ask(
+      0,
+      "$JS.API.STREAM.UPDATE.S",
+      { ...stream, subjects: ["s.*", "t"] },
+      succeeded,
+    );
+    await cluster.pause(500);
+    void freeze(cluster, leader);
+    await publishAll(cluster, othersOf(cluster, leader), (client, body) =>
+      client.publish("t", body),
+    );
+  }));
+
+test("core messages on other subjects do not delay the election", () =>
+  play(new StreamCluster(1), {}, async (cluster, leader) => {
+    cluster.client(leader).subscribe(">", () => undefined);
+    using _publisher = cluster.simulation.time.every(50, () =>
+      cluster.client((leader + 1) % 3).publish("other", ""),
+    );
+    await cluster.pause(500);
+    expect(await pauseAfter(cluster, "losePower")).toBeWithin(1500, 2500);
+  }));
 
 test("no publish fails if other requests displace it from the traffic log", () =>
   play(new StreamCluster(1), {}, async (cluster, leader) => {

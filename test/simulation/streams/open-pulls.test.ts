@@ -2,13 +2,13 @@
 // that has a cause in its own options. Its client never repeats it.
 
 import { expect, test } from "bun:test";
-import { maxNoWaitMillis } from "../../../src/jetstream/holding/refusals.ts";
+import { maxNoWaitMillis } from "../../../src/jetstream/consumer/receive/resumed-pull.ts";
 import { pickedSeeds } from "../../support/seeds.ts";
 import { isStatus, type Received } from "../host/simulated-client.ts";
 import { clientsAt, leaderOf, prepare, stream } from "./maintained-stream.ts";
 import { untilHealthy } from "./server-health.ts";
 import { succeeded } from "./stored-files.ts";
-import { StreamCluster } from "./stream-cluster.ts";
+import { type Joint, StreamCluster } from "./stream-cluster.ts";
 
 interface Pull {
   readonly at: number;
@@ -31,6 +31,7 @@ class PullRun {
   readonly #jobs: string[] = [];
   /** The clients that send requests. Each one that is sent must arrive. */
   senders: readonly number[];
+  outageMillis: readonly number[] = [800, 1600, 2400, 3200, 4500];
   #published = 0;
 
   readonly #prefixes: readonly string[];
@@ -79,7 +80,8 @@ class PullRun {
     const pull: Pull = { at, sentMillis: this.#now, options, messages: 0, statuses: [] };
     const reply = `${random.pick(this.#prefixes)}r${this.#pulls.push(pull)}`;
     client.subscribe(reply, (message) => this.#receive(pull, message));
-    client.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", JSON.stringify(options), reply);
+    const root = this.cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
+    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, JSON.stringify(options), reply);
   }
 
   #receive(pull: Pull, message: Received): void {
@@ -161,7 +163,7 @@ const outage =
     await cluster.pause(150);
     run.senders = cluster.alive;
     begin(cluster, leader);
-    await cluster.pause(cluster.simulation.random.pick([800, 1600, 2400, 3200, 4500]));
+    await cluster.pause(cluster.simulation.random.pick(run.outageMillis));
     end(cluster, leader);
     await untilHealthy(cluster);
     await cluster.pause(2000);
@@ -196,16 +198,25 @@ const events: Record<string, Event> = {
   ),
 };
 
-// With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.
-const cases = Object.keys(events).flatMap((name) =>
-  pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map((seed) => [name, seed] as const),
-);
+/** Each letter is the cluster of one server. C has the stream, H is its hub, and L is its leaf cluster. */
+type Layout = readonly [regions: string, joint: Joint, seed: number];
 
-test.each(cases)(
-  "pull requests are served or ended through %s: seed %d",
-  async (name, seed) => {
-    const regions = seed % 2 === 0 ? ["C", "C", "C", "D"] : ["C", "C", "C"];
-    const cluster = new StreamCluster(seed, [...regions.keys()], {}, regions);
+const layouts: readonly Layout[] = [
+  // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.
+  ...pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map(
+    (seed): Layout => [seed % 2 === 0 ? "CCCD" : "CCC", "gateways", seed],
+  ),
+  ...pickedSeeds([1, 2]).flatMap((seed) =>
+    ["CCCHH", "CCCLL"].flatMap((regions) =>
+      (["leafnodes", "domains"] as const).map((joint): Layout => [regions, joint, seed]),
+    ),
+  ),
+];
+
+test.each(Object.keys(events).flatMap((name) => layouts.map((one) => [name, ...one] as const)))(
+  "pull requests are served or ended through %s, in %s with %s: seed %d",
+  async (name, [...regions], joint, seed) => {
+    const cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, joint);
     const { random } = cluster.simulation;
     await cluster.play(async () => {
       clientsAt(cluster, cluster.alive);
@@ -221,6 +232,10 @@ test.each(cases)(
         cluster,
         name === "restarts" ? ["_INBOX."] : ["_INBOX.", "", "till.a.b."],
       );
+      if (regions.includes("H") && name === "freezes") {
+        // A longer freeze can serve a hub's request twice. leaf-pulls.test.ts covers it.
+        run.outageMillis = [800, 1600, 2400, 3200, 3700];
+      }
       for (let round = 0; round < 2; round++) {
         await run.trafficDuring(cluster.pause(600 + random.below(900)));
         await run.trafficDuring(leaderOf(cluster).then((leader) => events[name]?.(run, leader)));

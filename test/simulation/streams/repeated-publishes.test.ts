@@ -153,13 +153,18 @@ test.each(runs(1))(
 
 test.each(seeds(3))("a late takeover notice does not reorder publishes: seed %d", (seed) =>
   play(new StreamCluster(seed), {}, async (cluster, leader) => {
-    const { takeOver } = Holding.prototype;
-    using _hasty = spyOn(Holding.prototype, "takeOver").mockImplementation(function (
+    const { replace } = Holding.prototype;
+    using _hasty = spyOn(Holding.prototype, "replace").mockImplementation(function (
       this: Holding,
+      kind,
       stream,
       onHeld,
     ) {
-      takeOver.call(this, stream, () => undefined);
+      if (kind === "suspect") {
+        replace.call(this, kind, stream, onHeld);
+        return;
+      }
+      replace.call(this, kind, stream, () => undefined);
       onHeld();
     });
     for (const client of clientsAt(cluster, cluster.alive)) {
@@ -344,7 +349,7 @@ test("only publishes with a reply subject of their own and a waiting client are 
     );
     client.publish("s.a", "own", "reply.own", "Key: value\r\n");
     client.publish("s.a", largest, "reply.largest");
-    await cluster.pause(4000);
+    await cluster.pause(5000);
     expect(replies).toEqual(["reply.own", "reply.largest"]);
     expect(await storedBodies(cluster, client)).toEqual(["fixed", "own", largest]);
     const { message } = JSON.parse(

@@ -28,8 +28,11 @@ const maxMillis = 300_000;
 type Regions = readonly string[];
 const oneRegion: Regions = names.map(() => "C");
 
-/** How the other clusters are joined to the first. A standalone server has no links at all. */
-type Joint = "gateways" | "leafnodes" | "standalone";
+/**
+ * How the clusters are joined. The hub of leaf nodes is the cluster H, or else the first. With "domains", each is also a JetStream
+ * domain of the same name. A standalone server has no links at all.
+ */
+export type Joint = "gateways" | "leafnodes" | "domains" | "standalone";
 
 export class StreamCluster {
   readonly simulation: Simulation;
@@ -82,11 +85,12 @@ export class StreamCluster {
   options(at: number): Options {
     const options = optionsOf(at, this.#regions);
     const byLeafnodes = { gateway: null, leafnodes: leafnodesOf(at, this.#regions) };
+    const ownDomain = this.#joint === "domains" && { domain: this.#regions[at] ?? "" };
     return {
       ...options,
-      ...(this.#joint === "leafnodes" ? byLeafnodes : {}),
+      ...(this.#joint === "leafnodes" || ownDomain ? byLeafnodes : {}),
       ...(this.#joint === "standalone" ? { cluster: null } : {}),
-      jetStream: { ...options.jetStream, ...this.#jetStream },
+      jetStream: { ...options.jetStream, ...ownDomain, ...this.#jetStream },
     };
   }
 
@@ -379,7 +383,8 @@ function gatewayOf(at: number, regions: Regions): Options["gateway"] {
 
 /** Links the global account and the system account. */
 function leafnodesOf(at: number, regions: Regions): Options["leafnodes"] {
-  const hubs = [...regions.keys()].filter((other) => regions[other] === regions[0]);
+  const center = regions.includes("H") ? "H" : regions[0];
+  const hubs = [...regions.keys()].filter((other) => regions[other] === center);
   if (hubs.includes(at)) {
     return { ...defaultLeafnodeOptions, listen: { host: addressOf(at), port: leafnodePort } };
   }

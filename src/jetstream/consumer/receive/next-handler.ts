@@ -14,6 +14,7 @@ import { PullRequestReader } from "./pull-request.ts";
 import {
   continuedReplyOf,
   endedReplyOf,
+  isOfHub,
   lastDeliveryOf,
   resumptionOf,
   unsentOf,
@@ -51,6 +52,9 @@ export class NextHandler implements Subscriber {
 
   deliver(message: PassingMessage): void {
     const { deps } = this.#core;
+    if (deps.stream.ingest?.isStale?.(message.origin)) {
+      return;
+    }
     if (message.hasReply) {
       const entry = deps.stream.pullCluster?.entryOf(message, this.#stream);
       this.take(message, message.bodyStart, message.bodyLength, entry);
@@ -108,8 +112,10 @@ export class NextHandler implements Subscriber {
     const { deps, now } = this.#core;
     const request = new PullRequest(deps.name, to, message.reply, parsed.value, now);
     const resumption = message.headerLength > 0 ? resumptionOf(message.headers, now) : null;
+    // No tally counts a hub's request, but its sender repeats it if it has waited for a paused leader.
+    const tallied = isOfHub(message) ? noEntry : entry;
     request.isForwarded =
-      entry !== noEntry &&
+      (mayBeReplaced(deps.reporter) ? entry : tallied) !== noEntry &&
       deps.reporter !== undefined &&
       (resumption === null ||
         (resumption.source === "entry" && resumption.tally?.hasMoved !== true));
@@ -120,7 +126,7 @@ export class NextHandler implements Subscriber {
       request.isForwarded ||=
         pullCluster?.hasRemoteListener(account, nextSubject(name, deps.name)) === true;
     }
-    if (pull.take(request, parsed.value, resumption, entry)) {
+    if (pull.take(request, parsed.value, resumption, tallied)) {
       this.#core.owner.onRequest();
     }
   }

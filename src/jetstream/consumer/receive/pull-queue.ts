@@ -88,7 +88,13 @@ export class PullRequest implements Reportable {
    * gateway ends at this server, it also reaches the next leader too late to correct a copy.
    */
   get isUrgent(): boolean {
-    return this.isMixed || this.origin.entry === unknownEntry || !(this.isForwarded && this.isOpen);
+    const { entry } = this.origin;
+    return (
+      this.isMixed ||
+      entry === unknownEntry ||
+      entry === noEntry ||
+      !(this.isForwarded && this.isOpen)
+    );
   }
 
   get hasState(): boolean {

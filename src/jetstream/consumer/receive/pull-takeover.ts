@@ -33,6 +33,8 @@ const maxContinuedPerWaiting = 2;
 interface Continued extends Reportable {
   hasState: boolean;
   state: ContinuedReply;
+  /** The requests that waited in a link to the former leader were repeated to this one. */
+  isRepeated?: boolean;
 }
 
 export interface TakeoverTarget {
@@ -74,7 +76,8 @@ export class PullTakeover {
       request.delivered = pull.delivered;
       this.#adopt(request, pull.origin);
       const isFar =
-        this.#settleMillis > 0 && this.#core.accountClient.isBehindGateway?.(pull.reply);
+        this.#settleMillis > 0 &&
+        this.#core.accountClient.locateInbox?.(pull.reply).includes("gateway");
       this.#add(request, this.#settleMillis + (isFar ? farSettleMillis : 0));
     }
   }
@@ -97,6 +100,10 @@ export class PullTakeover {
         request.pinId ||= copy.pinId;
         this.#target.close(copy);
       }
+    } else if (resumption.isRepeated) {
+      this.#remember(this.#stateOf(reply, 0, 0)).isRepeated = true;
+    } else {
+      return !this.#continued.get(reply)?.isRepeated;
     }
     return true;
   }
@@ -161,15 +168,18 @@ export class PullTakeover {
   }
 
   onContinued({ reply }: PullRequest): void {
+    this.#remember(this.#stateOf(reply, anyTerm, this.#settleMillis > 0 ? maxOrphanMillis : 0));
+  }
+
+  #stateOf(reply: string, outdatedTerm: number, millis: number): ContinuedReply {
     const { deps, now } = this.#core;
-    const untilMillis = now + (this.#settleMillis > 0 ? maxOrphanMillis : 0);
-    this.#remember({
+    return {
       kind: "continued",
       consumer: deps.name,
       reply,
-      outdatedTerm: anyTerm,
-      untilMillis,
-    });
+      outdatedTerm,
+      untilMillis: now + millis,
+    };
   }
 
   inheritContinued(state: ContinuedReply): void {
@@ -205,7 +215,7 @@ export class PullTakeover {
     }
   }
 
-  #remember(state: ContinuedReply): void {
+  #remember(state: ContinuedReply): Continued {
     const { config, deps, now } = this.#core;
     const item = this.#continued.get(state.reply) ?? { reportId: 0, hasState: false, state };
     const outdatedTerm = Math.max(item.state.outdatedTerm, state.outdatedTerm);
@@ -219,6 +229,7 @@ export class PullTakeover {
       const [oldest = ""] = this.#continued.keys();
       this.#forget(oldest);
     }
+    return item;
   }
 
   #forget(reply: string): void {
@@ -231,15 +242,11 @@ export class PullTakeover {
   }
 
   #add(request: PullRequest, waitMillis: number): void {
-    const { accountClient, deps } = this.#core;
+    const { deps } = this.#core;
     request.isInherited = true;
     request.isCarriedOver = true;
     deps.reporter?.changed(request, true);
-    if (
-      waitMillis === 0 &&
-      accountClient.hasInterest(request.reply) &&
-      !accountClient.isBehindQuietLink?.(request.reply)
-    ) {
+    if (waitMillis === 0 && this.#target.parked.isReachable(request.reply)) {
       this.onContinued(request);
       this.#target.enqueue(request);
     } else {

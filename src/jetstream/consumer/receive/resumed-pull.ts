@@ -3,7 +3,8 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
-import { headerValue } from "../../../protocol/headers.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
+import { headerValue, withHeader } from "../../../protocol/headers.ts";
 import {
   anyTerm,
   type ContinuedReply,
@@ -12,9 +13,13 @@ import {
   type OpenPull,
   type PullOrigin,
   type UnsentDelivery,
+  unknownOrigin,
 } from "../../stream/receiver-state.ts";
+import { PullRequestReader, type PullSpec } from "./pull-request.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
+const hubHeader = "Midge-Hub-Pull";
+const repeatedHeader = "Midge-Repeated-Pull";
 const deliveryHeader = "Midge-Last-Delivery";
 const endedHeader = "Midge-Ended-Pull";
 const continuedHeader = "Midge-Continued-Pull";
@@ -31,6 +36,54 @@ const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
+/** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
+export const maxNoWaitMillis = 700;
+
+const reader: PullRequestReader = new PullRequestReader();
+
+/** A client's request, as a server on its way has seen it. */
+export interface SentPull {
+  readonly subject: string;
+  readonly reply: string;
+  readonly wanted: PullSpec;
+  readonly sinceMillis: number;
+}
+
+/** Returns null for an invalid request, and for one that a server has resumed. */
+export function readPull(
+  { subject, reply, headers, body }: Pick<PassingMessage, "subject" | "reply" | "headers" | "body">,
+  sinceMillis: number,
+): SentPull | null {
+  const parsed = reader.read(body, 0, body.length);
+  const isResumed = headers.length > 0 && headerValue(headers, resumeHeader) !== null;
+  return reply !== "" && parsed.ok && !isResumed
+    ? { subject, reply, wanted: parsed.value, sinceMillis }
+    : null;
+}
+
+/** The client of an old `no_wait` request no longer expects messages, but may still wait for a status. */
+export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number {
+  const isStale = wanted.noWait && now >= sinceMillis + maxNoWaitMillis;
+  return sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
+}
+
+/** For a request that was lost on a link. */
+export function repeatedMessage(pull: SentPull, now: number): ResumeMessage {
+  const { wanted, reply, sinceMillis: sinceAt } = pull;
+  const rest = { ...wanted, reply, expiresAt: expiryOf(pull, now) };
+  const origin = { ...unknownOrigin, entry: noEntry, sinceAt };
+  return resumeMessage(rest, "late", false, now, { origin, isRepeated: true });
+}
+
+/** Marks a hub's request that a server of a leaf cluster passes on. That server does not see the deliveries, so it keeps no tally. */
+export function markedAsOfHub(headers: Uint8Array): Uint8Array {
+  return withHeader(headers, hubHeader, "true");
+}
+
+export function isOfHub(request: PassingMessage): boolean {
+  return request.headerLength > 0 && headerValue(request.headers, hubHeader) !== null;
+}
+
 export interface Resumption {
   /** An entry server knows what its client has received. The former leader knows only what it has sent. A "late" request reached it after its final report, so there is no other copy. */
   readonly source: "entry" | "leader" | "late";
@@ -41,7 +94,9 @@ export interface Resumption {
   readonly term: number;
   /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
   readonly isIdle: boolean;
-  /** Only from a former leader. */
+  /** A link has lost the original, or still has it for the former leader. */
+  readonly isRepeated: boolean;
+  /** Not from an entry server. */
   readonly origin: PullOrigin | null;
   /** Only from an entry server. Without it, its requests replace all others. */
   readonly tally: ResumedTally | null;
@@ -73,7 +128,7 @@ export type ResumedPull = Omit<
   "kind" | "consumer" | "delivered" | "heartbeatAt" | "origin"
 >;
 
-type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "origin" | "tally">> & {
+type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "isRepeated" | "origin" | "tally">> & {
   readonly term?: number | undefined;
 };
 
@@ -88,7 +143,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
-  { term, isIdle, origin, tally }: ResumeOptions,
+  { term, isIdle, isRepeated, origin, tally }: ResumeOptions,
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -110,6 +165,7 @@ export function resumeMessage(
   const lines = [
     term !== undefined && `${termHeader}: ${term}\r\n`,
     isIdle && `${idleHeader}: true\r\n`,
+    isRepeated && `${repeatedHeader}: true\r\n`,
     tally && `${tallyHeader}: ${tallyText(tally, now)}\r\n`,
     origin && `${originHeader}: ${originText(origin, now)}\r\n`,
   ];
@@ -131,6 +187,7 @@ export function resumptionOf(headers: Uint8Array, now: number): Resumption | nul
         leftMillis,
         term: termOf(headers),
         isIdle: headerValue(headers, idleHeader) === "true",
+        isRepeated: headerValue(headers, repeatedHeader) === "true",
         tally: tallyOf(headers, now),
         origin: originOf(headers, now),
       }

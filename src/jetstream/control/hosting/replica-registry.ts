@@ -190,11 +190,13 @@ export class ReplicaRegistry {
     stream.publishing.isHandedOver = (): boolean => holding.led.isHandedOver(nameOf(stream));
     stream.pullCluster = holding.orphanedPulls;
     if ("replicated" in state) {
+      state.replicated.electionGrace.askToWaive = (onAgreed): void =>
+        holding.replace("suspect", nameOf(stream), onAgreed);
       state.replicated.takeOver = (wasReplaced, onHeld): void => {
-        if (wasReplaced) {
+        if (wasReplaced || holding.hasSilentLeader(nameOf(stream))) {
           stream.ingest.isStale = holding.pingRoutes();
         }
-        holding.takeOver(nameOf(stream), onHeld);
+        holding.replace("takeover", nameOf(stream), onHeld);
       };
     }
     stream.ingest.onChanged = (): void => {

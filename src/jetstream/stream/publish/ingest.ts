@@ -35,7 +35,7 @@ export class Ingest implements Subscriber {
   isListening = false;
   /** Called when the stream has started, stopped or been reconfigured. */
   onChanged: (() => void) | null = null;
-  /** Whether a link still carries messages from before another server led the stream. They may have been repeated to that server. */
+  /** Whether a link still carries messages from before this leadership. They were meant for another leader, and may be repeated. */
   isStale: ((origin: PassingMessage["origin"]) => boolean) | null = null;
 
   constructor(publishing: Publishing) {

@@ -56,6 +56,8 @@ export class MessageDraft {
   replyLength = 0;
   /** The original reply subject of a fast batch that came through a service import, as byte text. Otherwise "". */
   publisherReply = "";
+  /** The publisher is a client or leaf node of this server. It is set only for a replicated stream. */
+  hasEnteredHere = false;
   headerBytes: Uint8Array = noBytes;
   headerStart = 0;
   headerLength = 0;
@@ -103,6 +105,7 @@ export class MessageDraft {
     this.round = 0;
     this.replyLength = 0;
     this.publisherReply = "";
+    this.hasEnteredHere = false;
     this.headerLength = 0;
     this.bodyLength = 0;
     this.isFromOrigin = false;

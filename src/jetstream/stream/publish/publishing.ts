@@ -151,11 +151,9 @@ export class Publishing implements Backlog {
     if (this.receipts === null) {
       return;
     }
-    const { accountClient, config } = this.#stream;
-    const source = accountClient.sourceOf?.(message);
-    const isChanged =
-      config.allowCounter || (source === "local" && config.subjectTransform !== null);
-    if (source === "indirect" || isChanged || !this.#wantsReply(draft) || mayBeOfBatch(draft)) {
+    const source = this.#stream.accountClient.sourceOf?.(message) ?? "local";
+    draft.hasEnteredHere = source === "local" || source === "leafnode";
+    if ((source !== "local" && source !== "route") || draft.replyLength === 0) {
       this.receipts.onUnrepeatable();
     }
   }
@@ -206,6 +204,9 @@ export class Publishing implements Backlog {
       );
     } else {
       this.receipts?.addRows(draft.sequence, rows, firstRow, draft.total);
+    }
+    if (draft.hasEnteredHere) {
+      this.receipts?.addOwn(draft.sequence, draft.total);
     }
     const ticket = this.#stream.committer.proposed;
     if (draft.counterValue !== "") {

@@ -25,6 +25,13 @@ export class Receipts {
   lastWithReceipt = 0;
   /** Called for a publish that its entry server could not have repeated. */
   onUnrepeatable: () => void = () => undefined;
+  /** On a leader: the term that wrote the end of the log which it has inherited, and that log's last sequence. */
+  predecessor: { readonly term: number; readonly lastSequence: number } = {
+    term: 0,
+    lastSequence: 0,
+  };
+  /** On a leader: the start and the exclusive end of each recent range of sequences whose publishes entered the cluster here. */
+  readonly #own: number[] = [];
   /** When this replica last began to serve as the leader. */
   #servedMillis = 0;
   /** Indexed by the low bits of the sequence. */
@@ -119,6 +126,25 @@ export class Receipts {
     this.set(sequence, receipt);
   }
 
+  addOwn(firstSequence: number, count: number): void {
+    const own = this.#own;
+    if (own.at(-1) === firstSequence) {
+      own[own.length - 1] = firstSequence + count;
+    } else {
+      own.push(firstSequence, firstSequence + count);
+    }
+  }
+
+  /** Call this when the leadership ends. */
+  *takeOwn(lowestSequence: number): Generator<number> {
+    const own = this.#own.splice(0);
+    for (let at = 0; at < own.length; at += 2) {
+      for (let next = Math.max(lowestSequence, own[at] ?? 0); next < (own[at + 1] ?? 0); next++) {
+        yield next;
+      }
+    }
+  }
+
   /** Call this when the replica has applied the messages up to this sequence. */
   applied(sequence: number, millis: number): void {
     const last = this.#samples.at(-1);
@@ -135,6 +161,9 @@ export class Receipts {
       samples.splice(0, oldest);
       this.after = Math.min(this.last, Math.max(this.after, samples[0]?.sequence ?? 0));
     }
+    const applied = samples.at(-1)?.sequence ?? 0;
+    const bounds = 1 + this.#own.findLastIndex((sequence) => sequence <= applied);
+    this.#own.splice(0, bounds - (bounds % 2));
     this.#index = null;
     if (4 * Math.max(minCapacity, this.last - this.after) <= this.#ring.length) {
       this.#resize(this.last - this.after);

@@ -43,14 +43,7 @@ function addAndResume(replies: readonly string[]) {
   const maxLookups = { add: 0, step: 0 };
   for (const reply of replies) {
     pulls.add(
-      {
-        subject: "next",
-        reply,
-        bytes,
-        bodyStart: 0,
-        bodyLength: bytes.length,
-        headerLength: 0,
-      } as PassingMessage,
+      { subject: "next", reply, body: bytes, headers: bytes.subarray(0, 0) } as PassingMessage,
       false,
     );
     now += 100;

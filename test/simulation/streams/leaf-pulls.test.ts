@@ -1,0 +1,73 @@
+// Tests a worker that is separated from its consumer by a leaf node link. Its requests have no expiry, so it stops if one is lost.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { isStatus } from "../host/simulated-client.ts";
+import { play } from "./leader-failures.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const workers = 12;
+const pullMillis = 400;
+
+/** Sends requests for one job each, at intervals. The result has the responses to each request. */
+async function pullAll(cluster: StreamCluster): Promise<readonly string[][]> {
+  const root = cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
+  const client = cluster.client(3);
+  const all = Array.from({ length: workers }, (): string[] => []);
+  for (const [at, responses] of all.entries()) {
+    client.subscribe(`_INBOX.${at}`, (message) => {
+      responses.push(isStatus(message) ? message.headers : message.body);
+      message.reply && client.publish(message.reply, "+ACK");
+    });
+    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", `_INBOX.${at}`);
+    await cluster.pause(pullMillis);
+  }
+  return all;
+}
+
+const cases = ["H", "L"].flatMap((region) =>
+  (["leafnodes", "domains"] as const).flatMap((joint) =>
+    [0, 1, 2].flatMap((at) => seeds(1).map((seed) => [region, joint, at, seed] as const)),
+  ),
+);
+
+test.each(cases)(
+  "each request from %s with %s is served while server %d is frozen, and at most once more afterwards: seed %d",
+  (region, joint, at, seed) =>
+    play(
+      new StreamCluster(seed, [0, 1, 2, 3], {}, ["C", "C", "C", region], joint),
+      {},
+      async (cluster) => {
+        cluster.machine(at).freeze("running");
+        const all = await pullAll(cluster);
+        await cluster.pause(3000);
+        for (let count = 0; count < 4 * workers; count++) {
+          cluster.client((at + 1) % 3).publish("s.a", "job");
+        }
+        await cluster.pause(1000);
+        expect(all).toEqual(all.map(() => ["job"]));
+        cluster.machine(at).thaw();
+        await cluster.pause(3000);
+        expect(all.filter((one) => !["job", "job,job"].includes(one.join()))).toEqual([]);
+      },
+      25,
+    ),
+);
+
+test.each(["H", "L"])("a request from %s is not repeated after an outage of all links", (region) =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", region], "domains"),
+    {},
+    async (cluster) => {
+      cluster.cutOff(3);
+      const all = await pullAll(cluster);
+      await cluster.pause(3000);
+      cluster.simulation.network.healAll();
+      for (let count = 0; count < 4 * workers; count++) {
+        cluster.client(0).publish("s.a", "job");
+      }
+      await cluster.pause(6000);
+      expect(all).toEqual(all.map(() => ["job"]));
+    },
+  ),
+);
