@@ -391,11 +391,22 @@ export class Broker {
 
   get #peerView(): Pick<
     InternalDelivery,
-    "serverId" | "linkBacklogMillis" | "connectionIdAt" | "sourceAt" | "probeIfQuiet"
+    | "serverId"
+    | "linkBacklogMillis"
+    | "connectionIdAt"
+    | "sourceAt"
+    | "liveServers"
+    | "probeIfQuiet"
   > {
     return {
       serverId: this.#deps.serverInfo.serverId,
       connectionIdAt: (slot) => this.connections.at(slot)?.connection.cid ?? 0,
+      liveServers: () => [
+        this.#deps.serverInfo.serverName,
+        ...[...this.connections.links].flatMap(({ session, connection }) =>
+          session.kind === "route" && !this.silentPeers.has(connection) ? session.remoteName : [],
+        ),
+      ],
       sourceAt: (slot) => {
         const session = this.connections.at(slot)?.session;
         if (session?.kind === "leafnode") {

@@ -52,6 +52,7 @@ export interface InternalDelivery {
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly serverId?: string;
+  readonly liveServers?: () => readonly string[];
   readonly connectionIdAt?: (slot: SlotIndex) => number;
   readonly sourceAt?: (slot: SlotIndex) => MessageSource;
   /** `Link.probeIfQuiet` of the slot, or false if it is no link. */
@@ -141,6 +142,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
 
   get serverId(): string {
     return this.#delivery.serverId ?? "";
+  }
+
+  get liveServers(): readonly string[] {
+    return this.#delivery.liveServers?.() ?? [];
   }
 
   get linkReads(): number {

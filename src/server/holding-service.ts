@@ -81,11 +81,9 @@ export class HoldingService implements Service {
         this.#linksTo(to).reduce((max, { connection }) => Math.max(max, connection.startMillis), 0),
       pingRoutes: () => this.#pingRoutes(),
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
-      isSilent: (server) =>
-        deps.cluster.mesh.routes.some(
-          ({ info, connection }) =>
-            info.serverId === server && deps.broker.silentPeers.has(connection),
-        ),
+      isSilent: (server) => this.#routesTo(server).some((one) => deps.broker.silentPeers.has(one)),
+      hasHeard: (server, millis) =>
+        this.#routesTo(server).some((one) => clock.monotonicMillis() - one.lastInMillis < millis),
       flushLinks: (to, onFlushed) => flushAll(this.#linksTo(to), onFlushed),
       isPlacedBeyond: ({ account, name }, clusters = this.#meshClusters()) =>
         deps.jetStream.engine?.cluster?.isPlacedBeyond(account, name, clusters) === true,
@@ -185,6 +183,11 @@ export class HoldingService implements Service {
     const shared = [...leafnodes.leafnodes.joined].filter((link) => link.takesMoves);
     const links = to === "cluster" ? [...routes] : [...routes, ...outbound, ...shared];
     return links.filter(({ connection }) => !broker.silentPeers.has(connection));
+  }
+
+  #routesTo(server: string): readonly LinkSession["connection"][] {
+    const { routes } = this.#deps.cluster.mesh;
+    return routes.flatMap(({ info, connection }) => (info.serverId === server ? connection : []));
   }
 
   #meshClusters(): readonly string[] {

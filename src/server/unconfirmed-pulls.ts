@@ -8,7 +8,10 @@ import type { InternalClient } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { domainQueue } from "../jetstream/api/domain-subjects.ts";
 import { maxReconnectMillis } from "../jetstream/consumer/receive/parked-pulls.ts";
+import { maxLateStatusMillis } from "../jetstream/consumer/receive/pull-takeover.ts";
 import {
+  expiryOf,
+  isOfHub,
   readPull,
   repeatedMessage,
   type SentPull,
@@ -34,7 +37,7 @@ interface Pull extends SentPull {
   /** The number of the PING that follows it. */
   readonly ping: number;
   /** It was unconfirmed while the peer sent nothing. */
-  isInDoubt: boolean;
+  mayBeLost: boolean;
   /** When it is forgotten. */
   untilMillis: number;
 }
@@ -79,7 +82,8 @@ export class UnconfirmedPulls implements Disposable {
     const { broker, host } = this.#deps;
     const link = broker.connections.at(request.origin)?.session;
     const sent = readPull(request, host.clock.monotonicMillis());
-    if (!(sent && link instanceof LinkSession) || request.account !== client.account) {
+    const isTallied = link?.kind === "route" && !isOfHub(request);
+    if (!(sent && link instanceof LinkSession) || isTallied || request.account !== client.account) {
       return;
     }
     const state = this.#links.get(link) ?? {
@@ -88,13 +92,13 @@ export class UnconfirmedPulls implements Disposable {
       pongs: 0,
       needsPing: false,
     };
-    const isInDoubt = link.probeIfQuiet();
-    const untilMillis = Number.POSITIVE_INFINITY;
-    const pull: Pull = { ...sent, client, ping: state.pings + 1, isInDoubt, untilMillis };
+    const mayBeLost = link.probeIfQuiet();
+    const untilMillis = expiryOf(sent, sent.sinceMillis) + maxLateStatusMillis;
+    const pull: Pull = { ...sent, client, ping: state.pings + 1, mayBeLost, untilMillis };
     // A dead leader keeps its subscription interest, so its successor has got this request too.
     if (
       state.pulls.size >= maxUnconfirmedPulls ||
-      (isInDoubt && this.#hasOtherWay(link, pull, ""))
+      (mayBeLost && this.#hasOtherWay(link, pull, ""))
     ) {
       return;
     }
@@ -123,7 +127,7 @@ export class UnconfirmedPulls implements Disposable {
         break;
       }
       pull.untilMillis = Math.min(pull.untilMillis, untilMillis);
-      pull.isInDoubt || state.pulls.delete(pull);
+      pull.mayBeLost || state.pulls.delete(pull);
     }
     this.#ping(link, state);
   }
@@ -138,7 +142,7 @@ export class UnconfirmedPulls implements Disposable {
       // A link that moves keeps its messages for the next one.
       if (oldest === undefined || link.isMoving) {
         this.#links.delete(link);
-      } else if (oldest.isInDoubt || link.connection.isClosed || link.probeIfQuiet()) {
+      } else if (oldest.mayBeLost || link.connection.isClosed || link.probeIfQuiet()) {
         yield* this.#reviewLink(link, state, oldest.sinceMillis);
       }
     }
@@ -153,18 +157,22 @@ export class UnconfirmedPulls implements Disposable {
     const now = host.clock.monotonicMillis();
     const isOverdue = broker.silentPeers.has(connection) && now - sinceMillis >= overdueMillis;
     const isFailing = connection.isClosed || link.probeIfQuiet();
+    const unreachable: Set<string> = new Set();
     yield* forEachInBatches(state.pulls, stepPulls, (pull) => {
       const { client, subject } = pull;
-      pull.isInDoubt ||= isFailing;
+      pull.mayBeLost ||= isFailing;
       if (connection.isClosed) {
         pull.untilMillis = Math.min(pull.untilMillis, now + maxReconnectMillis);
       }
       const isConfirmed = pull.ping <= state.pongs;
       const group = !isConfirmed && (connection.isClosed || isOverdue) ? domainQueue : "";
+      const target = `${client.account} ${subject} ${group}`;
       if (now >= pull.untilMillis || (isConfirmed && connection.isClosed)) {
         state.pulls.delete(pull);
-      } else if (pull.isInDoubt && this.#hasOtherWay(link, pull, group)) {
-        const message = repeatedMessage(pull, now);
+      } else if (unreachable.has(target) || !this.#hasOtherWay(link, pull, group)) {
+        unreachable.add(target);
+      } else if (pull.mayBeLost) {
+        const message = repeatedMessage(pull, now, connection.isClosed ? "" : link.remoteName);
         state.pulls.delete(pull);
         client.publish(subject, message.body, message);
       }

@@ -5,7 +5,7 @@ import { Timer } from "../../base/timer.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Host } from "../../ports/host.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import { markedAsOfHub } from "../consumer/receive/resumed-pull.ts";
+import { isOnlyDelayed, markedAsOfHub } from "../consumer/receive/resumed-pull.ts";
 
 /** Every server of a cluster subscribes. The queue group ensures that only one forwards each message. */
 export const domainQueue = "_midge_domain_";
@@ -71,12 +71,16 @@ export function forwardPulls(
   const timer = new Timer();
   const startedMillis = clock.monotonicMillis();
   const isStarting = (): boolean => clock.monotonicMillis() < startedMillis + maxEarlyMillis;
+  const liveServers = (): readonly string[] => client.liveServers ?? [];
   let early: Pick<KeptMessage, "subject" | "reply" | "headers" | "body">[] = [];
   const retry = (): void => {
     early = early.filter((one) => client.publish(one.subject, one.body, one) === 0 && isStarting());
     early.length > 0 && timer.start(timers, retryMillis, retry);
   };
   const deliver = (message: PassingMessage): void => {
+    if (isOnlyDelayed(message, liveServers)) {
+      return;
+    }
     const { reply, origin } = message;
     const isOfHub = client.sourceOf?.(message) === "hub";
     const subject = `$JS.API.${message.subject.slice(prefix.length)}`;

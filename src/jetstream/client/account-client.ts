@@ -30,6 +30,8 @@ export interface AccountClient {
   sourceOf?(message: PassingMessage): MessageSource;
   /** Whether the account has received messages from a hub. */
   readonly isFedByHub?: boolean;
+  /** The names of this server, and of those in its cluster that are not silent. */
+  readonly liveServers?: readonly string[];
   /** Whether a stream import brings messages to this pattern. */
   isImported?(pattern: string): boolean;
   /** Publishes a message off the hot path. Returns the number of receivers. */

@@ -46,6 +46,7 @@ export interface HoldingDeps {
   readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;
   readonly isSilent: (server: string) => boolean;
+  readonly hasHeard: (server: string, withinMillis: number) => boolean;
   /**
    * Calls back when the links that lead to a server have answered a PING, and never if one of them closes first. "cluster" stands for all
    * routes that are not silent, and "domain" adds the gateways and the leaf node links with `takesMoves`.

@@ -157,10 +157,13 @@ export class KnownStream {
 
   /** Calls `onAgreed` if this server could repeat all its publishes to a successor of the silent leader. */
   suspected(onAgreed: () => void): void {
-    this.failed("silent");
-    const loss = this.#loss;
-    const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
-    loss?.onRead ? loss.onRead.push(respond) : respond();
+    // Otherwise it is the follower that was cut off.
+    if (!this.#deps.hasHeard(this.tenure.leader.id, askMillis)) {
+      this.failed("silent");
+      const loss = this.#loss;
+      const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
+      loss?.onRead ? loss.onRead.push(respond) : respond();
+    }
   }
 
   /** Call it after this server has stepped down. It has lost no pull requests, so the tenure counts as settled. */

@@ -230,6 +230,18 @@ test("the first publishes to a subject that an update has added are stored in a 
     );
   }));
 
+test.each(seeds(4))(
+  "a follower that was cut off pauses no publisher when it returns: seed %d",
+  (seed) =>
+    play(new StreamCluster(seed), {}, async (cluster, leader) => {
+      void cutOff(cluster, (leader + 1) % 3, 3000);
+      for (let count = 0; count < 80; count++) {
+        expect(await cluster.client((leader + 2) % 3).request("s.a", "", "", 200)).not.toBeNull();
+        await cluster.pause(50);
+      }
+    }),
+);
+
 test("core messages on other subjects do not delay the election", () =>
   play(new StreamCluster(1), {}, async (cluster, leader) => {
     cluster.client(leader).subscribe(">", () => undefined);

@@ -4,22 +4,22 @@ import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import { isStatus } from "../host/simulated-client.ts";
 import { play } from "./leader-failures.ts";
-import { StreamCluster } from "./stream-cluster.ts";
+import { addressOf, StreamCluster } from "./stream-cluster.ts";
 
 const workers = 12;
 const pullMillis = 400;
 
 /** Sends requests for one job each, at intervals. The result has the responses to each request. */
-async function pullAll(cluster: StreamCluster): Promise<readonly string[][]> {
+async function pullAll(cluster: StreamCluster, name = ""): Promise<readonly string[][]> {
   const root = cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
   const client = cluster.client(3);
   const all = Array.from({ length: workers }, (): string[] => []);
   for (const [at, responses] of all.entries()) {
-    client.subscribe(`_INBOX.${at}`, (message) => {
+    client.subscribe(`_INBOX.${name}${at}`, (message) => {
       responses.push(isStatus(message) ? message.headers : message.body);
       message.reply && client.publish(message.reply, "+ACK");
     });
-    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", `_INBOX.${at}`);
+    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", `_INBOX.${name}${at}`);
     await cluster.pause(pullMillis);
   }
   return all;
@@ -71,3 +71,20 @@ test.each(["H", "L"])("a request from %s is not repeated after an outage of all 
     },
   ),
 );
+
+test("a hub's request is served once if only the link to its server was down", () =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "domains"),
+    {},
+    async (cluster, leader) => {
+      cluster.simulation.network.cut(addressOf(3), addressOf((leader + 1) % 3));
+      const all = (await Promise.all(["a", "b", "c"].map((name) => pullAll(cluster, name)))).flat();
+      await cluster.pause(3000);
+      cluster.simulation.network.healAll();
+      for (let count = 0; count < 8 * workers; count++) {
+        cluster.client(0).publish("s.a", "job");
+      }
+      await cluster.pause(6000);
+      expect(all).toEqual(all.map(() => ["job"]));
+    },
+  ));

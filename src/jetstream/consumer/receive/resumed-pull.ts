@@ -2,6 +2,7 @@
 // passed on, or what has become of a request. A leader of an earlier release takes the first for an ordinary request, and ignores the others.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
+import { holdHashOf } from "../../../base/holds.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { headerValue, withHeader } from "../../../protocol/headers.ts";
@@ -67,12 +68,23 @@ export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number
   return sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
 }
 
-/** For a request that was lost on a link. */
-export function repeatedMessage(pull: SentPull, now: number): ResumeMessage {
+/** For a request that was lost on a link. Unless that has closed, `silentServer` is the name of its peer. */
+export function repeatedMessage(pull: SentPull, now: number, silentServer: string): ResumeMessage {
   const { wanted, reply, sinceMillis: sinceAt } = pull;
   const rest = { ...wanted, reply, expiresAt: expiryOf(pull, now) };
   const origin = { ...unknownOrigin, entry: noEntry, sinceAt };
-  return resumeMessage(rest, "late", false, now, { origin, isRepeated: true });
+  const message = resumeMessage(rest, "late", false, now, { origin });
+  const value = silentServer === "" ? "closed" : `${holdHashOf(silentServer)}`;
+  return { ...message, headers: withHeader(message.headers, repeatedHeader, value) };
+}
+
+/** Whether the original of a repeated request is on its way to one of these servers. Only the link was silent then. */
+export function isOnlyDelayed(
+  request: PassingMessage,
+  liveServers: () => readonly string[],
+): boolean {
+  const value = request.headerLength > 0 ? headerValue(request.headers, repeatedHeader) : null;
+  return value !== null && liveServers().some((name) => `${holdHashOf(name)}` === value);
 }
 
 /** Marks a hub's request that a server of a leaf cluster passes on. That server does not see the deliveries, so it keeps no tally. */
@@ -128,7 +140,7 @@ export type ResumedPull = Omit<
   "kind" | "consumer" | "delivered" | "heartbeatAt" | "origin"
 >;
 
-type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "isRepeated" | "origin" | "tally">> & {
+type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "origin" | "tally">> & {
   readonly term?: number | undefined;
 };
 
@@ -143,7 +155,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
-  { term, isIdle, isRepeated, origin, tally }: ResumeOptions,
+  { term, isIdle, origin, tally }: ResumeOptions,
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -165,7 +177,6 @@ export function resumeMessage(
   const lines = [
     term !== undefined && `${termHeader}: ${term}\r\n`,
     isIdle && `${idleHeader}: true\r\n`,
-    isRepeated && `${repeatedHeader}: true\r\n`,
     tally && `${tallyHeader}: ${tallyText(tally, now)}\r\n`,
     origin && `${originHeader}: ${originText(origin, now)}\r\n`,
   ];
@@ -187,7 +198,7 @@ export function resumptionOf(headers: Uint8Array, now: number): Resumption | nul
         leftMillis,
         term: termOf(headers),
         isIdle: headerValue(headers, idleHeader) === "true",
-        isRepeated: headerValue(headers, repeatedHeader) === "true",
+        isRepeated: headerValue(headers, repeatedHeader) !== null,
         tally: tallyOf(headers, now),
         origin: originOf(headers, now),
       }
