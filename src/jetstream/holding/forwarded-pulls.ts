@@ -39,6 +39,7 @@ const failoverMillis = 5000;
 /** The time in which a forwarded request reaches the leader, and its followers get a copy. */
 const reportMillis = 1500;
 
+type Send = (subject: string, message: ResumeMessage) => void;
 type Rest = SentPull & ResumedPull;
 
 interface Inbox {
@@ -148,7 +149,7 @@ export class ForwardedPulls {
   /** Call this when the stream has a leader again, before any newer request is forwarded. `failure` is null if nothing was lost. */
   *resume(key: number, failure: NoticedFailure | null, isFar: boolean): Gradual<void> {
     const client = this.#client;
-    const send = (subject: string, message: ResumeMessage): unknown =>
+    const send: Send = (subject, message) =>
       client.release(client.messageOf({ subject, ...message }), key, false);
     if (failure !== null) {
       // A position must arrive before the requests that are served from it.
@@ -158,11 +159,9 @@ export class ForwardedPulls {
           send(subject, lastDeliveryMessage(tally.lastAck, now - tally.deliveredMillis));
         }
       });
-      yield* this.#each(this.#inboxes, (reply, inbox, now) => {
+      yield* this.#each(this.#inboxes, (reply, inbox) => {
         inbox.isFar ||= isFar;
-        for (const [subject, message] of this.#resumptionsOf(reply, inbox, failure, now)) {
-          send(subject, message);
-        }
+        this.#resumeInbox(reply, inbox, failure, send);
       });
     }
     yield* this.#each(this.#refused, (reply, pull, now) => {
@@ -173,14 +172,11 @@ export class ForwardedPulls {
     });
   }
 
-  #resumptionsOf(
-    reply: string,
-    inbox: Inbox,
-    { noticedMillis, delayMillis, replacedMillis }: NoticedFailure,
-    now: number,
-  ): readonly (readonly [string, ResumeMessage])[] {
+  #resumeInbox(reply: string, inbox: Inbox, failure: NoticedFailure, send: Send): void {
+    const { noticedMillis, delayMillis, replacedMillis } = failure;
+    const now = this.#deps.clock.monotonicMillis();
     if (Math.min(inbox.sinceMillis, inbox.pulls[0]?.sinceMillis ?? 0) > replacedMillis) {
-      return [];
+      return;
     }
     const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;
     const isRecent = ({ sinceMillis }: SentPull): boolean =>
@@ -191,7 +187,7 @@ export class ForwardedPulls {
       this.#forget(reply);
       // The tally is wrong from now on, and the next leader has copies of all but the latest requests.
       if (!open.some((pull) => isRecent(pull) && now < pull.expiresAt)) {
-        return [];
+        return;
       }
     }
     const owed = sumOf(open);
@@ -208,10 +204,9 @@ export class ForwardedPulls {
           count: inbox.count,
           sinceAt: inbox.sinceMillis,
         };
-    return open.map((rest, at) => [
-      rest.subject,
-      resumeMessage(rest, "entry", at === 0, now, { isIdle, tally }),
-    ]);
+    for (const [at, rest] of open.entries()) {
+      send(rest.subject, resumeMessage(rest, "entry", at === 0, now, { isIdle, tally }));
+    }
   }
 
   /** Ends the requests whose reply subject will disappear with this server. Returns whether there were any. */
@@ -252,7 +247,7 @@ export class ForwardedPulls {
 
   /** Forgets the reply subjects that no longer wait, except for the one with each consumer's last delivery. */
   *#sweep(): Gradual<void> {
-    const lastOf: Map<string, readonly [string, SentPull]> = new Map();
+    const lastOf: Map<string, SentPull> = new Map();
     let checked = 0;
     for (const [reply, { tally, pulls }] of this.#inboxes) {
       const now = this.#deps.clock.monotonicMillis();
@@ -262,12 +257,12 @@ export class ForwardedPulls {
         now < tally.deliveredMillis + failoverMillis &&
         tally.deliveredMillis > 0
       ) {
-        const [earlier = "", itsLast] = lastOf.get(last.subject) ?? [];
-        lastOf.set(last.subject, [reply, last]);
-        if (this.#inboxes.get(earlier)?.pulls.at(-1) === itsLast) {
-          this.#forget(earlier);
+        const earlier = lastOf.get(last.subject);
+        lastOf.set(last.subject, last);
+        if (earlier && this.#inboxes.get(earlier.reply)?.pulls.at(-1) === earlier) {
+          this.#forget(earlier.reply);
         }
-      } else if (tally.messages === 0 || isOver(last, now) || this.#isAbandoned(reply, last, now)) {
+      } else if (tally.messages === 0 || isOver(last, now) || this.#isAbandoned(last, now)) {
         this.#forget(reply);
       }
       if (++checked % sweptPerPull === 0) {
@@ -277,7 +272,7 @@ export class ForwardedPulls {
   }
 
   /** The subscriber of a recent request may be reconnecting. */
-  #isAbandoned(reply: string, { sinceMillis }: SentPull, now: number): boolean {
+  #isAbandoned({ reply, sinceMillis }: SentPull, now: number): boolean {
     return now >= sinceMillis + failoverMillis && !this.#client.hasInterest(reply);
   }
 

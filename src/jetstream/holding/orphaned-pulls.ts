@@ -206,6 +206,7 @@ export class OrphanedPulls implements PullCluster, Disposable {
 
 function send(client: InternalClient, orphans: Orphans, now: number): void {
   const { stream, subject, pulls, isLate, term, notices } = orphans;
+  const source = isLate ? "late" : "leader";
   for (const notice of notices?.(now) ?? []) {
     // Only a release passes the gates, and only a publish crosses a leaf node link.
     const message = client.messageOf({ subject, ...notice });
@@ -215,13 +216,7 @@ function send(client: InternalClient, orphans: Orphans, now: number): void {
   }
   for (const [at, pull] of pulls.entries()) {
     const known = { term, origin: pull.origin };
-    const message = resumeMessage(
-      pull,
-      isLate ? "late" : "leader",
-      at === 0 && !isLate,
-      now,
-      known,
-    );
+    const message = resumeMessage(pull, source, at === 0 && !isLate, now, known);
     client.publish(subject, message.body, message);
   }
 }
