@@ -32,7 +32,8 @@ const settleMillis = 2000;
 const pollMillis = 50;
 const stepPulls = 128;
 
-interface Pull extends SentPull {
+interface Pull {
+  readonly sent: SentPull;
   readonly client: InternalClient;
   /** The number of the PING that follows it. */
   readonly ping: number;
@@ -94,7 +95,7 @@ export class UnconfirmedPulls implements Disposable {
     };
     const mayBeLost = link.probeIfQuiet();
     const untilMillis = expiryOf(sent, sent.sinceMillis) + maxLateStatusMillis;
-    const pull: Pull = { ...sent, client, ping: state.pings + 1, mayBeLost, untilMillis };
+    const pull: Pull = { sent, client, ping: state.pings + 1, mayBeLost, untilMillis };
     // A dead leader keeps its subscription interest, so its successor has got this request too.
     if (
       state.pulls.size >= maxUnconfirmedPulls ||
@@ -143,7 +144,7 @@ export class UnconfirmedPulls implements Disposable {
       if (oldest === undefined || link.isMoving) {
         this.#links.delete(link);
       } else if (oldest.mayBeLost || link.connection.isClosed || link.probeIfQuiet()) {
-        yield* this.#reviewLink(link, state, oldest.sinceMillis);
+        yield* this.#reviewLink(link, state, oldest.sent.sinceMillis);
       }
     }
     if (this.#links.size > 0) {
@@ -159,28 +160,28 @@ export class UnconfirmedPulls implements Disposable {
     const isFailing = connection.isClosed || link.probeIfQuiet();
     const unreachable: Set<string> = new Set();
     yield* forEachInBatches(state.pulls, stepPulls, (pull) => {
-      const { client, subject } = pull;
+      const { client, sent } = pull;
       pull.mayBeLost ||= isFailing;
       if (connection.isClosed) {
         pull.untilMillis = Math.min(pull.untilMillis, now + maxReconnectMillis);
       }
       const isConfirmed = pull.ping <= state.pongs;
       const group = !isConfirmed && (connection.isClosed || isOverdue) ? domainQueue : "";
-      const target = `${client.account} ${subject} ${group}`;
+      const target = `${client.account} ${sent.subject} ${group}`;
       if (now >= pull.untilMillis || (isConfirmed && connection.isClosed)) {
         state.pulls.delete(pull);
       } else if (unreachable.has(target) || !this.#hasOtherWay(link, pull, group)) {
         unreachable.add(target);
       } else if (pull.mayBeLost) {
-        const message = repeatedMessage(pull, now, connection.isClosed ? "" : link.remoteName);
+        const message = repeatedMessage(sent, now, connection.isClosed ? "" : link.remoteName);
         state.pulls.delete(pull);
-        client.publish(subject, message.body, message);
+        client.publish(sent.subject, message.body, message);
       }
     });
   }
 
   /** Whether the consumer, or a member of the queue group, is on this server or behind another link whose peer responds. */
-  #hasOtherWay(failed: LinkSession, { client, subject }: Pull, group: string): boolean {
+  #hasOtherWay(failed: LinkSession, { client, sent: { subject } }: Pull, group: string): boolean {
     return client.fabric.match(client.account, subject).some((one) => {
       const session = this.#deps.broker.connections.at(one.slot)?.session;
       const isResponder = one.queue === "" ? one.subject === subject : one.queue === group;

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import { isStatus } from "../host/simulated-client.ts";
-import { play } from "./leader-failures.ts";
+import { elect, play } from "./leader-failures.ts";
 import { addressOf, StreamCluster } from "./stream-cluster.ts";
 
 const workers = 12;
@@ -88,3 +88,41 @@ test("a hub's request is served once if only the link to its server was down", (
       expect(all).toEqual(all.map(() => ["job"]));
     },
   ));
+
+test.each(["H", "L"].flatMap((region) => seeds(4).map((seed) => [region, seed] as const)))(
+  "a worker in %s that requests one job at a time continues after a crash during a delivery: seed %d",
+  (region, seed) =>
+    play(
+      new StreamCluster(seed, [0, 1, 2, 3], {}, ["C", "C", "C", region], "domains"),
+      {},
+      async (cluster) => {
+        const links = [...(cluster.server(3)?.leafnodes.leafnodes.joined ?? [])];
+        const link = links.find(({ account }) => account?.name === "$G");
+        const leader = cluster.at(link?.remoteName ?? "");
+        const [worker, producer] = [cluster.client(3), cluster.client((leader + 1) % 3)];
+        const jobs: string[] = [];
+        const pull = (): void => worker.publish("$JS.C.API.CONSUMER.MSG.NEXT.S.w", "1", "_INBOX.w");
+        await elect(cluster, leader);
+        await cluster.pause(1500);
+        worker.subscribe("_INBOX.w", (message) => {
+          if (isStatus(message)) {
+            void cluster.pause(500).then(pull);
+          } else {
+            jobs.push(message.body);
+            worker.publish(message.reply, "+ACK");
+            pull();
+          }
+        });
+        pull();
+        await cluster.pause(500);
+        producer.publish("s.a", "first");
+        await cluster.pause(cluster.simulation.random.below(40));
+        cluster.kill(leader);
+        await cluster.pause(2000);
+        producer.publish("s.a", "second");
+        await cluster.pause(3000);
+        expect(jobs).toContain("second");
+      },
+      4,
+    ),
+);
