@@ -89,16 +89,16 @@ export class LeafHolds {
   #onLeaving(link: NoticeLink, announced: Announced, stream: HeldStream, linkRound: number): void {
     const respond = (agrees: boolean): unknown =>
       sendOnLink(link, { kind: "holding", id: "", round: linkRound, agrees });
-    const site = this.#siteOf(link, stream);
+    const held = this.#holdFor(link, stream);
     const isUnsafe =
       link.isMoving && link.isIsolated && !this.#deps.notices.isSupported("isolated");
-    if (site === null || isUnsafe || announced.rounds >= maxLeafSubjects) {
+    if (held === null || isUnsafe || announced.rounds >= maxLeafSubjects) {
       respond(false);
       return;
     }
     announced.rounds++;
     this.#deps.rounds.ask(
-      { scope: "hub", notice: (round) => ({ kind: "leaving", stream, site, round }) },
+      { scope: "hub", notice: (round) => ({ kind: "leaving", ...held, round }) },
       ({ outcome }) => {
         announced.rounds--;
         outcome === "agreed" && respond(true);
@@ -110,10 +110,10 @@ export class LeafHolds {
   onUnlinked(link: NoticeLink): void {
     for (const [name, stream] of [...(this.#byLink.get(link)?.streams ?? [])]) {
       this.forgetLeader(name);
-      const site =
-        link.isMoving && this.#deps.holds.get("hub", name) ? null : this.#siteOf(link, stream);
-      if (site !== null) {
-        const notice = (): Notice => ({ kind: "leaving", stream, site, round: failureRound });
+      const held =
+        link.isMoving && this.#deps.holds.get("hub", name) ? null : this.#holdFor(link, stream);
+      if (held !== null) {
+        const notice = (): Notice => ({ kind: "leaving", ...held, round: failureRound });
         const onHeld = (): void => this.#deps.holds.get("hub", name)?.closeGates("stray publish");
         this.#deps.rounds.expire(name);
         this.#deps.rounds.ask({ scope: "hub", notice, name }, onHeld);
@@ -122,18 +122,22 @@ export class LeafHolds {
     }
   }
 
-  /** Returns null if the hub does not hold. It responds in the stream's name, so a leaf node may name only subjects that it may receive. */
-  #siteOf(link: NoticeLink, stream: HeldStream): LeafSite | null {
+  /** Returns null if the hub does not hold. It responds in the stream's name, so it holds only the subjects that the leaf node may receive. */
+  #holdFor(link: NoticeLink, stream: HeldStream): { stream: HeldStream; site: LeafSite } | null {
     const { account, remoteCluster: cluster, isIsolated } = link;
     const mayHold =
       account !== null &&
       cluster !== "" &&
       this.#deps.notices.isSupported("hub") &&
       this.#deps.holds.subjects.hub + stream.subjects.length < maxLeafSubjects &&
-      [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)].every(isValidSubject) &&
-      stream.subjects.every((one) => link.maySendAll(one));
-    const takesPulls = mayHold && link.maySendAll(pullPatternOf(stream));
-    return mayHold ? { account: account.name, cluster, takesPulls, isIsolated } : null;
+      [...stream.subjects, ...ackPatternsOf(stream), pullPatternOf(stream)].every(isValidSubject);
+    if (!mayHold) {
+      return null;
+    }
+    const subjects = stream.subjects.filter((one) => link.maySendAll(one));
+    const takesPulls = link.maySendAll(pullPatternOf(stream));
+    const site = { account: account.name, cluster, takesPulls, isIsolated };
+    return { stream: { ...stream, subjects }, site };
   }
 
   /** On every server of the hub. Returns the stream's id there. */

@@ -126,3 +126,27 @@ test.each(["H", "L"].flatMap((region) => seeds(4).map((seed) => [region, seed] a
       4,
     ),
 );
+
+test("a hub's acknowledgements outlast a step-down, although the link denies a subject of the stream", () =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "domains"),
+    { subjects: ["s.*", "$KV.b.>"] },
+    async (cluster, leader) => {
+      const worker = cluster.client(3);
+      const jobs: number[] = [];
+      cluster.delay(100);
+      worker.subscribe("_INBOX.w", ({ body, reply }) => {
+        jobs.push(Number(body));
+        worker.publish(reply, "+ACK");
+      });
+      worker.publish("$JS.C.API.CONSUMER.MSG.NEXT.S.w", "1000", "_INBOX.w");
+      void cluster.pause(1000).then(() => elect(cluster, (leader + 1) % 3));
+      const sent = Array.from({ length: 100 }, (_, at) => at);
+      for (const job of sent) {
+        cluster.client(0).publish("s.a", `${job}`);
+        await cluster.pause(25);
+      }
+      await cluster.pause(5000);
+      expect(jobs).toEqual(sent);
+    },
+  ));
