@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import { isStatus } from "../host/simulated-client.ts";
 import { elect, play } from "./leader-failures.ts";
+import { leaderOf } from "./maintained-stream.ts";
 import { addressOf, StreamCluster } from "./stream-cluster.ts";
 
 const workers = 12;
@@ -134,7 +135,8 @@ test("a hub's acknowledgements outlast a step-down, although the link denies a s
     async (cluster, leader) => {
       const worker = cluster.client(3);
       const jobs: number[] = [];
-      cluster.delay(100);
+      cluster.delayAll(1);
+      cluster.delay(200);
       worker.subscribe("_INBOX.w", ({ body, reply }) => {
         jobs.push(Number(body));
         worker.publish(reply, "+ACK");
@@ -147,6 +149,6 @@ test("a hub's acknowledgements outlast a step-down, although the link denies a s
         await cluster.pause(25);
       }
       await cluster.pause(5000);
-      expect(jobs).toEqual(sent);
+      expect([await leaderOf(cluster), jobs]).toEqual([(leader + 1) % 3, sent]);
     },
   ));
