@@ -152,3 +152,41 @@ test("a hub's acknowledgements outlast a step-down, although the link denies a s
       expect([await leaderOf(cluster), jobs]).toEqual([(leader + 1) % 3, sent]);
     },
   ));
+
+test.each(seeds(6))(
+  "a request on an idle link is served once if a step-down follows: seed %d",
+  (seed) =>
+    play(
+      new StreamCluster(seed, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "leafnodes"),
+      {},
+      async (cluster, leader) => {
+        await cluster.pause(5000 + cluster.simulation.random.below(5000));
+        void cluster.pause(200).then(() => elect(cluster, (leader + 1) % 3));
+        const all = await pullAll(cluster);
+        for (let count = 0; count < 4 * workers; count++) {
+          cluster.client(0).publish("s.a", "job");
+        }
+        await cluster.pause(1000);
+        expect(all).toEqual(all.map(() => ["job"]));
+      },
+    ),
+);
+
+test("a repeated request is not served again when the frozen leader passes on the original", () =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "leafnodes"),
+    {},
+    async (cluster, leader) => {
+      cluster.machine(leader).freeze("running");
+      // The later requests may follow the election, and then go to both leaders.
+      const early = (await pullAll(cluster)).slice(0, 8);
+      await cluster.pause(1000);
+      cluster.machine(leader).thaw();
+      await cluster.pause(3000);
+      for (let count = 0; count < 4 * workers; count++) {
+        cluster.client(0).publish("s.a", "job");
+      }
+      await cluster.pause(1000);
+      expect(early).toEqual(early.map(() => ["job"]));
+    },
+  ));
