@@ -170,7 +170,8 @@ export class Broker {
     this.interests = interests;
     this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
-    this.internalDelivery = { fabric, ...inside, ...this.#peerView, internalReceivers: new Map() };
+    const views = { ...this.#peerView, writeOrder: this.flushList };
+    this.internalDelivery = { fabric, ...inside, ...views, internalReceivers: new Map() };
     this.#opener = new ConnectionOpener({
       shared: this.#connectionDeps(),
       connections: this.connections,

@@ -22,6 +22,7 @@ import {
   type SlotIndex,
   type SubscriptionRef,
 } from "../wasm/fabric.ts";
+import type { WriteOrder } from "./connection/flush-list.ts";
 import {
   type InternalShadowsOf,
   InternalSubscription,
@@ -51,6 +52,7 @@ export interface InternalDelivery {
   readonly internalReceivers?: Map<SubscriptionRef, Subscriber>;
   /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
+  readonly writeOrder?: WriteOrder;
   readonly serverId?: string;
   readonly liveServers?: () => readonly string[];
   readonly connectionIdAt?: (slot: SlotIndex) => number;
@@ -138,6 +140,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   /** Opens a queue of replies that are delivered later, each when its ticket is reached. */
   openAnswers(): Answers {
     return this.#delivery.fabric.openAnswers(this.account, this.#delivery.wantFlush);
+  }
+
+  get writeOrder(): WriteOrder | undefined {
+    return this.#delivery.writeOrder;
   }
 
   get serverId(): string {

@@ -25,7 +25,18 @@ interface FlushHook {
   readonly afterwards: (() => void) | undefined;
 }
 
-export class FlushList {
+/** Orders the writes to different connections, because a process can crash between any two. */
+export interface WriteOrder {
+  /** The number of turns that have ended with a flush. */
+  readonly flushes: number;
+  /** Calls back once, when the output of this turn has been passed to the sockets. */
+  whenFlushed(action: () => void): void;
+  /** Writes nothing more to this connection until the end of the turn, and then after all others. */
+  flushLast(slot: SlotIndex): void;
+}
+
+export class FlushList implements WriteOrder {
+  flushes = 0;
   readonly #fabric: Fabric;
   readonly #router: Router;
   readonly #timers: Timers;
@@ -35,6 +46,8 @@ export class FlushList {
   readonly #endOfTurn: () => void;
   #hooks: readonly FlushHook[] = [];
   readonly #late: Set<FlushTarget> = new Set();
+  readonly #last: Set<SlotIndex> = new Set();
+  readonly #waiting: (() => void)[] = [];
   /** The remaining write budget of this turn, in bytes. */
   #left = maxWriteBytesPerTurn;
   #isWanted = false;
@@ -71,6 +84,7 @@ export class FlushList {
         this.#flushLate();
       }
       this.flushNow();
+      this.#endFlush();
       for (const { afterwards } of this.#hooks) {
         afterwards?.();
       }
@@ -90,6 +104,31 @@ export class FlushList {
         this.#hooks = this.#hooks.filter((other) => other !== hook);
       },
     };
+  }
+
+  whenFlushed(action: () => void): void {
+    this.#waiting.push(action);
+    this.wantFlush();
+  }
+
+  flushLast(slot: SlotIndex): void {
+    this.#last.add(slot);
+    this.wantFlush();
+  }
+
+  #endFlush(): void {
+    if (this.#last.size > 0) {
+      for (const slot of this.#last) {
+        this.#targetOf(slot)?.flushTouched();
+      }
+      this.#last.clear();
+    }
+    this.flushes++;
+    if (this.#waiting.length > 0) {
+      for (const action of this.#waiting.splice(0)) {
+        action();
+      }
+    }
   }
 
   /** Schedules a flush for the end of this turn, after all sockets have been read. */
@@ -162,7 +201,9 @@ export class FlushList {
   flushNow(): void {
     const fabric = this.#fabric;
     for (let slot = fabric.takeTouched(); slot !== noSlot; slot = fabric.takeTouched()) {
-      this.#targetOf(slot)?.flushTouched();
+      if (this.#last.size === 0 || !this.#last.has(slot)) {
+        this.#targetOf(slot)?.flushTouched();
+      }
     }
     for (let slot = fabric.takeOverflowed(); slot !== noSlot; slot = fabric.takeOverflowed()) {
       this.#targetOf(slot)?.overflowed();

@@ -127,7 +127,7 @@ export class LeaderConsumers implements ConsumerHost {
     const reporter = new ReceiverReporter({
       group,
       clock: this.#deps.clock,
-      timers: replica.stream.timers,
+      stream: replica.stream,
       pause,
       ownCopy: this.receivers,
       all: () => consumers.reportables(),

@@ -5,6 +5,7 @@ import type { Answers } from "../../base/answers.ts";
 import type { DeliveryBatch } from "../../base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../base/stored-reply.ts";
+import type { WriteOrder } from "../../broker/connection/flush-list.ts";
 import type {
   InternalPublishOptions,
   MessageSource,
@@ -32,6 +33,8 @@ export interface AccountClient {
   readonly isFedByHub?: boolean;
   /** The names of this server, and of those in its cluster that are not silent. */
   readonly liveServers?: readonly string[];
+  /** A client without connections may omit it. */
+  readonly writeOrder?: WriteOrder | undefined;
   /** Whether a stream import brings messages to this pattern. */
   isImported?(pattern: string): boolean;
   /** Publishes a message off the hot path. Returns the number of receivers. */

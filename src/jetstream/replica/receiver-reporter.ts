@@ -2,12 +2,13 @@
 // It sends changes while it leads, and the whole state when a follower lacks it or the leadership is handed over.
 
 import { assert } from "../../base/assert.ts";
+import type { PassingMessage } from "../../broker/message.ts";
 import { hasFeature, lacksFeature } from "../../formats/peer-features.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import { mayBeReplaced, type Reportable, type Reporter } from "../stream/receiver-state.ts";
+import type { Stream } from "../stream/stream.ts";
 import type { LeaderPause } from "./leader-pause.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import {
@@ -28,7 +29,7 @@ const maxQueuedReportBytes = 16 * 1024 * 1024;
 export interface ReceiverReporterDeps {
   readonly group: ReplicaGroup;
   readonly clock: Clock;
-  readonly timers: Timers;
+  readonly stream: Pick<Stream, "timers" | "accountClient" | "guarded">;
   readonly pause: LeaderPause;
   /** This replica may be elected again. */
   readonly ownCopy: ReceiverCopy;
@@ -67,7 +68,8 @@ export class ReceiverReporter implements Reporter {
   readonly term: number;
   readonly previousTerm: number;
   readonly #deps: ReceiverReporterDeps;
-  readonly #urgent: Set<Reportable> = new Set();
+  /** With `WriteOrder.flushes` at their last change. The followers must not count a delivery that a crash could keep in its outbox. */
+  readonly #urgent: Map<Reportable, number> = new Map();
   readonly #later: Set<Reportable> = new Set();
   readonly #queuedBytes: Map<ReplicaId, number> = new Map();
   /** The followers that may have missed a report. */
@@ -135,10 +137,18 @@ export class ReceiverReporter implements Reporter {
       this.#urgent.delete(item);
       this.#later.delete(item);
     } else if (isUrgent && (item.reportId !== 0 || !mayBeReplaced(this))) {
-      this.#urgent.add(item);
+      this.#urgent.set(item, this.#deps.stream.accountClient.writeOrder?.flushes ?? 0);
       this.#schedule();
     } else {
       this.#later.add(item);
+    }
+  }
+
+  /** The report includes earlier changes, so that the followers do not have both a worker's finished request and its next one. */
+  reportBefore(item: Reportable, link: PassingMessage["origin"]): void {
+    if (this.#isDue && this.#listing === null && this.#urgent.has(item)) {
+      this.#report([item, ...this.#flushed()]);
+      this.#deps.stream.accountClient.writeOrder?.flushLast(link);
     }
   }
 
@@ -173,32 +183,50 @@ export class ReceiverReporter implements Reporter {
 
   #schedule(): void {
     if (!this.#isScheduled) {
-      const { timers, clock } = this.#deps;
+      const { stream, clock } = this.#deps;
       const waitMillis = this.#nextReportAt - clock.monotonicMillis();
       this.#isScheduled = true;
-      waitMillis > 0 ? timers.after(waitMillis, this.#flush) : timers.endOfTurn(this.#flush);
+      waitMillis > 0 ? stream.timers.after(waitMillis, this.#awaitFlush) : this.#awaitFlush();
     }
   }
 
-  readonly #flush = (): void => {
+  readonly #awaitFlush = (): void => {
+    const { stream } = this.#deps;
+    const { writeOrder } = stream.accountClient;
+    writeOrder
+      ? writeOrder.whenFlushed(stream.guarded(this.#run))
+      : stream.timers.endOfTurn(this.#run);
+  };
+
+  readonly #run = (): void => {
     if (this.#step()) {
-      this.#deps.timers.scheduler.recovery.add("receiver report", () => this.#step());
+      this.#deps.stream.timers.scheduler.recovery.add("receiver report", () => this.#step());
     }
   };
 
-  /** Returns whether there is more to report. */
+  /** Returns whether there is more to report before the next flush. */
   #step(): boolean {
+    const flushed = this.#listing === null ? this.#flushed() : firstOf(this.#urgent.keys());
+    if (this.#isDue && this.#listing === null && flushed.length === 0) {
+      this.#awaitFlush();
+      return false;
+    }
     if (this.#isDue) {
-      this.#report();
+      this.#report(flushed);
     }
     this.#isScheduled = this.#isDue;
     return this.#isScheduled;
   }
 
-  #report(): void {
+  #flushed(): readonly Reportable[] {
+    const flushes = this.#deps.stream.accountClient.writeOrder?.flushes;
+    return firstOf(this.#urgent.keys()).filter((item) => this.#urgent.get(item) !== flushes);
+  }
+
+  #report(urgent: readonly Reportable[]): void {
     const listing = this.#listing;
     const listed = listing === null ? [] : firstOf(listing.items);
-    const items = new Set([...listed, ...firstOf(this.#urgent.values())]);
+    const items = new Set([...listed, ...urgent]);
     const changes = [...items].flatMap((item) => this.#changeOf(item) ?? []);
     const onSent = listing?.onSent ?? null;
     const isListed =

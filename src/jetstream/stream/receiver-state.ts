@@ -142,6 +142,8 @@ export interface Reporter {
   pausedSince(): number;
   /** A change that is not urgent is reported within a second. */
   changed(item: Reportable, isUrgent: boolean): void;
+  /** Reports an urgent new item in this turn, before anything more is written to the link that it came from. */
+  reportBefore(item: Reportable, link: PassingMessage["origin"]): void;
 }
 
 export function mayBeReplaced(reporter: Reporter | undefined): boolean {

@@ -128,7 +128,16 @@ export class NextHandler implements Subscriber {
     }
     if (pull.take(request, parsed.value, resumption, tallied)) {
       this.#core.owner.onRequest();
+      if (request.hasState && this.#isConfirmedByPong(message)) {
+        deps.reporter?.reportBefore(request, message.origin);
+      }
     }
+  }
+
+  /** The sender of such a request forgets it at the next PONG (server/unconfirmed-pulls.ts). */
+  #isConfirmedByPong(message: PassingMessage): boolean {
+    const source = this.#core.accountClient.sourceOf?.(message);
+    return source === "leafnode" || source === "hub" || isOfHub(message);
   }
 
   #isLevelServed(message: PassingMessage): boolean {

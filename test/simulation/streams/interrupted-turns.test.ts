@@ -1,0 +1,102 @@
+// Crashes a leader between two of its socket writes. A real process can end in the middle of a flush, so the order of the writes
+// decides whether a pull request is forgotten. The requests have no expiry.
+
+import { expect, spyOn, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { isStatus } from "../host/simulated-client.ts";
+import { SimulatedSocket } from "../host/simulated-socket.ts";
+import { type Event, elect, play } from "./leader-failures.ts";
+import { addressOf, StreamCluster } from "./stream-cluster.ts";
+
+const workers = 24;
+
+/** Resolves when the server has made this many more writes and was killed. */
+async function crashAfter(cluster: StreamCluster, at: number, writes: number): Promise<void> {
+  const { write } = SimulatedSocket.prototype;
+  let left = writes;
+  using _spy = spyOn(SimulatedSocket.prototype, "write").mockImplementation(function (
+    this: SimulatedSocket,
+    bytes,
+    offset,
+    length,
+  ) {
+    const isDead = this.localAddress === addressOf(at) && left-- <= 0;
+    return isDead ? length : write.call(this, bytes, offset, length);
+  });
+  for (let waited = 0; left >= 0 && waited < 1000; waited++) {
+    await cluster.pause(1);
+  }
+  cluster.kill(at);
+}
+
+/** Workers that send their next request when the last one is complete. They stop if a request or a delivery is missing. */
+class Workers {
+  isPulling = true;
+  /** The messages that each reply subject still expects. */
+  readonly owed: Map<string, number> = new Map();
+  readonly #cluster: StreamCluster;
+
+  constructor(cluster: StreamCluster) {
+    this.#cluster = cluster;
+  }
+
+  pull(at: number, inbox = `_INBOX.${this.owed.size}`): void {
+    const cluster = this.#cluster;
+    const { random } = cluster.simulation;
+    const client = cluster.client(at);
+    const root = cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
+    if (!this.owed.has(inbox)) {
+      client.subscribe(inbox, (message) => {
+        const left = isStatus(message) ? 0 : (this.owed.get(inbox) ?? 0) - 1;
+        const next = (): unknown => this.isPulling && this.pull(at, [inbox][random.below(2)]);
+        this.owed.set(inbox, left);
+        message.reply && client.publish(message.reply, "+ACK");
+        left === 0 && void cluster.pause(random.below(4)).then(next);
+      });
+    }
+    this.owed.set(inbox, 1 + random.below(2));
+    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, `${this.owed.get(inbox)}`, inbox);
+  }
+}
+
+/** The workers' servers follow the three of the stream's cluster. */
+const sites = [
+  ["H", "domains"],
+  ["HH", "domains"],
+  ["L", "domains"],
+  ["LL", "domains"],
+  ["H", "leafnodes"],
+  ["LL", "leafnodes"],
+  ["G", "gateways"],
+  ["GG", "gateways"],
+] as const;
+
+test.each(sites.flatMap((site) => seeds(6).map((seed) => [...site, seed] as const)))(
+  "busy workers in %s with %s continue if the leader crashes between two writes: seed %d",
+  (site, joint, seed) => {
+    const regions = [..."CCC", ...site];
+    const story: Event = async (cluster) => {
+      const { random, time } = cluster.simulation;
+      const leader = seed % 3;
+      const publish = (): void => cluster.client((leader + 1) % 3).publish("s.a", "job");
+      const all = new Workers(cluster);
+      const servers = [(leader + 2) % 3, ...regions.keys().drop(3)];
+      await elect(cluster, leader);
+      await cluster.pause(1500);
+      for (let count = 0; count < workers; count++) {
+        all.pull(servers[count % servers.length] ?? 0);
+      }
+      {
+        using _jobs = time.every(1, publish);
+        await cluster.pause(100);
+        await crashAfter(cluster, leader, random.below(100));
+      }
+      all.isPulling = false;
+      await cluster.pause(3000);
+      Array.from({ length: 8 * workers }, publish);
+      await cluster.pause(500);
+      expect([...all.owed].filter(([, left]) => left > 0)).toEqual([]);
+    };
+    return play(new StreamCluster(seed, [...regions.keys()], {}, regions, joint), {}, story, 2);
+  },
+);
