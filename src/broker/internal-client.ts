@@ -78,9 +78,11 @@ export type OnReply = (reply: PassingMessage | null) => void;
 
 export class InternalClient implements SubscriptionOwner, Disposable {
   readonly account: AccountIndex;
+  isClosed = false;
   readonly #delivery: InternalDelivery;
   readonly #shadowsOf: InternalShadowsOf;
   readonly #subscriptions: Set<InternalSubscription> = new Set();
+  readonly #kept: Map<object, Disposable> = new Map();
   #inbox: Inbox | null = null;
   #watches = 0;
 
@@ -218,8 +220,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     const matched = this.fabric
       .match(this.account, reply)
       .filter(({ subject }) => subject.length > 1);
-    const longest = matched.reduce((max, { subject }) => Math.max(max, subject.length), 0);
-    return matched.filter(({ subject }) => subject.length === longest).map(({ slot }) => slot);
+    const rankOf = (subject: string): number => subject.length + (subject === reply ? 1 : 0);
+    const best = matched.reduce((max, { subject }) => Math.max(max, rankOf(subject)), 0);
+    return matched.filter(({ subject }) => rankOf(subject) === best).map(({ slot }) => slot);
   }
 
   /** The kinds of connection that lead to the subscribers of a reply subject. */
@@ -394,8 +397,17 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#inbox.request(subject, body, timeoutMillis, onReply, headers, replyPrefix);
   }
 
-  /** Cancels pending requests without calling back. Subscriptions must be ended by their owners. */
+  /** Opens a resource that ends with the account, unless this owner already has one. */
+  keep(owner: object, open: () => Disposable): void {
+    this.#kept.getOrInsertComputed(owner, open);
+  }
+
+  /** Cancels pending requests without calling back. Subscriptions must be ended by their owners, or be passed to `keep`. */
   [Symbol.dispose](): void {
+    this.isClosed = true;
+    for (const resource of this.#kept.values()) {
+      resource[Symbol.dispose]();
+    }
     this.#inbox?.[Symbol.dispose]();
     this.#inbox = null;
   }
@@ -490,8 +502,8 @@ export class InternalClients {
 
   /** Call this before the account is closed in the fabric. */
   close(account: AccountIndex): void {
-    this.#delivery.interests.closeAccount(account);
     this.#clients.get(account)?.[Symbol.dispose]();
+    this.#delivery.interests.closeAccount(account);
     this.#clients.delete(account);
   }
 

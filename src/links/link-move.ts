@@ -2,8 +2,6 @@
 // the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
 // interest. Servers further away thus see only a delay, and need not know about the move.
 
-import { assert } from "../base/assert.ts";
-import { Timer } from "../base/timer.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
 import { LinkBacklog, type MovingLink } from "./link-backlog.ts";
@@ -15,9 +13,8 @@ const maxMoveMillis = 3000;
 export class LinkMove implements Disposable {
   readonly #broker: Broker;
   readonly #timers: Timers;
-  #pause: Disposable | null = null;
-  readonly #timer = new Timer();
-  readonly #keptInterest: Disposable[] = [];
+  /** What ends with the running move. */
+  #move: DisposableStack | null = null;
   #backlog: LinkBacklog | undefined;
   #failedDials = 0;
 
@@ -28,7 +25,7 @@ export class LinkMove implements Disposable {
 
   /** Whether clients are waiting for the next link. */
   get isActive(): boolean {
-    return this.#pause !== null;
+    return this.#move !== null;
   }
 
   /** Call this for each link when it is registered. */
@@ -38,11 +35,15 @@ export class LinkMove implements Disposable {
       if (!isLeaving) {
         isLeaving = true;
         this.#failedDials = 0;
-        this.#pause ??= this.#broker.inputPauses.begin(link.account);
-        if (link.keepsInterestInMove) {
-          this.#keptInterest.push(this.#broker.closingSlots.keepInterest(link.connection.slot));
+        if (this.#move === null) {
+          this.#move = new DisposableStack();
+          this.#move.use(this.#broker.inputPauses.begin(link.account));
+          this.#move.use(this.#timers.after(maxMoveMillis, () => this[Symbol.dispose]()));
+          this.#move.defer(() => this.#backlog?.end());
         }
-        this.#timer.ensure(this.#timers, maxMoveMillis, () => this[Symbol.dispose]());
+        if (link.keepsInterestInMove) {
+          this.#move.use(this.#broker.closingSlots.keepInterest(link.connection.slot));
+        }
         if (link.keepsMessagesInMove) {
           this.#backlog ??= new LinkBacklog(this.#broker, link, () => this[Symbol.dispose]());
         }
@@ -74,14 +75,8 @@ export class LinkMove implements Disposable {
 
   /** Resumes the clients. */
   [Symbol.dispose](): void {
-    assert(this.#pause !== null || this.#backlog === undefined, "a backlog needs paused clients");
-    for (const kept of this.#keptInterest.splice(0)) {
-      kept[Symbol.dispose]();
-    }
-    this.#backlog?.end();
+    this.#move?.dispose();
+    this.#move = null;
     this.#backlog = undefined;
-    this.#timer.stop();
-    this.#pause?.[Symbol.dispose]();
-    this.#pause = null;
   }
 }

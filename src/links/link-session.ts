@@ -667,20 +667,20 @@ function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] 
     .filter((word) => word !== "");
 }
 
-/** Calls back when all of the links have answered a PING, or at once if there are none. */
+/** Calls back when all of the links have answered a PING, or at once if there are none. Each leaves the result when it has. */
 export function flushAll(
   links: readonly Pick<LinkSession, "flush">[],
-  onFlushed: () => void,
-): void {
-  let left = links.length + 1;
-  const countDown = (): void => {
-    left -= 1;
-    if (left === 0) {
-      onFlushed();
-    }
-  };
-  for (const link of links) {
-    link.flush(countDown);
+  onFlushed?: () => void,
+): ReadonlySet<unknown> {
+  const awaited = new Set(links);
+  links.length === 0 && onFlushed?.();
+  for (const link of [...awaited]) {
+    link.flush(() => awaited.delete(link) && awaited.size === 0 && onFlushed?.());
   }
-  countDown();
+  return awaited;
+}
+
+export function maxRoundTripOf(...groups: Iterable<LinkSession>[]): number {
+  const links = groups.flatMap((group) => [...group]);
+  return links.reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0);
 }

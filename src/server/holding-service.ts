@@ -3,10 +3,10 @@
 
 import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
-import type { InternalClient } from "../broker/internal-client.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
 import { Holding } from "../jetstream/holding/holding.ts";
+import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
 import type { Sender } from "../jetstream/holding/notice.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
@@ -14,12 +14,12 @@ import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import { flushAll, type LinkSession } from "../links/link-session.ts";
+import { flushAll, type LinkSession, maxRoundTripOf } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
 import type { SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
-import { UnconfirmedPulls } from "./unconfirmed-pulls.ts";
+import { watchLinkedPulls } from "./unconfirmed-pulls.ts";
 
 /** These are read on each use, because the links and JetStream are created later. */
 export interface HoldingServiceDeps extends ServerParts {
@@ -37,49 +37,58 @@ export class HoldingService implements Service {
 
   constructor(deps: HoldingServiceDeps) {
     const { clock, timers, log } = deps.host;
+    const sessionAt = (slot: SlotIndex) => deps.broker.connections.at(slot)?.session;
     this.#deps = deps;
     this.holding = new Holding({
       clock,
       timers,
-      later: (millis, action) => this.#timers.add(timers, millis, action),
+      later: this.#later,
       log,
       budgetBytes: () => deps.broker.memory.share("heldMessages"),
       self: () => ({ id: deps.id, cluster: deps.clusterName.text }),
-      clientOf: (account) => this.#clientOf(account),
+      clientOf: (name) => {
+        const account = deps.accounts.find(name);
+        return account && !this.#resources.disposed ? deps.broker.internalClient(account) : null;
+      },
       importsFrom: (importer, exporter) =>
         importsFrom(importer, exporter, (name) => deps.accounts.find(name)),
-      recover: (account, work, delayMillis = 0) => {
-        const client = this.#clientOf(account);
-        const isWanted = (): boolean =>
-          !this.#resources.disposed && this.#clientOf(account) === client;
-        const run = (): unknown =>
-          client && timers.scheduler.recovery.run("failover", work(client), isWanted);
-        delayMillis === 0 ? run() : this.#timers.add(timers, delayMillis, run);
-      },
       isSupported: () =>
         [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].every(
           ({ info }) => info.holdsMessages,
         ),
       hubLinksOf: (name) =>
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
-      meshPeerOf: (slot) => this.#meshPeerOf(slot),
+      meshPeerOf: (slot) => {
+        const session = sessionAt(slot);
+        const isRoute = session instanceof MeshSession && session.kind === "route";
+        return isRoute
+          ? session.info.serverId
+          : session?.kind === "gateway"
+            ? unknownEntry
+            : noEntry;
+      },
       leafLinkOf: ({ origin }) => {
-        const session = deps.broker.connections.at(origin)?.session;
+        const session = sessionAt(origin);
         return session instanceof LeafnodeSession ? session : null;
       },
       acceptsNoResponders: ({ origin }) => {
-        const session = deps.broker.connections.at(origin)?.session;
+        const session = sessionAt(origin);
         return !(session instanceof ClientSession) || session.acceptsNoResponders;
       },
-      maxRoundTripMillis: () =>
-        [
-          ...deps.cluster.mesh.routes,
-          ...deps.gateways.mesh.outbound,
-          ...deps.leafnodes.leafnodes.toHubs,
-        ].reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0),
+      maxRoundTripMillis: () => {
+        const { cluster, gateways, leafnodes } = deps;
+        return maxRoundTripOf(
+          cluster.mesh.routes,
+          gateways.mesh.outbound,
+          leafnodes.leafnodes.toHubs,
+        );
+      },
       linkedSince: (to) =>
         this.#linksTo(to).reduce((max, { connection }) => Math.max(max, connection.startMillis), 0),
-      pingRoutes: () => this.#pingRoutes(),
+      pingRoutes: () => {
+        const awaited = flushAll(deps.cluster.mesh.routes);
+        return (slot) => awaited.size > 0 && awaited.has(sessionAt(slot));
+      },
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) => this.#routesTo(server).some((one) => deps.broker.silentPeers.has(one)),
       hasHeard: (server, millis) =>
@@ -91,18 +100,27 @@ export class HoldingService implements Service {
     });
   }
 
+  readonly #later: HoldingDeps["later"] = (millis, work, client) => {
+    const { timers } = this.#deps.host;
+    const isWanted = (): boolean => !(this.#resources.disposed || client?.isClosed);
+    const run = (): void => timers.scheduler.recovery.run("failover", work, isWanted);
+    millis === 0 ? run() : this.#timers.add(timers, millis, run);
+  };
+
   start(): void {
     const { options, accounts, broker, cluster } = this.#deps;
     broker.memory.report("held_messages", () => this.holding.heldBytes);
     broker.accountListeners.add({ onAccountClosing: (one) => this.holding.dropAccount(one) });
     const { leafnodes } = this.#deps.leafnodes;
-    const pulls = this.#resources.use(new UnconfirmedPulls(this.#deps));
-    broker.accountListeners.add(pulls);
+    const watchPulls = watchLinkedPulls({ ...this.#deps.host, broker, later: this.#later });
     leafnodes.onJoined = (link): void => {
-      link.account && pulls.watch(broker.internalClient(link.account));
+      link.account && watchPulls(broker.internalClient(link.account));
       this.holding.onLinkJoined(link);
     };
-    leafnodes.onLeft = (link): unknown => this.#resources.disposed || this.#onLinkLeft(link);
+    leafnodes.onLeft = (link): void => {
+      this.#resources.disposed || this.holding.leaves.onUnlinked(link);
+      this.#repeatGets(link);
+    };
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
     leafnodes.onNotice = (link, notice): unknown =>
       this.#resources.disposed || this.holding.leaves.onLinkNotice(link, notice);
@@ -119,7 +137,7 @@ export class HoldingService implements Service {
       return;
     }
     this.holding.listen(broker.internalClient(accounts.system));
-    const flush = (onFlushed: () => void): void => flushAll(this.#linksTo("cluster"), onFlushed);
+    const flush = (onDone: () => void): unknown => flushAll(this.#linksTo("cluster"), onDone);
     this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host, flush));
     cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
   }
@@ -140,37 +158,11 @@ export class HoldingService implements Service {
     }
   }
 
-  /** Runs in the turn in which the link's interest ends. After a planned move, the responses to direct gets arrive on the next link. */
-  #onLinkLeft(link: LeafnodeSession): void {
-    this.holding.leaves.onUnlinked(link);
-    this.#repeatGets(link);
-  }
-
+  /** After a planned move, the responses to direct gets arrive on the next link. */
   #repeatGets({ connection, isMoving, account }: LeafnodeSession): void {
     if (account !== null && !isMoving) {
       this.holding.lostGets.linkLost(account.name, connection.slot, connection.startMillis);
     }
-  }
-
-  #meshPeerOf(slot: SlotIndex): string {
-    const session = this.#deps.broker.connections.at(slot)?.session;
-    const isRoute = session instanceof MeshSession && session.kind === "route";
-    return isRoute ? session.info.serverId : session?.kind === "gateway" ? unknownEntry : noEntry;
-  }
-
-  #pingRoutes(): (slot: SlotIndex) => boolean {
-    const { routes } = this.#deps.cluster.mesh;
-    const awaited = new Map([...routes].map(({ connection }) => [connection.slot, connection]));
-    for (const route of this.#deps.cluster.mesh.routes) {
-      route.flush(() => awaited.delete(route.connection.slot));
-    }
-    return (slot) => awaited.get(slot)?.isClosed === false;
-  }
-
-  #clientOf(name: string): InternalClient | null {
-    const { accounts, broker } = this.#deps;
-    const account = accounts.find(name);
-    return account ? broker.internalClient(account) : null;
   }
 
   #linksTo(to: Sender | "cluster" | "domain"): readonly LinkSession[] {

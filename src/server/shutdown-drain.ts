@@ -7,7 +7,7 @@ import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
 import { hasMeshFeature } from "../formats/peer-features.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
-import { LinkSession } from "../links/link-session.ts";
+import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";
 import type { HoldingService } from "./holding-service.ts";
 import type { Pending, ServerParts } from "./service.ts";
 
@@ -43,7 +43,7 @@ export class ShutdownDrain implements Disposable {
   readonly #deps: ShutdownDrainDeps;
   #departures: Departures | null = null;
   /** Shared by the connections that leave together. */
-  #nextFlush: Promise<ReadonlySet<LinkSession>> | null = null;
+  #nextFlush: Promise<ReadonlySet<unknown>> | null = null;
 
   constructor(deps: ShutdownDrainDeps) {
     this.#deps = deps;
@@ -95,7 +95,7 @@ export class ShutdownDrain implements Disposable {
     this.#departures.begin(opened);
   }
 
-  async #flushPeers(): Promise<ReadonlySet<LinkSession>> {
+  async #flushPeers(): Promise<ReadonlySet<unknown>> {
     // Changes of subscription interest are written at the end of the turn.
     await this.#until(() => false, 1);
     this.#nextFlush = null;
@@ -108,12 +108,9 @@ export class ShutdownDrain implements Disposable {
   /** Resolves when this server has the link's last messages. */
   async #move(link: LinkSession): Promise<void> {
     const { holding } = this.#deps.holding;
-    let isRead = false;
     link.announceMove();
-    link.flush(() => {
-      isRead = true;
-    });
-    await this.#until(() => isRead && holding.leaves.mayClose(link), maxLastInputMillis);
+    const unread = flushAll([link]);
+    await this.#until(() => unread.size === 0 && holding.leaves.mayClose(link), maxLastInputMillis);
     if (link instanceof LeafnodeSession && link.movesStreams && link.needsLinkOfRequest) {
       await this.#until(() => false, lastResponsesMillis);
     }
@@ -140,7 +137,7 @@ export class ShutdownDrain implements Disposable {
       const last = lastOfLeafClusters(accepted);
       await this.#disconnect(accepted.filter((link) => !last.has(link)).map(openedOf));
       if (last.size > 0 && this.#hasRoutes) {
-        const relinkMillis = minRelinkMillis + relinkRoundTrips * maxRoundTripOf([...last]);
+        const relinkMillis = minRelinkMillis + relinkRoundTrips * maxRoundTripOf(last);
         await this.#until(() => false, Math.min(maxLastInputMillis, relinkMillis));
       }
       await this.#disconnect([...last].map(openedOf));
@@ -177,20 +174,14 @@ export class ShutdownDrain implements Disposable {
    * former subscriptions. The second one covers the messages that arrived until then and were passed on.
    */
   flushLinks(): Pending {
-    return this.isWanted
-      ? this.#flush().then(async () => {
-          await this.#flush();
-        })
-      : null;
+    return this.isWanted ? this.#flush().then(async () => void (await this.#flush())) : null;
   }
 
   /** Resolves to the links that have not confirmed yet. */
-  async #flush(links: readonly LinkSession[] = this.#links): Promise<ReadonlySet<LinkSession>> {
-    const waiting = new Set(links);
-    for (const link of [...waiting]) {
-      link.flush(() => waiting.delete(link));
-    }
-    const isDone = (): boolean => waiting.values().every(({ connection }) => connection.isClosed);
+  async #flush(links: readonly LinkSession[] = this.#links): Promise<ReadonlySet<unknown>> {
+    const waiting = flushAll(links);
+    const isDone = (): boolean =>
+      links.every((one) => one.connection.isClosed || !waiting.has(one));
     await this.#until(isDone, Math.min(maxLastInputMillis, maxFlushMillis + maxRoundTripOf(links)));
     return waiting;
   }
@@ -207,10 +198,6 @@ export class ShutdownDrain implements Disposable {
     this.#departures?.[Symbol.dispose]();
     this.#departures = null;
   }
-}
-
-function maxRoundTripOf(links: readonly LinkSession[]): number {
-  return links.reduce((max, { connection }) => Math.max(max, connection.roundTripMillis), 0);
 }
 
 function openedOf(session: LinkSession): OpenConnection {

@@ -3,7 +3,7 @@
 
 import { forEachInBatches, type Gradual } from "../base/gradual.ts";
 import { observed } from "../base/holds.ts";
-import { Timer } from "../base/timer.ts";
+import type { Broker } from "../broker/broker.ts";
 import type { InternalClient } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { domainQueue } from "../jetstream/api/domain-subjects.ts";
@@ -16,9 +16,9 @@ import {
   repeatedMessage,
   type SentPull,
 } from "../jetstream/consumer/receive/resumed-pull.ts";
+import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
 import { LinkSession } from "../links/link-session.ts";
 import { noSlot } from "../wasm/fabric.ts";
-import type { ServerParts } from "./service.ts";
 
 const patterns = ["$JS.API.CONSUMER.MSG.NEXT.*.*", "$JS.*.API.CONSUMER.MSG.NEXT.*.*"] as const;
 /** The pull requests that a server keeps for one link until the peer confirms them. It does not repeat further ones. */
@@ -43,157 +43,122 @@ interface Pull {
   untilMillis: number;
 }
 
-interface Unconfirmed {
-  /** Oldest first. */
-  readonly pulls: Set<Pull>;
-  pings: number;
-  pongs: number;
-  needsPing: boolean;
+type Deps = Pick<HoldingDeps, "clock" | "timers" | "later"> & { readonly broker: Broker };
+
+/** Call the result for the account of each leaf node link. */
+export function watchLinkedPulls(deps: Deps): (client: InternalClient) => void {
+  const byLink: WeakMap<LinkSession, UnconfirmedPulls> = new WeakMap();
+  const deliver = (client: InternalClient) => (request: PassingMessage) => {
+    const link = deps.broker.connections.at(request.origin)?.session;
+    const sent = readPull(request, deps.clock.monotonicMillis());
+    const isTallied = link?.kind === "route" && !isOfHub(request);
+    if (sent && link instanceof LinkSession && !isTallied && request.account === client.account) {
+      byLink.getOrInsertComputed(link, () => new UnconfirmedPulls(deps, link)).add(client, sent);
+    }
+  };
+  return (one) => one.keep(byLink, () => one.observe(patterns, observed.crossings, deliver(one)));
 }
 
-export class UnconfirmedPulls implements Disposable {
-  readonly #deps: ServerParts;
-  readonly #watches: Map<InternalClient["account"], Disposable> = new Map();
-  readonly #links: Map<LinkSession, Unconfirmed> = new Map();
-  readonly #timer = new Timer();
+class UnconfirmedPulls {
+  readonly #deps: Deps;
+  readonly #link: LinkSession;
+  /** Oldest first. */
+  readonly #pulls: Set<Pull> = new Set();
+  #pings = 0;
+  #pongs = 0;
+  #needsPing = false;
+  #isPolling = false;
 
-  constructor(deps: ServerParts) {
+  constructor(deps: Deps, link: LinkSession) {
     this.#deps = deps;
+    this.#link = link;
   }
 
-  /** Call this for the account of each leaf node link. */
-  watch(client: InternalClient): void {
-    if (!this.#watches.has(client.account)) {
-      const deliver = (request: PassingMessage): void => this.#add(client, request);
-      this.#watches.set(client.account, client.observe(patterns, observed.crossings, deliver));
-    }
-  }
-
-  onAccountClosing({ index }: { readonly index: InternalClient["account"] }): void {
-    this.#watches.get(index)?.[Symbol.dispose]();
-    this.#watches.delete(index);
-    for (const { pulls } of this.#links.values()) {
-      for (const pull of pulls.values().filter(({ client }) => client.account === index)) {
-        pulls.delete(pull);
-      }
-    }
-  }
-
-  #add(client: InternalClient, request: PassingMessage): void {
-    const { broker, host } = this.#deps;
-    const link = broker.connections.at(request.origin)?.session;
-    const sent = readPull(request, host.clock.monotonicMillis());
-    const isTallied = link?.kind === "route" && !isOfHub(request);
-    if (!(sent && link instanceof LinkSession) || isTallied || request.account !== client.account) {
-      return;
-    }
-    const state = this.#links.get(link) ?? {
-      pulls: new Set(),
-      pings: 0,
-      pongs: 0,
-      needsPing: false,
-    };
-    const mayBeLost = link.probeIfQuiet();
+  add(client: InternalClient, sent: SentPull): void {
+    const mayBeLost = this.#link.probeIfQuiet();
     const untilMillis = expiryOf(sent, sent.sinceMillis) + maxLateStatusMillis;
-    const pull: Pull = { sent, client, ping: state.pings + 1, mayBeLost, untilMillis };
+    const pull: Pull = { sent, client, ping: this.#pings + 1, mayBeLost, untilMillis };
     // A dead leader keeps its subscription interest, so its successor has got this request too.
-    if (
-      state.pulls.size >= maxUnconfirmedPulls ||
-      (mayBeLost && this.#hasOtherWay(link, pull, ""))
-    ) {
-      return;
-    }
-    state.pulls.add(pull);
-    this.#links.set(link, state);
-    if (!state.needsPing) {
-      state.needsPing = true;
-      host.timers.endOfTurn(() => this.#ping(link, state));
-      this.#timer.ensure(host.timers, pollMillis, this.#poll);
+    if (this.#pulls.size < maxUnconfirmedPulls && !(mayBeLost && this.#hasOtherWay(pull, ""))) {
+      this.#pulls.add(pull);
+      this.#needsPing || this.#deps.timers.endOfTurn(this.#ping);
+      this.#needsPing = true;
+      this.#isPolling || this.#pollLater();
     }
   }
 
-  #ping(link: LinkSession, state: Unconfirmed): void {
-    if (state.needsPing && state.pings - state.pongs < maxPullPings && !link.connection.isClosed) {
-      state.needsPing = false;
-      state.pings++;
-      link.flush(() => this.#confirm(link, state));
+  readonly #ping = (): void => {
+    if (this.#needsPing && this.#pings - this.#pongs < maxPullPings) {
+      this.#needsPing = false;
+      this.#pings++;
+      this.#link.flush(this.#confirm);
     }
-  }
+  };
 
-  #confirm(link: LinkSession, state: Unconfirmed): void {
-    const untilMillis = this.#deps.host.clock.monotonicMillis() + settleMillis;
-    state.pongs++;
-    for (const pull of state.pulls) {
-      if (pull.ping > state.pongs) {
+  readonly #confirm = (): void => {
+    const untilMillis = this.#deps.clock.monotonicMillis() + settleMillis;
+    this.#pongs++;
+    for (const pull of this.#pulls) {
+      if (pull.ping > this.#pongs) {
         break;
       }
       pull.untilMillis = Math.min(pull.untilMillis, untilMillis);
-      pull.mayBeLost || state.pulls.delete(pull);
+      pull.mayBeLost || this.#pulls.delete(pull);
     }
-    this.#ping(link, state);
-  }
-
-  readonly #poll = (): void => {
-    this.#deps.host.timers.scheduler.recovery.run("unconfirmed pulls", this.#review());
+    this.#ping();
   };
 
-  *#review(): Gradual<void> {
-    for (const [link, state] of this.#links) {
-      const [oldest] = state.pulls;
-      // A link that moves keeps its messages for the next one.
-      if (oldest === undefined || link.isMoving) {
-        this.#links.delete(link);
-      } else if (oldest.mayBeLost || link.connection.isClosed || link.probeIfQuiet()) {
-        yield* this.#reviewLink(link, state, oldest.sent.sinceMillis);
-      }
-    }
-    if (this.#links.size > 0) {
-      this.#timer.ensure(this.#deps.host.timers, pollMillis, this.#poll);
-    }
+  #pollLater(): void {
+    this.#isPolling = this.#pulls.size > 0;
+    this.#isPolling && this.#deps.later(pollMillis, this.#review());
   }
 
-  *#reviewLink(link: LinkSession, state: Unconfirmed, sinceMillis: number): Gradual<void> {
-    const { broker, host } = this.#deps;
-    const { connection } = link;
-    const now = host.clock.monotonicMillis();
-    const isOverdue = broker.silentPeers.has(connection) && now - sinceMillis >= overdueMillis;
-    const isFailing = connection.isClosed || link.probeIfQuiet();
+  *#review(): Gradual<void> {
+    const { connection, remoteName, isMoving } = this.#link;
+    const now = this.#deps.clock.monotonicMillis();
+    const [oldest] = this.#pulls;
+    const isOld = now - (oldest?.sent.sinceMillis ?? now) >= overdueMillis;
+    const isGivenUp =
+      connection.isClosed || (isOld && this.#deps.broker.silentPeers.has(connection));
+    const isFailing = connection.isClosed || this.#link.probeIfQuiet();
     const unreachable: Set<string> = new Set();
-    yield* forEachInBatches(state.pulls, stepPulls, (pull) => {
-      const { client, sent } = pull;
-      pull.mayBeLost ||= isFailing;
-      if (connection.isClosed) {
-        pull.untilMillis = Math.min(pull.untilMillis, now + maxReconnectMillis);
-      }
-      const isConfirmed = pull.ping <= state.pongs;
-      const group = !isConfirmed && (connection.isClosed || isOverdue) ? domainQueue : "";
-      const target = `${client.account} ${sent.subject} ${group}`;
-      if (now >= pull.untilMillis || (isConfirmed && connection.isClosed)) {
-        state.pulls.delete(pull);
-      } else if (unreachable.has(target) || !this.#hasOtherWay(link, pull, group)) {
-        unreachable.add(target);
-      } else if (pull.mayBeLost) {
-        const message = repeatedMessage(sent, now, connection.isClosed ? "" : link.remoteName);
-        state.pulls.delete(pull);
-        client.publish(sent.subject, message.body, message);
-      }
-    });
+    yield* forEachInBatches(
+      isFailing || oldest?.mayBeLost ? this.#pulls : [],
+      stepPulls,
+      (pull) => {
+        const { client, sent } = pull;
+        const isConfirmed = pull.ping <= this.#pongs;
+        const group = isGivenUp && !isConfirmed ? domainQueue : "";
+        const target = `${client.account} ${sent.subject} ${group}`;
+        pull.mayBeLost ||= isFailing;
+        if (connection.isClosed) {
+          pull.untilMillis = Math.min(
+            pull.untilMillis,
+            isConfirmed ? now : now + maxReconnectMillis,
+          );
+        }
+        // A link that moves keeps its messages for the next one.
+        if (now >= pull.untilMillis || isMoving || client.isClosed) {
+          this.#pulls.delete(pull);
+        } else if (unreachable.has(target) || !this.#hasOtherWay(pull, group)) {
+          unreachable.add(target);
+        } else if (pull.mayBeLost) {
+          const message = repeatedMessage(sent, now, connection.isClosed ? "" : remoteName);
+          this.#pulls.delete(pull);
+          client.publish(sent.subject, message.body, message);
+        }
+      },
+    );
+    this.#pollLater();
   }
 
   /** Whether the consumer, or a member of the queue group, is on this server or behind another link whose peer responds. */
-  #hasOtherWay(failed: LinkSession, { client, sent: { subject } }: Pull, group: string): boolean {
+  #hasOtherWay({ client, sent: { subject } }: Pull, group: string): boolean {
     return client.fabric.match(client.account, subject).some((one) => {
       const session = this.#deps.broker.connections.at(one.slot)?.session;
       const isResponder = one.queue === "" ? one.subject === subject : one.queue === group;
-      const isLinked = session instanceof LinkSession && session !== failed;
+      const isLinked = session instanceof LinkSession && session !== this.#link;
       return isResponder && (one.slot === noSlot || (isLinked && !session.probeIfQuiet()));
     });
-  }
-
-  [Symbol.dispose](): void {
-    this.#timer.close();
-    for (const index of this.#watches.keys()) {
-      this.onAccountClosing({ index });
-    }
   }
 }

@@ -7,7 +7,6 @@ import type { Host } from "../../ports/host.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
-import type { Session } from "../session/session.ts";
 import { KeptInboxes, type Owner } from "./kept-inboxes.ts";
 
 const tickMillis = 5;
@@ -31,8 +30,6 @@ const idleCloseWaitMillis = 50;
 interface Departure extends Owner {
   sinceMillis: number;
   isIdle: boolean;
-  /** Set while `#settle` is pending. */
-  isPreparing: boolean;
   /** How many subscriptions it had when its inboxes were last taken. */
   subscriptions: number;
 }
@@ -44,7 +41,7 @@ export interface DeparturesDeps extends Pick<Host, "clock" | "timers"> {
   /** Resolves, within a time limit, when a link's peer has stopped sending. */
   readonly prepareLink: (opened: OpenConnection) => Promise<void>;
   /** Waits a limited time for routes and hubs to read all output so far. A link leaves the resulting set when it has. */
-  readonly flushPeers: () => Promise<ReadonlySet<Session>>;
+  readonly flushPeers: () => Promise<ReadonlySet<unknown>>;
 }
 
 export class Departures implements Disposable {
@@ -52,11 +49,10 @@ export class Departures implements Disposable {
   readonly #inboxes: KeptInboxes;
   readonly #leaving: Map<number, Departure> = new Map();
   readonly #timer = new Timer();
-  #isAdvancing = false;
 
   constructor(deps: DeparturesDeps) {
     this.#deps = deps;
-    this.#inboxes = new KeptInboxes(deps.broker, deps.clock);
+    this.#inboxes = new KeptInboxes(deps.broker, deps);
   }
 
   /** Whether all connections have closed, and their clients have reconnected elsewhere or are not expected to. */
@@ -65,29 +61,27 @@ export class Departures implements Disposable {
   }
 
   begin(opened: OpenConnection): void {
-    const { broker, clock, timers, isSupportedByPeers } = this.#deps;
+    const { broker, clock, isSupportedByPeers } = this.#deps;
     const { connection } = opened;
     if (connection.isClosed || this.#leaving.has(connection.cid)) {
       return;
     }
     broker.fabric.setAvoided(connection.slot, isSupportedByPeers());
+    this.#leaving.size === 0 && this.#tickLater();
     this.#leaving.set(connection.cid, {
       opened,
       inboxes: new Set(),
       phase: "finishing",
       sinceMillis: clock.monotonicMillis(),
       isIdle: false,
-      isPreparing: false,
       subscriptions: 0,
     });
-    this.#timer.repeat(timers, tickMillis, () => this.#tick());
   }
 
-  #tick(): void {
-    if (!this.#isAdvancing) {
-      this.#isAdvancing = true;
-      this.#deps.timers.scheduler.connections.run("drain", this.#advanceAll());
-    }
+  #tickLater(): void {
+    const { timers } = this.#deps;
+    const tick = (): void => timers.scheduler.connections.run("drain", this.#advanceAll());
+    this.#timer.start(timers, tickMillis, tick);
   }
 
   *#advanceAll(): Gradual<void> {
@@ -96,16 +90,12 @@ export class Departures implements Disposable {
     for (const [cid, departure] of this.#leaving) {
       if (departure.opened.connection.isClosed) {
         this.#leaving.delete(cid);
-      } else if (!departure.isPreparing && this.#advance(departure, now)) {
+      } else if (departure.phase !== "preparing" && this.#advance(departure, now)) {
         yield;
         now = clock.monotonicMillis();
       }
     }
-    this.#isAdvancing = false;
-    this.#inboxes.expire(now);
-    if (this.#leaving.size === 0 && this.#inboxes.isEmpty) {
-      this.#timer.stop();
-    }
+    this.#leaving.size > 0 && this.#tickLater();
   }
 
   /** Returns whether the connection has entered its next phase. */
@@ -127,10 +117,12 @@ export class Departures implements Disposable {
       void this.#settle(departure);
     } else if (departure.phase === "settling") {
       const isDue = isSettled(departure, silence) || waited >= maxQuietWaitMillis + roundTrip;
-      if (!isDue || (!this.#halfClose(departure) && waited < maxCloseWaitMillis)) {
+      const isHalfClosed = isDue && connection.halfClose(closedReason.serverShutdown);
+      if (!isHalfClosed && waited < maxCloseWaitMillis) {
         return false;
       }
       departure.phase = "reading";
+      isHalfClosed && this.#takeSubscriptions(departure, true);
     } else if (waited < closeWaitOf(departure) + roundTrip) {
       return false;
     } else {
@@ -154,14 +146,12 @@ export class Departures implements Disposable {
 
   #keepInboxes(departure: Departure): void {
     departure.opened.connection.afterInput = (): void => this.#takeSubscriptions(departure);
-    departure.subscriptions = -1;
-    this.#takeSubscriptions(departure);
+    this.#takeSubscriptions(departure, true);
   }
 
   async #settle(departure: Departure): Promise<void> {
     const { opened } = departure;
-    departure.phase = "settling";
-    departure.isPreparing = true;
+    departure.phase = "preparing";
     if (opened.session.kind === "client") {
       this.#keepInboxes(departure);
       if (!departure.isIdle && opened.session.identity !== null) {
@@ -174,26 +164,15 @@ export class Departures implements Disposable {
     // A server that knows both the old subscription and its successor sends each message to both. The flush also keeps the messages of
     // the next connection from overtaking the last ones of this one.
     departure.outdatedLinks = await this.#deps.flushPeers();
-    departure.isPreparing = false;
-  }
-
-  #halfClose(departure: Departure): boolean {
-    const { connection } = departure.opened;
-    if (!connection.halfClose(closedReason.serverShutdown)) {
-      return false;
-    }
-    departure.phase = "reading";
-    departure.subscriptions = -1;
-    this.#takeSubscriptions(departure);
-    return true;
+    departure.phase = "settling";
   }
 
   /** Called again after each input, which may have subscribed to the inbox of a new request. */
-  #takeSubscriptions(departure: Departure): void {
+  #takeSubscriptions(departure: Departure, isNewPhase = false): void {
     const { broker, isSupportedByPeers } = this.#deps;
     const { connection, session } = departure.opened;
     const count = (): number => broker.fabric.slotCounters(connection.slot).subscriptions;
-    if (connection.isClosed || count() === departure.subscriptions) {
+    if (connection.isClosed || (!isNewPhase && count() === departure.subscriptions)) {
       return;
     }
     if ((session.kind === "client" || session.kind === "leafnode") && isSupportedByPeers()) {

@@ -2,11 +2,12 @@
 // another server. Requests and pull requests in flight then complete after the client has reconnected. A message that any other
 // subscription matches is dropped instead, because that subscription has received the original.
 
-import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
 import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
+import { maxOf } from "../../base/lists.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { PendingTable } from "../../base/pending-table.ts";
+import type { Host } from "../../ports/host.ts";
 import { reservedQueue, standbyGroup, standbySubject } from "../../subjects/reserved.ts";
 import {
   type AccountIndex,
@@ -14,7 +15,7 @@ import {
   noSlot,
   type SubscriptionDetail,
 } from "../../wasm/fabric.ts";
-import type { AccountListener, Broker } from "../broker.ts";
+import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
 import type { PassingMessage } from "../message.ts";
 import type { Session } from "../session/session.ts";
@@ -46,10 +47,11 @@ export const standbyGroupOfLeaf = "_midge_standby_leaf";
  * The phases of a closing connection.
  * - `finishing`: it is served as usual, except by queue groups.
  * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its consumers continue.
- * - `settling`: its inboxes are kept, so that no reply makes the client send more. It processes what it has received.
+ * - `preparing`: its inboxes are kept, so that no reply makes the client send more. The other servers learn of that.
+ * - `settling`: it processes what it has received.
  * - `reading`: it is half-closed.
  */
-type Phase = "finishing" | "blocking" | "settling" | "reading";
+type Phase = "finishing" | "blocking" | "preparing" | "settling" | "reading";
 
 interface Inbox {
   readonly account: AccountIndex;
@@ -59,7 +61,7 @@ interface Inbox {
   readonly owner: Owner;
   readonly standby: Disposable;
   /** The inbox has appeared elsewhere. */
-  isReleased: boolean;
+  isReleased?: boolean;
   readonly messages: OutgoingMessage[];
 }
 
@@ -72,44 +74,34 @@ export interface Owner {
   awaitedUntilMillis?: number;
   hasMissedMessage?: boolean;
   /** The links that may still know its subscriptions, although it is about to reconnect. Their messages are dropped. */
-  outdatedLinks?: ReadonlySet<Session | undefined>;
+  outdatedLinks?: ReadonlySet<unknown>;
 }
 
 /** The subscriptions that a message would reach, apart from standbys. The successor is the same inbox on another server. */
 type Receivers = "none" | "successor" | "others";
 
-export class KeptInboxes implements AccountListener, Disposable {
+export class KeptInboxes implements Disposable {
   readonly #broker: Broker;
-  readonly #clock: Clock;
+  readonly #host: Pick<Host, "clock" | "timers">;
   /** By account and subject. */
   readonly #inboxes: Map<string, Inbox> = new Map();
-  readonly #watches: Map<AccountIndex, Disposable> = new Map();
-  /** With the time of the last `takeFrom`, oldest first. */
-  readonly #owners: Map<Owner, number> = new Map();
+  readonly #owners = new PendingTable<Owner, Owner>();
   #keptBytes = 0;
   /** By then, other clusters know the new subscriptions of the released inboxes. */
   #spreadMillis = 0;
   readonly #farMillis: number;
 
-  constructor(broker: Broker, clock: Clock) {
+  constructor(broker: Broker, host: Pick<Host, "clock" | "timers">) {
+    const far = [...broker.connections.links].filter(({ session }) => session.kind !== "route");
+    const spreads = far.map(({ connection }) => minSpreadMillis + connection.roundTripMillis);
     this.#broker = broker;
-    this.#clock = clock;
-    this.#farMillis = [...broker.connections.links]
-      .filter(({ session }) => session.kind !== "route")
-      .reduce(
-        (max, { connection }) => Math.max(max, minSpreadMillis + connection.roundTripMillis),
-        0,
-      );
-    broker.accountListeners.add(this);
-  }
-
-  get isEmpty(): boolean {
-    return this.#owners.size === 0;
+    this.#host = host;
+    this.#farMillis = maxOf(spreads, 0);
   }
 
   /** Whether a client is still expected to subscribe again on another server, or other clusters may not know yet that it has. */
   get isAwaitingClient(): boolean {
-    const now = this.#clock.monotonicMillis();
+    const now = this.#host.clock.monotonicMillis();
     const isAwaited = ({ isReleased, messages, owner }: Inbox): boolean =>
       !isReleased && (messages.length > 0 || now < (owner.awaitedUntilMillis ?? 0));
     return now < this.#spreadMillis || this.#inboxes.values().some(isAwaited);
@@ -122,10 +114,9 @@ export class KeptInboxes implements AccountListener, Disposable {
   takeFrom(owner: Owner, awaitMillis: number): void {
     const { fabric } = this.#broker;
     const { session, connection } = owner.opened;
-    const now = this.#clock.monotonicMillis();
-    owner.awaitedUntilMillis = now + awaitMillis;
-    this.#owners.delete(owner);
-    this.#owners.set(owner, now);
+    const { clock, timers } = this.#host;
+    owner.awaitedUntilMillis = clock.monotonicMillis() + awaitMillis;
+    this.#owners.add(owner, owner, timers, maxKeepMillis, () => this.#endAll(owner.inboxes));
     const isLeaf = session.kind === "leafnode";
     const max = isLeaf ? maxSearchedLeafSubscriptions : maxSearchedSubscriptions;
     for (const found of fabric.subscriptionsOf(connection.slot, { after: null, listed: 0, max })) {
@@ -151,26 +142,21 @@ export class KeptInboxes implements AccountListener, Disposable {
     const key = keyOf(account, subject);
     this.#end(this.#inboxes.get(key));
     const client = this.#broker.internals.of(account);
-    if (!this.#watches.has(account)) {
+    client.keep(this, () => {
       const watch = new DisposableStack();
       watch.use(client.watchInterest(this.#onInterest.bind(this)));
       watch.use(client.subscribe(standbySubject, { deliver: () => undefined }));
-      this.#watches.set(account, watch);
-    }
+      watch.defer(() =>
+        this.#endAll(this.#inboxes.values().filter((one) => one.account === account)),
+      );
+      return watch;
+    });
     const { session } = owner.opened;
     const group =
       session.kind === "leafnode" ? `${standbyGroupOfLeaf}.${session.leafCluster}` : standbyGroup;
     const deliver = (message: PassingMessage): void => this.#catch(inbox, message);
     const standby = client.subscribe(subject, { deliver }, queue || group);
-    const inbox: Inbox = {
-      account,
-      subject,
-      queue,
-      owner,
-      standby,
-      isReleased: false,
-      messages: [],
-    };
+    const inbox: Inbox = { account, subject, queue, owner, standby, messages: [] };
     this.#inboxes.set(key, inbox);
     owner.inboxes.add(inbox);
     this.#broker.flushList.want();
@@ -250,7 +236,7 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
     if (!inbox.isReleased) {
       inbox.isReleased = true;
-      this.#spreadMillis = this.#clock.monotonicMillis() + this.#farMillis;
+      this.#spreadMillis = this.#host.clock.monotonicMillis() + this.#farMillis;
     }
     const messages = this.#takeMessages(inbox);
     if (inbox.queue !== "" || receivers === "others") {
@@ -269,16 +255,9 @@ export class KeptInboxes implements AccountListener, Disposable {
     return messages.splice(0);
   }
 
-  /** Call this regularly. */
-  expire(nowMillis: number): void {
-    for (const [owner, sinceMillis] of this.#owners) {
-      if (nowMillis - sinceMillis < maxKeepMillis) {
-        return;
-      }
-      this.#owners.delete(owner);
-      for (const inbox of owner.inboxes) {
-        this.#end(inbox);
-      }
+  #endAll(inboxes: Iterable<Inbox>): void {
+    for (const inbox of inboxes) {
+      this.#end(inbox);
     }
   }
 
@@ -291,22 +270,9 @@ export class KeptInboxes implements AccountListener, Disposable {
     }
   }
 
-  onAccountClosing({ index }: Pick<Account, "index">): void {
-    for (const inbox of this.#inboxes.values()) {
-      if (inbox.account === index) {
-        this.#end(inbox);
-      }
-    }
-    this.#watches.get(index)?.[Symbol.dispose]();
-    this.#watches.delete(index);
-  }
-
   [Symbol.dispose](): void {
-    this.expire(Number.POSITIVE_INFINITY);
-    for (const index of this.#watches.keys()) {
-      this.onAccountClosing({ index });
-    }
-    this.#broker.accountListeners.delete(this);
+    this.#owners.takeAll();
+    this.#endAll(this.#inboxes.values());
   }
 }
 

@@ -59,13 +59,15 @@ export class Failovers {
       this.#batch.push(failover);
     } else {
       this.#batch = [failover];
-      this.#deps.later(graceMillis, this.#run.bind(this, this.#batch));
+      this.#deps.later(graceMillis, this.#run(this.#batch));
     }
   }
 
-  #run(batch: Failover[]): void {
+  *#run(batch: Failover[]): Gradual<void> {
     for (const [account, due] of Map.groupBy(batch.splice(0), ({ stream }) => stream.account)) {
-      this.#deps.recover(account, (client) => makeUp(due, client, repeatedMillis(this.#deps)));
+      const client = this.#deps.clientOf(account);
+      client && this.#deps.later(0, makeUp(due, client, repeatedMillis(this.#deps)), client);
+      yield;
     }
   }
 }

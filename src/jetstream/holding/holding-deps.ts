@@ -13,22 +13,16 @@ import type { NoticeLink, Sender } from "./notice.ts";
 export interface HoldingDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Like `timers.after`, but cancelled when the server closes. */
-  readonly later: (millis: number, action: () => void) => void;
+  /** Runs long work after a delay, or begins it at once with 0. It ends early if the server or the client's account is closed. */
+  readonly later: (millis: number, work: Gradual<unknown>, client?: InternalClient) => void;
   readonly log: Log;
   /** The bytes that the memory budget now allows for held messages. */
   readonly budgetBytes: () => number;
   readonly self: () => Sender;
-  /** Returns null for an account that this server does not have. */
+  /** Returns null for an account that this server does not have, and after the server has closed. */
   readonly clientOf: (account: string) => InternalClient | null;
   /** Whether a chain of service imports leads from one account to the other. */
   readonly importsFrom: (importer: string, exporter: string) => boolean;
-  /** Runs the long work that follows a failure. It ends early if the account or the server is closed. */
-  readonly recover: (
-    account: string,
-    work: (client: InternalClient) => Gradual<unknown>,
-    delayMillis?: number,
-  ) => void;
   /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */
   readonly isSupported: () => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
@@ -67,12 +61,9 @@ export function isAway(
   { account, inbox }: { readonly account: string; readonly inbox: string },
 ): boolean {
   const client = clientOf(account);
-  if (client === null) {
-    return false;
-  }
-  const matched = client.fabric.match(client.account, inbox);
+  const matched = client?.fabric.match(client.account, inbox) ?? [];
   // The standby groups of leaf nodes begin with the same name.
   return matched.length === 0
-    ? !client.hasInterest(inbox)
+    ? client?.hasInterest(inbox) === false
     : matched.every(({ queue }) => queue.startsWith(standbyGroup));
 }

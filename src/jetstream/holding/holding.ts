@@ -16,7 +16,7 @@ import { KnownStream, type KnownStreamDeps, type LossCause } from "./known-strea
 import { LeafHolds } from "./leaf-holds.ts";
 import { flushing, LedStreams } from "./led-streams.ts";
 import { anyMeshLink, LostGets } from "./lost-gets.ts";
-import { failureRound, type Notice, type NoticeLink, type Scope, type Sender } from "./notice.ts";
+import type { Notice, NoticeLink, Scope, Sender } from "./notice.ts";
 import { type NoticeListener, Notices } from "./notices.ts";
 import { OrphanedPulls } from "./orphaned-pulls.ts";
 import { Rounds } from "./rounds.ts";
@@ -45,7 +45,7 @@ export class Holding implements NoticeListener, Disposable {
     this.pingRoutes = deps.pingRoutes;
     const notices = this.#resources.use(new Notices(deps, this));
     const rounds = this.#resources.use(new Rounds(deps, notices));
-    const holds = this.#resources.use(new Holds(deps));
+    const holds = new Holds(deps);
     const failovers = new Failovers(deps);
     this.#deps = { ...deps, notices, rounds, holds, failovers, known: this.known };
     this.led = new LedStreams(this.#deps);
@@ -54,7 +54,6 @@ export class Holding implements NoticeListener, Disposable {
     this.orphanedPulls = new OrphanedPulls(deps, holds, (stream, pulls) =>
       this.known.get(idOf(stream))?.openPulls()?.addHandedOver(stream.name, pulls),
     );
-    this.#resources.use(this.orphanedPulls);
     this.#resources.defer(() => this.dropAccount());
   }
 
@@ -134,13 +133,6 @@ export class Holding implements NoticeListener, Disposable {
     hold?.isReopening && hold.forward();
   }
 
-  /** See `LedStreams.stopped`. */
-  stopped(stream: StreamName, hasSuccessor: boolean): void {
-    if (this.led.stateOf(idOf(stream)) !== "reopening") {
-      this.led.stopped(stream, hasSuccessor);
-    }
-  }
-
   /**
    * Holds the messages of all servers for a stream that is about to stop and to start again on this server. Disposing of the result
    * before it serves again refuses them.
@@ -151,7 +143,7 @@ export class Holding implements NoticeListener, Disposable {
       timer[Symbol.dispose]();
       if ((this.led.stateOf(idOf(stream)) ?? "reopening") === "reopening") {
         known?.hold?.isReopening && known.forget();
-        this.led.stopped(stream, false);
+        this.led.stopped(stream, false, true);
       }
     };
     const timer = this.#deps.timers.after(maxReopenMillis, end);
@@ -252,16 +244,9 @@ export class Holding implements NoticeListener, Disposable {
       }
       case "flushing":
         return response("", notice.round);
-      case "holding": {
-        const { id, round, agrees } = notice;
-        this.#deps.rounds.onResponse(
-          round === failureRound ? id : round,
-          from.id,
-          agrees,
-          from.cluster,
-        );
+      case "holding":
+        this.#deps.rounds.onResponse(notice, from.id, from.cluster);
         return null;
-      }
       case "release":
         // Another server of a hub may still have the former leader's link.
         this.leaves.forgetLeader(notice.id);
@@ -319,7 +304,8 @@ export class Holding implements NoticeListener, Disposable {
   }
 
   #release(scope: Scope, id: string): Step | null {
-    const forward = this.#deps.holds.get(scope, id)?.prepareToForward() ?? null;
+    const { holds, notices } = this.#deps;
+    const forward = holds.get(scope, id)?.prepareToForward() ?? null;
     if (scope === "domain" && forward !== null) {
       // As a round, the flush also ends if one of the many links closes.
       this.#deps.rounds.ask({ ...flushing, parties: [this.#deps.self().id] }, forward);
@@ -327,11 +313,7 @@ export class Holding implements NoticeListener, Disposable {
     }
     if (this.#deps.rounds.expire(id)) {
       // Some servers may get this server's notice of the failure after the release.
-      this.#deps.notices.send(
-        scope,
-        { kind: "cancel", id },
-        this.#deps.notices.serversOf(scope).slice(0, -1),
-      );
+      notices.send(scope, { kind: "cancel", id }, notices.serversOf(scope).slice(0, -1));
     }
     return forward;
   }

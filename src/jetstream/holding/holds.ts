@@ -1,20 +1,18 @@
-// Keeps the open holds of this server, at most one for each stream and scope, with their shared memory limit and clock.
+// Keeps the open holds of this server, at most one for each stream and scope, with their shared memory limit.
 
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
-import { Timer } from "../../base/timer.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
 import { type HoldSpec, StreamHold, tickMillis } from "./stream-hold.ts";
 
-export class Holds implements Disposable {
+export class Holds {
   /** The memory of the held messages. Each hold adds its own. */
   bytes = 0;
   /** The subjects of the held streams, and one more for each stream. */
   readonly subjects: Record<Scope, number> = { mesh: 0, hub: 0, domain: 0 };
   readonly #deps: HoldingDeps;
   readonly #open: Map<string, StreamHold> = new Map();
-  readonly #timer = new Timer();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
@@ -43,22 +41,14 @@ export class Holds implements Disposable {
       if (this.#open.get(name) === hold) {
         this.#open.delete(name);
       }
+      assert(this.#open.size > 0 || this.bytes === 0, "every held message belongs to an open hold");
+      ticks[Symbol.dispose]();
     });
+    const ticks = this.#deps.timers.every(tickMillis, () => hold.tick());
     this.subjects[scope] += stream.subjects.length + 1;
     this.#open.set(name, hold);
     hold.addAll(earlier?.close() ?? []);
-    this.#timer.repeat(this.#deps.timers, tickMillis, () => this.#tick());
     return hold;
-  }
-
-  #tick(): void {
-    for (const hold of this.#open.values()) {
-      hold.tick();
-    }
-    if (this.#open.size === 0) {
-      assert(this.bytes === 0, "every held message belongs to an open hold");
-      this.#timer.stop();
-    }
   }
 
   /** Call before the account is closed. Without an argument, it applies to all accounts. */
@@ -66,9 +56,5 @@ export class Holds implements Disposable {
     for (const hold of this.#open.values()) {
       closing && hold.spec.account !== closing.name ? hold.dropFrom(closing.index) : hold.abandon();
     }
-  }
-
-  [Symbol.dispose](): void {
-    this.#timer.close();
   }
 }

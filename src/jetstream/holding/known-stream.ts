@@ -38,6 +38,9 @@ interface Tenure {
   isSettled?: boolean;
 }
 
+const isOf = (tenure: Tenure | null, server: string, number: number): tenure is Tenure =>
+  tenure?.leader.id === server && tenure.number === number;
+
 /** How this server noticed that a leader has failed. */
 export type LossCause = "closed" | "silent" | "replaced";
 
@@ -106,16 +109,12 @@ export class KnownStream {
   }
 
   isLedBy(server: string, number: number = this.tenure.number): boolean {
-    return this.tenure.leader.id === server && this.tenure.number === number;
+    return isOf(this.tenure, server, number);
   }
 
   /** Returns a function to call when the leader's subscription interest has arrived, or null if nothing waits for that. */
   leading(leader: Sender, stream: HeldStream, number: number): (() => void) | null {
-    if (
-      this.hold === null &&
-      this.#former?.leader.id === leader.id &&
-      this.#former.number === number
-    ) {
+    if (this.hold === null && isOf(this.#former, leader.id, number)) {
       // A leader that was frozen does not know of its successor yet.
       return null;
     }
@@ -145,7 +144,7 @@ export class KnownStream {
     if (this.isLedBy(server, number)) {
       this.tenure.isSettled = true;
       this.hold?.renew();
-    } else if (this.#former?.leader.id === server && this.#former.number === number) {
+    } else if (isOf(this.#former, server, number)) {
       this.#former.isSettled = true;
     }
   }
@@ -169,11 +168,8 @@ export class KnownStream {
   /** Call it after this server has stepped down. It has lost no pull requests, so the tenure counts as settled. */
   keepUncommitted(publishes: Iterable<UncommittedPublish>): void {
     if (this.hold?.isHolding && this.#loss === null && !this.#outage.isRecovering) {
-      this.#loss = this.#lossOf(
-        { leader: this.#deps.self(), number: 0, isSettled: true },
-        "closed",
-      );
-      this.#loss.publishes = ownPublishes(publishes);
+      const tenure = { leader: this.#deps.self(), number: 0, isSettled: true };
+      this.#loss = { ...this.#lossOf(tenure, "closed"), publishes: ownPublishes(publishes) };
     }
   }
 
@@ -307,9 +303,10 @@ export class KnownStream {
     // A gateway may end at the former leader, which has only now passed the requests on to its successor.
     const mustWait =
       this.#isFar && (loss?.publishes || (this.pulls && loss && loss.cause !== "closed"));
-    const recover = (client: InternalClient): Gradual<void> => this.#recover(client, isCurrent);
+    const client = this.#client;
     outage.isRecovering = true;
-    this.#deps.recover(this.stream.account, recover, mustWait ? graceMillis : 0);
+    client &&
+      this.#deps.later(mustWait ? graceMillis : 0, this.#recover(client, isCurrent), client);
   }
 
   *#recover(client: InternalClient, isCurrent: () => boolean): Gradual<void> {
@@ -349,10 +346,11 @@ export class KnownStream {
   }
 
   #failPublishes(loss: Loss | null): void {
-    if (loss?.publishes) {
+    const client = this.#client;
+    if (loss?.publishes && client) {
       const { publishes } = loss;
       loss.publishes = null;
-      this.#deps.recover(this.stream.account, (client) => publishes(this.#deps, client, never));
+      this.#deps.later(0, publishes(this.#deps, client, never), client);
     }
   }
 

@@ -41,10 +41,9 @@ export class LeafHolds {
   onLinkNotice(link: NoticeLink, bytes: Uint8Array): void {
     const notice = decode(linkFormat, bytes);
     const site = { account: link.account?.name ?? "", cluster: link.remoteCluster };
-    const announced = this.#byLink.get(link) ?? { streams: new Map(), bytes: 0, rounds: 0 };
-    this.#byLink.set(link, announced);
+    const announced = this.#byLink.getOrInsert(link, { streams: new Map(), bytes: 0, rounds: 0 });
     if (notice?.kind === "holding") {
-      this.#deps.rounds.onResponse(notice.round, link, notice.agrees);
+      this.#deps.rounds.onResponse(notice, link);
     } else if (notice === null || link.isSpoke) {
       return;
     } else if (notice.kind === "leaving") {

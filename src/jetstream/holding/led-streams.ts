@@ -159,9 +159,9 @@ export class LedStreams {
   }
 
   /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
-  stopped(name: StreamName, hasSuccessor: boolean): void {
+  stopped(name: StreamName, hasSuccessor: boolean, endsReopening = false): void {
     const led = this.#led.get(idOf(name));
-    if (led === undefined) {
+    if (led === undefined || (led.state.kind === "reopening" && !endsReopening)) {
       return;
     }
     const { id, stream, tenure, state, leaving } = led;

@@ -4,6 +4,7 @@
 import { byteTextBytes } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../base/holds.ts";
+import type { InternalClient } from "../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../stream/read/direct-get-request.ts";
 import { graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -24,8 +25,7 @@ type Losses = Map<number, { readonly sinceMillis: number; readonly until: number
 
 export class LostGets {
   readonly #deps: HoldingDeps;
-  /** By account. */
-  readonly #losses: Map<string, Losses> = new Map();
+  readonly #losses: WeakMap<InternalClient, Losses> = new WeakMap();
 
   constructor(deps: HoldingDeps) {
     this.#deps = deps;
@@ -33,20 +33,21 @@ export class LostGets {
 
   /** The link has closed, and carried gets from this time on. */
   linkLost(account: string, link: number, sinceMillis: number): void {
-    const { clientOf, later, recover, maxRoundTripMillis } = this.#deps;
-    const until = clientOf(account)?.logPosition ?? 0;
-    const losses: Losses = this.#losses.get(account) ?? new Map();
-    if (losses.size === 0) {
-      later(graceMillis + maxRoundTripMillis(), () => {
-        const from = Math.max(0, until - recentLogBytes);
-        this.#losses.delete(account);
-        recover(account, (client) => this.#makeUp(account, new LogReader(client, from), losses));
-      });
+    const { clientOf, later, maxRoundTripMillis } = this.#deps;
+    const client = clientOf(account);
+    if (client !== null) {
+      const until = client.logPosition;
+      const losses = this.#losses.getOrInsert(client, new Map());
+      if (losses.size === 0) {
+        const log = new LogReader(client, Math.max(0, until - recentLogBytes));
+        later(graceMillis + maxRoundTripMillis(), this.#makeUp(log, losses), client);
+      }
+      losses.set(link, { sinceMillis, ...losses.get(link), until });
     }
-    this.#losses.set(account, losses.set(link, { sinceMillis, ...losses.get(link), until }));
   }
 
-  *#makeUp(account: string, log: LogReader, losses: Losses, waits = 0): Gradual<void> {
+  *#makeUp(log: LogReader, losses: Losses, waits = 0): Gradual<void> {
+    waits === 0 && this.#losses.delete(log.client);
     const now = this.#deps.clock.monotonicMillis();
     const oldestMillis = now - repeatedMillis(this.#deps);
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
@@ -59,7 +60,7 @@ export class LostGets {
     const isRecent = (get: LoggedMessage): boolean =>
       now - (log.responseTo(get)?.millis ?? 0) < quietMillis;
     if (waits < maxQuietWaits && gets.single.some(isRecent)) {
-      this.#deps.recover(account, () => this.#makeUp(account, log, losses, waits + 1), quietMillis);
+      this.#deps.later(quietMillis, this.#makeUp(log, losses, waits + 1), log.client);
       return;
     }
     yield* forEachInBatches(gets.single, stepEntries, (get) => {
@@ -69,25 +70,24 @@ export class LostGets {
         sendNoResponders(log.client, reply);
       }
     });
-    const unfinished = gets.batch.filter((get) => !log.responseTo(get)?.isStatus);
-    this.#watch(account, log, unfinished);
+    this.#watch(log, gets.batch);
   }
 
   /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
-  #watch(account: string, { client }: LogReader, batches: readonly LoggedMessage[]): void {
-    const { recover, maxRoundTripMillis } = this.#deps;
-    const log = new LogReader(client, client.logPosition);
-    const millis = maxBatchPauseMillis + maxRoundTripMillis();
-    batches.length > 0 && recover(account, () => this.#endStalled(account, log, batches), millis);
+  #watch(log: LogReader, batches: readonly LoggedMessage[]): void {
+    const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
+    const next = new LogReader(log.client, log.client.logPosition);
+    const millis = maxBatchPauseMillis + this.#deps.maxRoundTripMillis();
+    open.length > 0 && this.#deps.later(millis, this.#endStalled(next, open), log.client);
   }
 
-  *#endStalled(account: string, log: LogReader, batches: readonly LoggedMessage[]): Gradual<void> {
+  *#endStalled(log: LogReader, batches: readonly LoggedMessage[]): Gradual<void> {
     yield* log.update();
-    for (const { reply } of batches.filter((get) => !log.responseTo(get))) {
-      sendNoResponders(log.client, reply);
+    const active: LoggedMessage[] = [];
+    for (const get of batches) {
+      log.responseTo(get) ? active.push(get) : sendNoResponders(log.client, get.reply);
     }
-    const active = batches.filter((get) => log.responseTo(get)?.isStatus === false);
-    this.#watch(account, log, active);
+    this.#watch(log, active);
   }
 
   /** The log has only the start of a long request. */

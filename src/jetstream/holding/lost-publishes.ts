@@ -49,11 +49,11 @@ export class LogReader {
     }
   }
 
-  #read(sinceMillis = 0): Gradual<void> {
+  *#read(sinceMillis = 0): Gradual<void> {
     const entries =
       this.#end < this.client.logPosition ? this.client.readLog(this.#end, sinceMillis) : [];
     this.#end = this.client.logPosition;
-    return forEachInBatches(entries, stepEntries, (logged) => {
+    yield* forEachInBatches(entries, stepEntries, (logged) => {
       const { isResponse, subject, reply, position } = logged;
       if (isResponse) {
         this.#responses.set(subject, logged);
@@ -92,12 +92,11 @@ export function loggedPublishes(
   return function* ({ later }, client, sinceMillis) {
     const repeats: HeldMessage[] = [];
     const mutes: Map<LoggedMessage, Tally | null> = new Map();
-    later(muteMillis, () => {
-      for (const [publish, mute] of mutes) {
-        mutes.delete(publish);
-        mute?.close();
-      }
+    const unmute = forEachInBatches(mutes, stepEntries, ([publish, mute]) => {
+      mutes.delete(publish);
+      mute?.close();
     });
+    later(muteMillis, unmute);
     // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
     yield* forEachInBatches(publishes, stepPublishes, (publish) => {
       if (publish.millis > sinceMillis && log.isIdentified(publish)) {

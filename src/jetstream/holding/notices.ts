@@ -111,9 +111,8 @@ export class Notices implements Disposable {
     if (this.#unsent.size === 0) {
       this.#deps.timers.endOfTurn(() => this.#flush());
     }
-    const messages = this.#unsent.get(server) ?? [];
+    const messages = this.#unsent.getOrInsert(server, []);
     const last = messages.at(-1);
-    this.#unsent.set(server, messages);
     last?.channel === channel && last.notices.length < formats[channel].maxNotices
       ? last.notices.push(notice)
       : messages.push({ channel, notices: [notice] });

@@ -12,7 +12,6 @@ import { endOfImport, endOfRequest } from "../consumer/receive/status-headers.ts
 import {
   type LeaderNotices,
   maxOrphanMillis,
-  noEntry,
   type OpenPull,
   type PassOnOptions,
   type PullCluster,
@@ -33,22 +32,19 @@ const stepPulls = 256;
 /** The requests of one consumer with one reply subject, or its other messages for the next leader. */
 interface Orphans extends PassOnOptions {
   readonly stream: StreamName;
-  readonly subject: string;
+  readonly consumer: string;
   readonly pulls: readonly OpenPull[];
   readonly notices?: LeaderNotices;
   readonly untilMillis: number;
 }
 
-export class OrphanedPulls implements PullCluster, Disposable {
+export class OrphanedPulls implements PullCluster {
   serverLostAt: number = Number.NEGATIVE_INFINITY;
   readonly onHandedOver: PullCluster["onHandedOver"];
   readonly #deps: HoldingDeps;
   readonly #holds: Holds;
-  readonly #orphans: Set<Orphans> = new Set();
-  /** Those with `notices`, by stream ID. They may have been sent already. */
-  readonly #notices: Map<string, Orphans[]> = new Map();
-  #timer: Disposable | null = null;
-  #isDisposed = false;
+  /** By stream ID. */
+  readonly #orphans: Map<string, Set<Orphans>> = new Map();
 
   constructor(deps: HoldingDeps, holds: Holds, onHandedOver: PullCluster["onHandedOver"]) {
     this.onHandedOver = onHandedOver;
@@ -61,7 +57,8 @@ export class OrphanedPulls implements PullCluster, Disposable {
   }
 
   get all(): readonly StreamStates[] {
-    return [...this.#orphans].map(({ stream, pulls }) => ({ ...stream, states: pulls }));
+    const all = this.#orphans.values().flatMap((ofStream) => ofStream.values());
+    return Array.from(all, ({ stream, pulls }) => ({ ...stream, states: pulls }));
   }
 
   get serverId(): string {
@@ -73,14 +70,6 @@ export class OrphanedPulls implements PullCluster, Disposable {
     // The gates of a reopening stream have taken the requests of all servers.
     const isReleased = !(peer || this.#deps.clientOf(stream.account)?.connectionIdAt(origin));
     return isReleased && this.#holds.get("mesh", idOf(stream))?.isReopening ? unknownEntry : peer;
-  }
-
-  hasRemoteListener(account: string, subject: string): boolean {
-    const client = this.#deps.clientOf(account);
-    const matches = client?.fabric.match(client.account, subject) ?? [];
-    return matches.some(
-      (one) => one.subject === subject && this.#deps.meshPeerOf(one.slot) !== noEntry,
-    );
   }
 
   isAway(account: string, reply: string): boolean {
@@ -107,105 +96,75 @@ export class OrphanedPulls implements PullCluster, Disposable {
   passOn(stream: StreamName, all: readonly OpenPull[], options: PassOnOptions = {}): void {
     const waitMillis = options.entry === undefined ? maxOrphanMillis : interestMillis;
     const latest = this.#deps.clock.monotonicMillis() + waitMillis;
-    for (const pulls of Map.groupBy(
-      all,
-      ({ consumer, reply }) => `${consumer} ${reply}`,
-    ).values()) {
-      const subject = nextSubject(stream.name, pulls[0]?.consumer ?? "");
+    const groups = Map.groupBy(all, ({ consumer, reply }) => `${consumer} ${reply}`);
+    for (const pulls of groups.values()) {
       const expiresAt = pulls.reduce((max, pull) => Math.max(max, pull.expiresAt), 0);
-      this.#orphans.add({
-        stream,
-        subject,
-        ...options,
-        pulls,
-        untilMillis: Math.min(latest, expiresAt + maxLateStatusMillis),
-      });
-    }
-    if (all.length > 0) {
-      this.#pollAfter(minPollMillis);
+      const untilMillis = Math.min(latest, expiresAt + maxLateStatusMillis);
+      this.#add({ stream, consumer: pulls[0]?.consumer ?? "", ...options, pulls, untilMillis });
     }
   }
 
   passOnNotices(
     stream: StreamName,
     consumer: string,
-    waitMillis: number,
+    millis: number,
     notices: LeaderNotices,
   ): void {
-    const subject = nextSubject(stream.name, consumer);
-    const untilMillis = this.#deps.clock.monotonicMillis() + waitMillis;
-    const orphans = { stream, subject, pulls: [], notices, untilMillis };
-    const ofStream = this.#notices.get(idOf(stream)) ?? [];
-    ofStream.push(orphans);
-    this.#notices.set(idOf(stream), ofStream);
-    this.#orphans.add(orphans);
-    this.#pollAfter(minPollMillis);
+    const untilMillis = this.#deps.clock.monotonicMillis() + millis;
+    this.#add({ stream, consumer, pulls: [], notices, untilMillis });
+  }
+
+  #add(orphans: Orphans): void {
+    const id = idOf(orphans.stream);
+    this.#orphans.has(id) || this.#deps.later(minPollMillis, this.#poll(id, minPollMillis));
+    this.#orphans.getOrInsert(id, new Set()).add(orphans);
   }
 
   /** Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery would be acknowledged with the unsent ones. */
   onLeading(stream: StreamName): void {
-    for (const orphans of this.#notices.get(idOf(stream)) ?? []) {
-      this.#orphans.has(orphans) && this.#review(orphans, false);
-    }
-    this.#notices.delete(idOf(stream));
-  }
-
-  #pollAfter(millis: number): void {
-    const { timers } = this.#deps;
-    const isWanted = (): boolean => this.#timer === timer && !this.#isDisposed;
-    const poll = (): void =>
-      timers.scheduler.recovery.run("orphaned pulls", this.#poll(millis), isWanted);
-    const timer = this.isEmpty || this.#isDisposed ? null : timers.after(millis, poll);
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = timer;
-    if (this.isEmpty) {
-      this.#notices.clear();
+    for (const orphans of this.#orphans.get(idOf(stream)) ?? []) {
+      orphans.notices && this.#review(orphans, false);
     }
   }
 
-  *#poll(waitedMillis: number): Gradual<void> {
+  *#poll(id: string, waitedMillis: number): Gradual<void> {
+    const all = this.#orphans.get(id) ?? new Set();
     // A hold could refuse the requests with "no responders".
-    yield* forEachInBatches(this.#orphans, stepPulls, (orphans) =>
-      this.#review(orphans, this.#holds.get("mesh", idOf(orphans.stream)) !== null),
-    );
-    this.#pollAfter(Math.min(1.25 * waitedMillis, maxPollMillis));
+    const isHeld = (): boolean => this.#holds.get("mesh", id) !== null;
+    yield* forEachInBatches(all, stepPulls, (orphans) => this.#review(orphans, isHeld()));
+    const millis = Math.min(1.25 * waitedMillis, maxPollMillis);
+    all.size > 0 ? this.#deps.later(millis, this.#poll(id, millis)) : this.#orphans.delete(id);
   }
 
   /** After a restart, the account may not be loaded yet. */
   #review(orphans: Orphans, mustWait: boolean): void {
-    const { stream, subject, pulls, entry, untilMillis } = orphans;
+    const { stream, consumer, pulls, entry, untilMillis } = orphans;
+    const subject = nextSubject(stream.name, consumer);
     const client = this.#deps.clientOf(stream.account);
     const now = this.#deps.clock.monotonicMillis();
     if (now >= untilMillis) {
-      this.#orphans.delete(orphans);
+      this.#orphans.get(idOf(stream))?.delete(orphans);
       for (const { reply, batch, maxBytes, expiresAt } of entry === undefined ? pulls : []) {
         const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
         client?.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
       }
     } else if (!mustWait && client?.hasListener(subject) && !this.#isAtEntry(client, orphans)) {
-      this.#orphans.delete(orphans);
-      send(client, orphans, now);
+      this.#orphans.get(idOf(stream))?.delete(orphans);
+      send(client, subject, orphans, now);
     }
   }
 
   /** Whether the subscriber may still be at the entry server, which resumes the requests itself. A gateway hides its server. */
   #isAtEntry({ fabric, account }: InternalClient, { entry, pulls }: Orphans): boolean {
-    if (entry === undefined) {
-      return false;
-    }
-    const subscribers = fabric.match(account, pulls[0]?.reply ?? "");
+    const subscribers = entry === undefined ? [] : fabric.match(account, pulls[0]?.reply ?? "");
     const peers = subscribers.map(({ slot }) => this.#deps.meshPeerOf(slot));
-    return peers.length === 0 || peers.includes(entry) || peers.includes(unknownEntry);
-  }
-
-  [Symbol.dispose](): void {
-    this.#isDisposed = true;
-    this.#timer?.[Symbol.dispose]();
+    const mayBeThere = peers.length === 0 || peers.includes(unknownEntry);
+    return entry !== undefined && (mayBeThere || peers.includes(entry));
   }
 }
 
-function send(client: InternalClient, orphans: Orphans, now: number): void {
-  const { stream, subject, pulls, isLate, term, notices } = orphans;
+function send(client: InternalClient, subject: string, orphans: Orphans, now: number): void {
+  const { stream, pulls, isLate, term, notices } = orphans;
   const source = isLate ? "late" : "leader";
   for (const notice of notices?.(now) ?? []) {
     // Only a release passes the gates, and only a publish crosses a leaf node link.

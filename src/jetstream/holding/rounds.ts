@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { PendingTable } from "../../base/pending-table.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
-import type { Notice, NoticeLink, Scope } from "./notice.ts";
+import { failureRound, type Notice, type NoticeLink, type Scope } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
 
 /** A server waits this long and two round trips for others to confirm that they hold a stream's messages. */
@@ -13,6 +13,7 @@ export const maxConfirmMillis = 1000;
 
 /** A server id, or a link to a hub. */
 type Party = string | NoticeLink;
+type Response = Omit<Extract<Notice, { kind: "holding" }>, "kind">;
 
 export interface RoundRequest {
   readonly scope: Scope;
@@ -46,7 +47,7 @@ export interface RoleDeps extends HoldingDeps {
 export class Rounds implements Disposable {
   readonly #deps: HoldingDeps;
   readonly #notices: Notices;
-  readonly #open = new PendingTable<number | string, Round>();
+  readonly #open = new PendingTable<string, Round>();
   #last = 0;
 
   constructor(deps: HoldingDeps, notices: Notices) {
@@ -58,7 +59,7 @@ export class Rounds implements Disposable {
   ask(request: RoundRequest, onDone: (result: RoundResult) => void): void {
     const { timers, isSilent, maxRoundTripMillis } = this.#deps;
     const notice = request.notice(++this.#last);
-    const { scope, parties = this.#notices.serversOf(scope), name = this.#last } = request;
+    const { scope, parties = this.#notices.serversOf(scope), name = `${this.#last}` } = request;
     const report: Round["end"] = (outcome) => onDone({ outcome, clusters: [...round.clusters] });
     const round: Round = {
       awaited: new Set(parties.filter((party) => typeof party !== "string" || !isSilent(party))),
@@ -84,9 +85,9 @@ export class Rounds implements Disposable {
   }
 
   /** The last messages of another cluster may still be on the route from the server at which they entered this one. */
-  onResponse(name: number | string, party: Party, agrees: boolean, cluster?: string): void {
+  onResponse({ id, round: number, agrees }: Response, party: Party, cluster?: string): void {
     const { timers, flushLinks, self } = this.#deps;
-    const round = this.#open.get(name);
+    const round = this.#open.get(number === failureRound ? id : `${number}`);
     if (cluster !== undefined) {
       round?.clusters.add(cluster);
     }
@@ -99,8 +100,8 @@ export class Rounds implements Disposable {
 
   /** No round waits for this server any longer. */
   onLost(server: string): void {
-    for (const name of this.#open.keys()) {
-      this.onResponse(name, server, true);
+    for (const id of this.#open.keys()) {
+      this.onResponse({ id, round: failureRound, agrees: true }, server);
     }
   }
 

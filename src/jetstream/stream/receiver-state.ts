@@ -178,8 +178,6 @@ export interface PullCluster {
   readonly serverId: string;
   /** See `PullOrigin.entry`. An entry server resumes the request if this server fails. */
   entryOf(request: PassingMessage, stream: StreamName): string;
-  /** Whether another server subscribes to exactly this subject. */
-  hasRemoteListener(account: string, subject: string): boolean;
   /** Whether a status would reach no client now. */
   isAway(account: string, reply: string): boolean;
   /** Sends a status to the return address of a request that came through a service import. Returns false if no client listens there. */

@@ -409,7 +409,8 @@ test("beside a server of an older release nothing is held, and no acknowledged p
   await cluster.play(async () => {
     await prepare(cluster);
     const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), () =>
-      stepDown(cluster),
+      // An acknowledgement that is logged during the transfer makes the transferee lose its election.
+      stepDown(cluster).catch(() => stepDown(cluster)),
     );
     const stored = await storedBodies(cluster, cluster.client(0));
     expect(holds).not.toHaveBeenCalled();

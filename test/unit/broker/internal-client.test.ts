@@ -47,6 +47,25 @@ function openClient(makeFabric: () => Fabric): {
   return { client: new InternalClient(forwarder, fabric.openAccount()), fabric, time, forwarder };
 }
 
+describe.each(fabrics)("the subscriptions of an internal client over %s", (_name, makeFabric) => {
+  test("a kept one is opened once for each owner, and ends with the client", () => {
+    const { client } = openClient(makeFabric);
+    for (const owner of [client, client, {}]) {
+      client.keep(owner, () => client.subscribe("a", new RemovalGuard()));
+    }
+    expect(client.publish("a", "")).toBe(2);
+    client[Symbol.dispose]();
+    expect([client.isClosed, client.publish("a", "")]).toEqual([true, 0]);
+  });
+
+  test("a literal one is more specific than a wildcard of the same length", () => {
+    const { client } = openClient(makeFabric);
+    client.subscribe("a.*", new RemovalGuard());
+    client.subscribe("a.b", new RemovalGuard());
+    expect(client.locateInbox("a.b")).toEqual(["local"]);
+  });
+});
+
 describe.each(fabrics)("an internal client over %s", (_name, makeFabric) => {
   test("a subscriber is given whole messages, and may keep them", () => {
     const { client } = openClient(makeFabric);

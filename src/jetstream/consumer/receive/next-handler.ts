@@ -120,11 +120,9 @@ export class NextHandler implements Subscriber {
       (resumption === null ||
         (resumption.source === "entry" && resumption.tally?.hasMoved !== true));
     if (mayBeReplaced(deps.reporter)) {
-      const { account, name, pullCluster } = deps.stream;
       request.pausedSince = deps.reporter?.pausedSince() ?? 0;
       // After a pause, this server may have routed the request to its successor too, and is then its entry server.
-      request.isForwarded ||=
-        pullCluster?.hasRemoteListener(account, nextSubject(name, deps.name)) === true;
+      request.isForwarded ||= this.#hasSuccessor;
     }
     if (pull.take(request, parsed.value, resumption, tallied)) {
       this.#core.owner.onRequest();
@@ -132,6 +130,12 @@ export class NextHandler implements Subscriber {
         deps.reporter?.reportBefore(request, message.origin);
       }
     }
+  }
+
+  get #hasSuccessor(): boolean {
+    const { accountClient, deps } = this.#core;
+    const ways = accountClient.locateInbox?.(nextSubject(deps.stream.name, deps.name)) ?? [];
+    return ways.includes("route") || ways.includes("gateway");
   }
 
   /** The sender of such a request forgets it at the next PONG (server/unconfirmed-pulls.ts). */

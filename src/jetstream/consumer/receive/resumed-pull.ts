@@ -40,6 +40,9 @@ const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 /** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
 export const maxNoWaitMillis = 700;
 
+/** A server neither resumes nor repeats a pull request with a larger body, which limits the memory for each. */
+const maxRememberedPullBytes = 4096;
+
 const reader: PullRequestReader = new PullRequestReader();
 
 /** A client's request, as a server on its way has seen it. */
@@ -50,14 +53,14 @@ export interface SentPull {
   readonly sinceMillis: number;
 }
 
-/** Returns null for an invalid request, and for one that a server has resumed. */
+/** Returns null for an invalid or oversized request, and for one that a server has resumed. */
 export function readPull(
   { subject, reply, headers, body }: Pick<PassingMessage, "subject" | "reply" | "headers" | "body">,
   sinceMillis: number,
 ): SentPull | null {
   const parsed = reader.read(body, 0, body.length);
   const isResumed = headers.length > 0 && headerValue(headers, resumeHeader) !== null;
-  return reply !== "" && parsed.ok && !isResumed
+  return reply !== "" && parsed.ok && !isResumed && body.length <= maxRememberedPullBytes
     ? { subject, reply, wanted: parsed.value, sinceMillis }
     : null;
 }

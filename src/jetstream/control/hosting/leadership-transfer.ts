@@ -120,7 +120,7 @@ export class LeadershipTransfer {
     return this.#handovers.get(local) === handover && replicated.group?.term === handover.term;
   }
 
-  #prepare(replica: LocalReplica, handover: Handover, waitedMillis = 0): void {
+  #prepare(replica: LocalReplica, handover: Handover): void {
     const { stream, group } = replica.replicated;
     const isCurrent = (): boolean => this.#isCurrent(replica, handover);
     const hold = (): void => {
@@ -132,19 +132,12 @@ export class LeadershipTransfer {
         replica.local.leaderConsumers?.handOver(() => this.#proceed(replica, handover));
       this.#quieten(replica.local, handOver, isCurrent, onLate);
     };
-    if (!isCurrent()) {
-      return;
-    }
-    if (stream.ingest.isListening) {
-      const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
-      this.#deps.pauses.pause({ account: stream.account, stream: stream.name }, isWanted, hold);
-    } else if (group?.isLeading && waitedMillis < maxStartMillis) {
-      this.#deps.timers.after(pollMillis, () =>
-        this.#prepare(replica, handover, waitedMillis + pollMillis),
-      );
-    } else {
-      hold();
-    }
+    const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
+    const isStarting = (): unknown => isCurrent() && group?.isLeading && !isWanted();
+    const location = { account: stream.account, stream: stream.name };
+    this.#while(isStarting, maxStartMillis, () =>
+      isWanted() ? this.#deps.pauses.pause(location, isWanted, hold) : isCurrent() && hold(),
+    );
   }
 
   #quieten(
@@ -173,16 +166,15 @@ export class LeadershipTransfer {
 
   #proceed(replica: LocalReplica, handover: Handover): void {
     const { stream, group } = replica.replicated;
+    const isCurrent = (): boolean => this.#isCurrent(replica, handover);
     // Raft counts its timeout in ticks, which a busy server skips. Until then, the stream would refuse the held messages.
+    const isRefusing = (): boolean =>
+      isCurrent() && group?.refusal === "transferring" && stream.ingest.isListening;
     const fail = (): void => {
       handover.stage = "failed";
-      if (this.#isCurrent(replica, handover)) {
-        replica.replicated.group?.refusal === "transferring" && stream.ingest.isListening
-          ? this.#deps.timers.after(pollMillis, fail)
-          : this.#resume(replica.local);
-      }
+      this.#while(isRefusing, Infinity, () => isCurrent() && this.#resume(replica.local));
     };
-    if (this.#isCurrent(replica, handover)) {
+    if (isCurrent()) {
       assert(handover.stage === "preparing", "a stream becomes quiet once in a handover");
       handover.stage = "quiet";
       this.#deps.batches.carry(stream, group?.peers);
@@ -219,7 +211,7 @@ export class LeadershipTransfer {
    * For a server that stops. Resolves when other servers lead all groups that can have another leader and `isBusy` is false, or after a
    * timeout. A step-down or the creation of a stream may elect this server meanwhile.
    */
-  async all(
+  all(
     replicas: () => Iterable<LocalReplica>,
     meta: ReplicaGroup | null,
     isBusy: () => boolean = () => false,
@@ -229,37 +221,28 @@ export class LeadershipTransfer {
     const isLeaving = (replica: LocalReplica): boolean => {
       const { local, replicated } = replica;
       const count = attempts.get(local) ?? 0;
-      if (!replicated.group?.isLeading) {
-        return false;
-      }
-      if (count > 0 && this.#handovers.get(local)?.term === replicated.group.term) {
-        return true;
-      }
-      const hasBegun = count < maxStopTransfers && this.begin(replica);
-      if (hasBegun) {
-        attempts.set(local, count + 1);
-      }
-      return hasBegun;
+      const isRunning = count > 0 && this.#handovers.get(local)?.term === replicated.group?.term;
+      const hasBegun = !isRunning && count < maxStopTransfers && this.begin(replica);
+      hasBegun && attempts.set(local, count + 1);
+      return isRunning || hasBegun;
     };
+    const { holding } = this.#deps;
     const leavingMeta = meta?.transferLeadership() ? meta : null;
-    await this.#while(
-      () =>
-        [...replicas()].filter(isLeaving).length > 0 ||
-        leavingMeta?.isLeading === true ||
-        (attempts.size > 0 &&
-          (this.#deps.holding.heldBytes > 0 || !this.#deps.holding.orphanedPulls.isEmpty)) ||
-        isBusy(),
-    );
+    const isWaiting = (): boolean =>
+      [...replicas()].filter((one) => one.replicated.group?.isLeading && isLeaving(one)).length >
+        0 ||
+      leavingMeta?.isLeading === true ||
+      (attempts.size > 0 && (holding.heldBytes > 0 || !holding.orphanedPulls.isEmpty)) ||
+      isBusy();
+    return new Promise((resolve) => this.#while(isWaiting, maxStopMillis, resolve));
   }
 
   /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
   holdAll(streams: Iterable<AccountStream>): Promise<void> {
+    const isListening = ({ stream }: AccountStream): unknown => stream?.ingest.isListening;
     const running: Set<AccountStream> = new Set();
     for (const local of streams) {
-      if (
-        local.stream?.ingest.isListening &&
-        this.#deps.holding.hidesHandovers(local.stream.account)
-      ) {
+      if (isListening(local) && this.#deps.holding.hidesHandovers(local.access.account)) {
         running.add(local);
         const onDone = (): unknown => running.delete(local);
         this.#quieten(local, () =>
@@ -267,12 +250,12 @@ export class LeadershipTransfer {
         );
       }
     }
-    return this.#while(() => running.values().some(({ stream }) => stream?.ingest.isListening));
+    const isWaiting = (): boolean => running.values().some(isListening);
+    return new Promise((resolve) => this.#while(isWaiting, maxStopMillis, resolve));
   }
 
-  async #while(isWaiting: () => boolean): Promise<void> {
-    for (let waited = 0; isWaiting() && waited < maxStopMillis; waited += pollMillis) {
-      await new Promise<void>((resolve) => this.#deps.timers.after(pollMillis, resolve));
-    }
+  #while(isWaiting: () => unknown, maxMillis: number, onDone: () => void): void {
+    const again = (): void => this.#while(isWaiting, maxMillis - pollMillis, onDone);
+    isWaiting() && maxMillis > 0 ? this.#deps.timers.after(pollMillis, again) : onDone();
   }
 }

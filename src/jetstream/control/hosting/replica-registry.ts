@@ -208,7 +208,7 @@ export class ReplicaRegistry {
           "replicated" in state && state.replicated.isReelected,
         );
       } else {
-        holding.stopped(nameOf(stream), stream.isReplicated);
+        holding.led.stopped(nameOf(stream), stream.isReplicated);
         if ("replicated" in state && state.replicated.uncommitted !== null) {
           holding.known.get(idOf(nameOf(stream)))?.keepUncommitted(state.replicated.uncommitted);
         }
