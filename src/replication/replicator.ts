@@ -622,7 +622,7 @@ export class Replicator {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
     work();
-    if (isDue || !this.#turns.isEmpty) {
+    if (isDue || !this.#turns.isEmpty || this.#peers.hasPosts) {
       this.#flush();
     }
     this.#isFlushDue = false;

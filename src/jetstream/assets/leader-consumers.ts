@@ -128,6 +128,7 @@ export class LeaderConsumers implements ConsumerHost {
       group,
       clock: this.#deps.clock,
       stream: replica.stream,
+      wantTurnEnd: this.#deps.onTurnEnded,
       pause,
       ownCopy: this.receivers,
       all: () => consumers.reportables(),
@@ -216,6 +217,10 @@ export class LeaderConsumers implements ConsumerHost {
       this.#leadership.consumers.setSuspended(false);
       this.#leadership.log.reporter.abandonHandover();
     }
+  }
+
+  turnEnded(): void {
+    this.#leadership?.log.reporter.turnEnded();
   }
 
   maintain(): void {

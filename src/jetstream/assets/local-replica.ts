@@ -99,6 +99,7 @@ export function hostReplica(
       },
       stopLeading: () => consumers.stopLeading(),
       maintain: () => consumers.maintain(),
+      turnEnded: () => consumers.turnEnded(),
       receive: (message) => consumers.receive(message),
     },
     ...replicaDeps,

@@ -30,6 +30,8 @@ export interface ReceiverReporterDeps {
   readonly group: ReplicaGroup;
   readonly clock: Clock;
   readonly stream: Pick<Stream, "timers" | "accountClient" | "guarded">;
+  /** Requests a call of `turnEnded` before the next flush. */
+  readonly wantTurnEnd: () => void;
   readonly pause: LeaderPause;
   /** This replica may be elected again. */
   readonly ownCopy: ReceiverCopy;
@@ -70,6 +72,7 @@ export class ReceiverReporter implements Reporter {
   readonly #deps: ReceiverReporterDeps;
   /** With `WriteOrder.flushes` at their last change. The followers must not count a delivery that a crash could keep in its outbox. */
   readonly #urgent: Map<Reportable, number> = new Map();
+  readonly #arrived: Reportable[] = [];
   readonly #later: Set<Reportable> = new Set();
   readonly #queuedBytes: Map<ReplicaId, number> = new Map();
   /** The followers that may have missed a report. */
@@ -144,11 +147,18 @@ export class ReceiverReporter implements Reporter {
     }
   }
 
-  /** The report includes earlier changes, so that the followers do not have both a worker's finished request and its next one. */
   reportBefore(item: Reportable, link: PassingMessage["origin"]): void {
-    if (this.#isDue && this.#listing === null && this.#urgent.has(item)) {
-      this.#report([item, ...this.#flushed()]);
-      this.#deps.stream.accountClient.writeOrder?.flushLast(link);
+    this.#arrived.push(item) === 1 && this.#deps.wantTurnEnd();
+    this.#deps.stream.accountClient.writeOrder?.flushLast(link);
+  }
+
+  /** The report includes earlier changes, so that the followers do not have both a worker's finished request and its next one. */
+  turnEnded(): void {
+    while (this.#arrived.length > 0) {
+      const open = this.#arrived.splice(0, maxReportChanges).filter((one) => this.#urgent.has(one));
+      if (open.length > 0 && this.#isDue && !this.#listing?.onSent) {
+        this.#report([...this.#flushed(), ...open]);
+      }
     }
   }
 

@@ -68,6 +68,7 @@ export interface ConsumerHost {
   stopLeading(): void;
   /** Called once a second. */
   maintain?(): void;
+  turnEnded?(): void;
   /** Returns false if the message is not about consumers. */
   receive?(message: ReplicaMessage): boolean;
 }
@@ -248,6 +249,7 @@ export class ReplicatedStream implements ReplicatedState {
     if (this.#isLeading) {
       try {
         this.#committer.flush();
+        this.#deps.consumers.turnEnded?.();
       } catch (error) {
         this.contain(error);
       }

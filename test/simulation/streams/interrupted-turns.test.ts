@@ -1,4 +1,4 @@
-// Crashes a leader between two of its socket writes. A real process can end in the middle of a flush, so the order of the writes
+// Crashes a server between two of its socket writes. A real process can end in the middle of a flush, so the order of the writes
 // decides whether a pull request is forgotten. The requests have no expiry.
 
 import { expect, spyOn, test } from "bun:test";
@@ -59,28 +59,29 @@ class Workers {
   }
 }
 
-/** The workers' servers follow the three of the stream's cluster. */
-const sites = [
-  ["H", "domains"],
-  ["HH", "domains"],
-  ["L", "domains"],
-  ["LL", "domains"],
-  ["H", "leafnodes"],
-  ["LL", "leafnodes"],
-  ["G", "gateways"],
-  ["GG", "gateways"],
+/** The workers' servers follow the three of the stream's cluster. A follower passes on a hub's requests, but none of their deliveries. */
+const cases = [
+  ["H", "domains", "leader"],
+  ["H", "domains", "follower"],
+  ["HH", "domains", "leader"],
+  ["L", "domains", "leader"],
+  ["LL", "domains", "leader"],
+  ["H", "leafnodes", "leader"],
+  ["LL", "leafnodes", "leader"],
+  ["G", "gateways", "leader"],
+  ["GG", "gateways", "leader"],
 ] as const;
 
-test.each(sites.flatMap((site) => seeds(6).map((seed) => [...site, seed] as const)))(
-  "busy workers in %s with %s continue if the leader crashes between two writes: seed %d",
-  (site, joint, seed) => {
+test.each(cases.flatMap((one) => seeds(6).map((seed) => [...one, seed] as const)))(
+  "busy workers in %s with %s continue if a %s crashes between two writes: seed %d",
+  (site, joint, role, seed) => {
     const regions = [..."CCC", ...site];
     const story: Event = async (cluster) => {
       const { random, time } = cluster.simulation;
       const leader = seed % 3;
       const publish = (): void => cluster.client((leader + 1) % 3).publish("s.a", "job");
       const all = new Workers(cluster);
-      const servers = [(leader + 2) % 3, ...regions.keys().drop(3)];
+      const servers = [(leader + 1) % 3, ...regions.keys().drop(3)];
       await elect(cluster, leader);
       await cluster.pause(1500);
       for (let count = 0; count < workers; count++) {
@@ -89,7 +90,7 @@ test.each(sites.flatMap((site) => seeds(6).map((seed) => [...site, seed] as cons
       {
         using _jobs = time.every(1, publish);
         await cluster.pause(100);
-        await crashAfter(cluster, leader, random.below(100));
+        await crashAfter(cluster, role === "leader" ? leader : (leader + 2) % 3, random.below(100));
       }
       all.isPulling = false;
       await cluster.pause(3000);

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import type { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { PassingMessage } from "../../../../src/broker/message.ts";
+import { readPull } from "../../../../src/jetstream/consumer/receive/resumed-pull.ts";
 import { ForwardedPulls } from "../../../../src/jetstream/holding/forwarded-pulls.ts";
 import type { HoldingDeps } from "../../../../src/jetstream/holding/holding-deps.ts";
 
@@ -89,4 +90,13 @@ test("requests that are served or have no subscriber are forgotten while new one
 test("the oldest requests are forgotten beyond the limit", () => {
   const replies = repliesOf("open", 70_000);
   expect(addAndResume(replies).resumed).toEqual(replies.slice(-65_536));
+});
+
+test("an oversized request is not remembered", () => {
+  const pullWith = (id: string): unknown => {
+    const body = utf8Bytes(JSON.stringify({ batch: 1, id }));
+    return readPull({ subject: "next", reply: "inbox", headers: new Uint8Array(0), body }, 0);
+  };
+  expect(pullWith("x".repeat(4000))).not.toBeNull();
+  expect(pullWith("x".repeat(5000))).toBeNull();
 });
