@@ -101,3 +101,34 @@ test.each(cases.flatMap((one) => seeds(6).map((seed) => [...one, seed] as const)
     return play(new StreamCluster(seed, [...regions.keys()], {}, regions, joint), {}, story, 2);
   },
 );
+
+test.each([0, 1, 2, 3, 4].flatMap((writes) => [false, true].map((one) => [writes, one] as const)))(
+  "a hub's request outlasts a crash after %d writes of its turn, which completes another request: %p",
+  (writes, completesOther) =>
+    play(
+      new StreamCluster(1, [0, 1, 2, 3], {}, [..."CCCH"], "leafnodes"),
+      {},
+      async (cluster, leader) => {
+        const [worker, producer] = [cluster.client(3), cluster.client((leader + 1) % 3)];
+        const [first, second]: [string[], string[]] = [[], []];
+        worker.subscribe("first", ({ reply }) => first.push(reply));
+        worker.subscribe("second", ({ reply }) => second.push(reply));
+        worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "2", "first");
+        producer.publish("s.a", "job");
+        await cluster.pause(50);
+        worker.inOneWrite(() => {
+          completesOther && worker.publish(first[0] ?? "", "-NAK");
+          worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "second");
+        });
+        await crashAfter(cluster, leader, writes);
+        await cluster.pause(3000);
+        for (let count = 0; count < 8; count++) {
+          producer.publish("s.a", "job");
+        }
+        await cluster.pause(500);
+        expect(first.length).toBeOneOf([2, 3]);
+        expect(second.length).toBeOneOf([1, 2]);
+      },
+      2,
+    ),
+);
