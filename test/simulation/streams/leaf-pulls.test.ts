@@ -190,3 +190,26 @@ test("a repeated request is not served again when the frozen leader passes on th
       expect(early).toEqual(early.map(() => ["job"]));
     },
   ));
+
+test("a hub's request is served if the hub notices the leader's crash before the followers do", () =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "domains"),
+    {},
+    async (cluster, leader) => {
+      const { network } = cluster.simulation;
+      for (const follower of [1, 2]) {
+        network.cut(addressOf(leader), addressOf((leader + follower) % 3));
+      }
+      const pulling = Promise.all([..."abcdefgh"].map((name) => pullAll(cluster, name)));
+      cluster.kill(leader);
+      await cluster.pause(200);
+      network.healAll();
+      const all = (await pulling).flat();
+      for (let count = 0; count < 16 * workers; count++) {
+        cluster.client((leader + 1) % 3).publish("s.a", "job");
+      }
+      await cluster.pause(1000);
+      expect(all).toEqual(all.map(() => ["job"]));
+    },
+    2,
+  ));

@@ -53,13 +53,16 @@ export interface SentPull {
   readonly sinceMillis: number;
 }
 
-/** Returns null for an invalid or oversized request, and for one that a server has resumed. */
+/** Returns null for an invalid or oversized request, and for one that a server has resumed, unless that was a hub and the next hop may lose it too. */
 export function readPull(
   { subject, reply, headers, body }: Pick<PassingMessage, "subject" | "reply" | "headers" | "body">,
   sinceMillis: number,
 ): SentPull | null {
   const parsed = reader.read(body, 0, body.length);
-  const isResumed = headers.length > 0 && headerValue(headers, resumeHeader) !== null;
+  const isResumed =
+    headers.length > 0 &&
+    headerValue(headers, resumeHeader) !== null &&
+    headerValue(headers, hubHeader) === null;
   return reply !== "" && parsed.ok && !isResumed && body.length <= maxRememberedPullBytes
     ? { subject, reply, wanted: parsed.value, sinceMillis }
     : null;
