@@ -2,6 +2,7 @@
 // the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
 // interest. Servers further away thus see only a delay, and need not know about the move.
 
+import { assert } from "../base/assert.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Timers } from "../ports/timers.ts";
 import { LinkBacklog, type MovingLink } from "./link-backlog.ts";
@@ -75,6 +76,7 @@ export class LinkMove implements Disposable {
 
   /** Resumes the clients. */
   [Symbol.dispose](): void {
+    assert(this.#move !== null || this.#backlog === undefined, "a backlog needs paused clients");
     this.#move?.dispose();
     this.#move = null;
     this.#backlog = undefined;
