@@ -408,10 +408,15 @@ test("beside a server of an older release nothing is held, and no acknowledged p
   const cluster = new StreamCluster(581);
   await cluster.play(async () => {
     await prepare(cluster);
-    const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), () =>
+    const applications = await runDuring(cluster, clientsAt(cluster, [0, 1, 2]), async () => {
+      const before = await leaderOf(cluster);
+      await cluster.ask(cluster.client(0), "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
+      await cluster.pause(900);
       // An acknowledgement that is logged during the transfer makes the transferee lose its election.
-      stepDown(cluster).catch(() => stepDown(cluster)),
-    );
+      if ((await leaderOf(cluster)) === before) {
+        await stepDown(cluster);
+      }
+    });
     const stored = await storedBodies(cluster, cluster.client(0));
     expect(holds).not.toHaveBeenCalled();
     expect(new Set(stored).size).toBe(stored.length);
