@@ -4,6 +4,7 @@
 //   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
 
 import { utf8Bytes } from "../base/bytes.ts";
+import { VarintWriter } from "./varint-writer.ts";
 import { toZigzag, writeVarint } from "./wide-varint.ts";
 
 export const archiveMagic: Uint8Array = utf8Bytes("NATSARC1");
@@ -15,16 +16,48 @@ export interface ArchiveHead {
   readonly bodyLength: number;
 }
 
+/** A stored message also has its time as two numbers, from which it is encoded without creating a bigint. */
+interface MessageHead extends ArchiveHead {
+  readonly timeMicros?: number;
+  readonly restNanos?: number;
+}
+
+/** The number of values that the first two bytes of a varint hold. */
+const lowRange = 1 << 14;
+/** Zigzag encoding doubles a positive number of nanoseconds. */
+const zigzagPerMicro = 2000;
+
 /** Encodes an entry up to, but not including, its content. */
 export function archiveHead(name: Uint8Array, head: ArchiveHead): Uint8Array {
-  const bytes: number[] = [];
-  writeVarint(bytes, BigInt(name.length));
-  writeVarint(bytes, toZigzag(head.timeNanos));
-  writeVarint(bytes, BigInt(head.sequence));
-  writeVarint(bytes, BigInt(head.headerLength));
-  writeVarint(bytes, BigInt(head.bodyLength));
-  const whole = new Uint8Array(bytes.length + name.length);
-  whole.set(bytes);
-  whole.set(name, bytes.length);
-  return whole;
+  const out = new VarintWriter();
+  writeArchiveHead(out, name.length, head);
+  out.append(name);
+  return out.bytes;
+}
+
+/** Encodes an entry up to, but not including, its name. */
+export function writeArchiveHead(out: VarintWriter, nameLength: number, head: MessageHead): void {
+  out.number(nameLength);
+  writeTime(out, head);
+  out.number(head.sequence);
+  out.number(head.headerLength);
+  out.number(head.bodyLength);
+}
+
+function writeTime(out: VarintWriter, head: MessageHead): void {
+  const { timeMicros = 0, restNanos = 0 } = head;
+  if (timeMicros < lowRange || timeMicros > Number.MAX_SAFE_INTEGER) {
+    const bytes: number[] = [];
+    writeVarint(bytes, toZigzag(head.timeNanos));
+    for (const byte of bytes) {
+      out.byte(byte);
+    }
+    return;
+  }
+  // The value exceeds 2^53, but without its lowest 14 bits it is exact.
+  const high = Math.floor(timeMicros / lowRange);
+  const low = (timeMicros - high * lowRange) * zigzagPerMicro + 2 * restNanos;
+  out.byte((low & 0x7f) | 0x80);
+  out.byte(((low >> 7) & 0x7f) | 0x80);
+  out.number(high * zigzagPerMicro + (low >> 14));
 }

@@ -1,7 +1,7 @@
 // Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The reader and writer work
 // incrementally and perform no I/O.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { concatBytes, copyBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
 
 export const chunkKind = { compressed: 0x00, plain: 0x01 } as const;
@@ -15,18 +15,31 @@ export interface ChunkDecoder {
   open(kind: ChunkKind, body: Uint8Array): Uint8Array | null;
 }
 
+/** Encodes data chunks. */
+export interface ChunkEncoder {
+  /** Returns the whole chunk for bytes[offset, offset + length), which is valid until the next call. */
+  make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array;
+}
+
 const identifierChunk = 0xff;
 /** Unknown chunk types from this value on may be skipped. */
 const firstSkippable = 0x80;
 const headerBytes = 4;
 const checksumBytes = 4;
-/** The size of the blocks that are written, which is the maximum that Snappy readers accept. */
+/** The size of the blocks that are written. The encoders find no matches at a greater distance. */
 const writtenBlock = 65_536;
 /** The maximum block size of S2. */
 const longestBlock = 4 << 20;
 const longestChunk = longestBlock + (longestBlock >>> 3) + 64;
 const maskDelta = 0xa282ead8;
-const snappyIdentifier: Uint8Array = utf8Bytes("sNaPpY");
+/** The chunk that begins an S2 stream. */
+export const s2Identifier: Uint8Array = Uint8Array.of(
+  identifierChunk,
+  6,
+  0,
+  0,
+  ...utf8Bytes("S2sTwO"),
+);
 
 const crcPolynomial = 0x82f63b78;
 /** The CRC tables are built on first use, because most servers never need them. */
@@ -40,20 +53,21 @@ const nothing: Uint8Array = new Uint8Array(0);
 
 export class S2StreamWriter {
   readonly #emit: (bytes: Uint8Array) => void;
-  readonly #encoder: S2Encoder = new S2Encoder();
+  readonly #chunks: ChunkEncoder;
   readonly #block: Uint8Array = new Uint8Array(writtenBlock);
   #filled = 0;
   #hasBegun = false;
 
   /** The bytes passed to `emit` are valid only during the call. */
-  constructor(emit: (bytes: Uint8Array) => void) {
+  constructor(emit: (bytes: Uint8Array) => void, chunks: ChunkEncoder = new PortableChunks()) {
     this.#emit = emit;
+    this.#chunks = chunks;
   }
 
-  write(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
-      const count = Math.min(bytes.length - at, writtenBlock - this.#filled);
-      this.#block.set(bytes.subarray(at, at + count), this.#filled);
+  write(bytes: Uint8Array, start = 0, end: number = bytes.length): void {
+    for (let at = start; at < end; ) {
+      const count = Math.min(end - at, writtenBlock - this.#filled);
+      copyBytes(bytes, at, at + count, this.#block, this.#filled);
       this.#filled += count;
       at += count;
       if (this.#filled === writtenBlock) {
@@ -66,31 +80,30 @@ export class S2StreamWriter {
   flush(): void {
     if (!this.#hasBegun) {
       this.#hasBegun = true;
-      this.#emit(Uint8Array.of(identifierChunk, 6, 0, 0));
-      this.#emit(snappyIdentifier);
+      this.#emit(s2Identifier);
     }
     if (this.#filled > 0) {
-      const plain = this.#block.subarray(0, this.#filled);
-      const encoded = this.#encoder.encode(plain);
-      const isSmaller = encoded.length < plain.length - (plain.length >>> 5);
-      this.#writeChunk(
-        isSmaller ? chunkKind.compressed : chunkKind.plain,
-        plain,
-        isSmaller ? encoded : plain,
-      );
+      this.#emit(this.#chunks.make(this.#block, 0, this.#filled, true));
       this.#filled = 0;
     }
   }
+}
 
-  #writeChunk(kind: number, plain: Uint8Array, content: Uint8Array): void {
-    const length = content.length + checksumBytes;
+/** Encodes chunks without the WASM module. */
+class PortableChunks implements ChunkEncoder {
+  readonly #encoder: S2Encoder = new S2Encoder();
+
+  make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array {
+    const plain = bytes.subarray(offset, offset + length);
+    const encoded = compresses ? this.#encoder.encode(plain) : plain;
+    const isSmaller = encoded.length < length - (length >>> 5);
+    const content = isSmaller ? encoded : plain;
     const header = new Uint8Array(headerBytes + checksumBytes);
     const view = new DataView(header.buffer);
-    view.setUint32(0, length << 8, true);
-    header[0] = kind;
+    view.setUint32(0, (content.length + checksumBytes) << 8, true);
+    header[0] = isSmaller ? chunkKind.compressed : chunkKind.plain;
     view.setUint32(headerBytes, masked(crc32c(plain)), true);
-    this.#emit(header);
-    this.#emit(content);
+    return concatBytes([header, content]);
   }
 }
 

@@ -62,6 +62,7 @@ interface EngineDeps
   readonly hasWatchers: () => boolean;
   readonly turnEnd: TurnEnd;
   readonly hashOf: (name: string) => string;
+  readonly backupEncoder: ApiContext["backupEncoder"];
   readonly natsHashOf: NatsHashOf;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /**

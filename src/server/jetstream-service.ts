@@ -41,6 +41,7 @@ import { SyncGate } from "../storage/file/sync-gate.ts";
 import { RecordChecksum } from "../storage/log/record-checksum.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { Checksum } from "../wasm/checksum.ts";
+import { S2Chunks } from "../wasm/s2-chunks.ts";
 import { abandonClusterImport, clusterImportFiles, serverNameHints } from "./import-directory.ts";
 import { logSettings } from "./jetstream-banner.ts";
 import {
@@ -511,6 +512,7 @@ export class JetStreamService implements Service {
         turnEnd: broker.flushList,
         hashOf: (name) => nameHash(host.crypto, name),
         natsHashOf: natsHashes(host),
+        backupEncoder: () => S2Chunks.shared(host.compression.s2Module),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),

@@ -1,6 +1,11 @@
 // Encodes and decodes single chunks of an S2 stream, using a dedicated WASM module. Callers handle the rest of the stream format.
 
-import { type ChunkDecoder, type ChunkKind, chunkKind } from "../formats/s2-stream.ts";
+import {
+  type ChunkDecoder,
+  type ChunkEncoder,
+  type ChunkKind,
+  chunkKind,
+} from "../formats/s2-stream.ts";
 import { type CompressionExports, instantiateCompression, unsigned } from "./module.ts";
 
 /** A chunk's kind and length precede its body, which begins with the checksum of the uncompressed data. */
@@ -11,7 +16,7 @@ const prefix = headBytes + sumBytes;
 /** One instance per process is enough: it keeps no state between calls. */
 const made: WeakMap<WebAssembly.Module, S2Chunks> = new WeakMap();
 
-export class S2Chunks implements ChunkDecoder {
+export class S2Chunks implements ChunkDecoder, ChunkEncoder {
   /** The maximum length of a chunk's body. */
   readonly maxBodyBytes: number;
   readonly #exports: CompressionExports;

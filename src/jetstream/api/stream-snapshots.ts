@@ -105,7 +105,13 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   log.notice(`Starting snapshot for stream ${where}`);
   const began = clock.wallNanos();
   const state = stateJson(stream);
-  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began);
+  const writer = new BackupWriter(
+    stream,
+    state,
+    !wanted.no_consumers,
+    began,
+    context.backupEncoder(),
+  );
   call.answer({ config: streamConfigJson(config), state });
   advise(call, "snapshot_create", { stream: name, state });
   const chunkBytes = within(chunkBounds, wanted.chunk_size);

@@ -3,9 +3,15 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
-import { type ArchiveHead, archiveHead, archiveMagic } from "../../formats/archive-head.ts";
+import {
+  type ArchiveHead,
+  archiveHead,
+  archiveMagic,
+  writeArchiveHead,
+} from "../../formats/archive-head.ts";
 import { goJson } from "../../formats/go-json.ts";
-import { S2StreamWriter } from "../../formats/s2-stream.ts";
+import { type ChunkEncoder, S2StreamWriter } from "../../formats/s2-stream.ts";
+import { VarintWriter } from "../../formats/varint-writer.ts";
 import { unreadableNow } from "../api-error.ts";
 import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
@@ -32,14 +38,22 @@ export class BackupWriter {
   readonly #lastSequence: number;
   readonly #nowNanos: bigint;
   readonly #ready: ByteQueue = new ByteQueue();
-  readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
+  readonly #out: S2StreamWriter;
+  readonly #head: VarintWriter = new VarintWriter();
   readonly #view: MessageView = new MessageView("ahead");
   readonly #consumers: SavableConsumer[];
   #next = 0;
   #hasEnded = false;
 
   /** `state` is the stream's state when the backup was requested. Its consumer count is overwritten here. */
-  constructor(stream: BackedUpStream, state: object, hasConsumers: boolean, nowNanos: bigint) {
+  constructor(
+    stream: BackedUpStream,
+    state: object,
+    hasConsumers: boolean,
+    nowNanos: bigint,
+    chunks: ChunkEncoder,
+  ) {
+    this.#out = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()), chunks);
     this.#stream = stream;
     this.#nowNanos = nowNanos;
     this.#lastSequence = stream.access.store.state.lastSequence;
@@ -118,11 +132,10 @@ export class BackupWriter {
       return false;
     }
     this.#next = view.sequence + 1;
-    const { subjectStart, subjectLength, sequence, timeNanos, headerLength, bodyLength } = view;
-    const subject = view.bytes.subarray(subjectStart, subjectStart + subjectLength);
-    this.#out.write(archiveHead(subject, { timeNanos, sequence, headerLength, bodyLength }));
-    this.#out.write(view.headers);
-    this.#out.write(view.body);
+    this.#head.clear();
+    writeArchiveHead(this.#head, view.subjectLength, view);
+    this.#out.write(this.#head.bytes);
+    this.#out.write(view.bytes, view.subjectStart, view.bodyStart + view.bodyLength);
     return true;
   }
 }

@@ -3,7 +3,7 @@
 
 import { concatBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/server-error.ts";
-import { S2ChunkReader } from "../../formats/s2-stream.ts";
+import { S2ChunkReader, s2Identifier } from "../../formats/s2-stream.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { S2Chunks } from "../../wasm/s2-chunks.ts";
@@ -14,8 +14,6 @@ const maxChunkBytes = 128 * 1024;
 const maxOutputBytesPerTurn = 4 * 1024 * 1024;
 
 const nothing: Uint8Array = new Uint8Array(0);
-/** The complete stream identifier chunk. */
-const identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0, ...new TextEncoder().encode("S2sTwO"));
 
 export interface CompressedSocketDeps {
   readonly chunks: S2Chunks;
@@ -104,7 +102,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     while (taken < length && this.#send()) {
       const size = Math.min(length - taken, maxChunkBytes);
       const chunk = this.#deps.chunks.make(bytes, offset + taken, size, this.compresses);
-      this.#unsent = this.#isIdentified ? chunk : concatBytes([identifier, chunk]);
+      this.#unsent = this.#isIdentified ? chunk : concatBytes([s2Identifier, chunk]);
       this.#isIdentified = true;
       taken += size;
     }

@@ -5,6 +5,7 @@ import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
+import { compressionModule } from "../../../src/host/wasm-modules.ts";
 import type {
   AccountUsageLimits,
   ApiConsumer,
@@ -22,6 +23,7 @@ import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";
+import { S2Chunks } from "../../../src/wasm/s2-chunks.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { EngineFollower } from "../../support/jetstream/replica-gate.ts";
@@ -271,6 +273,7 @@ export class EngineRig {
           return { [Symbol.dispose]: () => this.#hooks.delete(action) };
         },
       },
+      backupEncoder: () => S2Chunks.shared(compressionModule()),
       hashOf: (name) => `${name}HASHHASH`.slice(0, 8),
       natsHashOf,
       requester: () => null,

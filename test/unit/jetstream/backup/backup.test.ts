@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
 import { archiveHead, archiveMagic } from "../../../../src/formats/archive-head.ts";
+import { compressionModule } from "../../../../src/host/wasm-modules.ts";
 import type {
   ApiConsumer,
   ApiStream,
@@ -15,6 +16,7 @@ import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { messageTag, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
+import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 import { natsHashOf } from "../../../support/nats-hash.ts";
 import { askedConfig } from "../consumer/consumer-rig.ts";
@@ -157,7 +159,13 @@ function streamOf(
 function written(stream: ApiStream, step = 4096, hasConsumers = true): Uint8Array {
   const { firstSequence, lastSequence } = stream.access.store.state;
   const described = { first_seq: firstSequence, last_seq: lastSequence, consumer_count: 99 };
-  const writer = new BackupWriter(stream, described, hasConsumers, 5n);
+  const writer = new BackupWriter(
+    stream,
+    described,
+    hasConsumers,
+    5n,
+    S2Chunks.shared(compressionModule()),
+  );
   const chunks: Uint8Array[] = [];
   do {
     chunks.push(writer.take(step).slice());
