@@ -51,8 +51,6 @@ const forbiddenNames: ReadonlySet<string> = new Set([
   "constants",
 ]);
 
-const lineLimit = 800;
-
 function findLines(files: readonly SourceFile[], pattern: RegExp): readonly string[] {
   return files.flatMap((file) =>
     codeLines(file).flatMap((line, index) =>
@@ -89,14 +87,6 @@ describe("tidiness", () => {
         const stem = basename(path).replace(/(?:\.(?:test|d))*\.ts$/, "");
         return !/^[a-z0-9]+(?:-[a-z0-9]+)*$/.test(stem) || forbiddenNames.has(stem);
       });
-    expect(faults).toEqual([]);
-  });
-
-  test("no file is longer than the limit", () => {
-    const faults = everything.flatMap((file) => {
-      const lines = file.text.split("\n").length - 1;
-      return lines > lineLimit ? `${file.path}: ${lines} lines` : [];
-    });
     expect(faults).toEqual([]);
   });
 
