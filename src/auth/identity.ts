@@ -24,6 +24,8 @@ export interface JwtGrant {
   readonly user: UserClaims;
   /** The JWT is the reply of an auth callout. */
   readonly isByCallout: boolean;
+  /** The JWT alone is enough to log in, by its own claims or by those of its signing key. */
+  readonly isBearer: boolean;
   /** The name in the account's JWT. */
   readonly accountName: string;
 }

@@ -430,7 +430,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const former = this.#known.get(claims.subject);
     this.#lastNumber += former === undefined ? 1 : 0;
     const number = former?.number ?? this.#lastNumber;
-    const known = { claims, text, number, isStrict: this.#trust.isStrict(claims.issuer) };
+    const isStrict = claims.requiresSigningKeys || this.#trust.isStrict(claims.issuer);
+    const known = { claims, text, number, isStrict };
     this.#known.set(claims.subject, known);
     this.#names.set(number, claims.subject);
     if (claims.imports.some(({ token }) => isMlDsa(token?.algorithm ?? ""))) {

@@ -44,6 +44,8 @@ export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tag
   readonly expires: number;
   /** Maps the ID of each signing key to its user permission template, or to null if the key is not scoped. */
   readonly signingKeys: ReadonlyMap<string, UserGrants | null>;
+  /** The account itself forbids its identity key to sign, whatever its operator requires. */
+  readonly requiresSigningKeys: boolean;
   /** Maps a user's public key, or `*`, to a time. JWTs issued at or before that time are revoked. */
   readonly revocations: ReadonlyMap<string, number>;
   readonly refusesBearers: boolean;
@@ -58,7 +60,7 @@ export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tag
 
 const accountFields = nameSet(
   `imports exports limits signing_keys revocations default_permissions mappings authorization trace cluster_traffic
-  description info_url tags type version issuer_account public_key`,
+  description info_url tags type version issuer_account public_key strict_signing_key_usage`,
 );
 const limitFields = nameSet(
   `subs data payload imports exports wildcards disallow_bearer conn leaf mem_storage disk_storage streams consumer
@@ -112,6 +114,7 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
     signingKeys: new Map(
       [...signingKeys].map(([key, scope]) => [nkeyIdOf(key, crypto.mlDsa), scope]),
     ),
+    requiresSigningKeys: fields.boolean("strict_signing_key_usage", false),
     revocations: revocationsById(
       readRevocations(fields.object("revocations"), diagnostics),
       crypto,
@@ -134,6 +137,9 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
   };
   if (!isNkeyId(subject, "account")) {
     diagnostics.error("subject is not an account public key");
+  }
+  if (claims.requiresSigningKeys && signingKeys.size === 0) {
+    diagnostics.error("strict signing key usage requires at least one signing key");
   }
   checkOverlaps(exports, imports, diagnostics);
   diagnostics.finish(nats, fields, accountFields);

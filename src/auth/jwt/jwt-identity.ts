@@ -75,7 +75,7 @@ export function identityOfJwt(
     },
     expiresAtMillis: Number.isFinite(until) ? until : 0,
     needsProxy: grants.needsProxy,
-    token: { user, isByCallout, accountName: granted.accountName },
+    token: { user, isByCallout, isBearer: grants.isBearer, accountName: granted.accountName },
   });
 }
 

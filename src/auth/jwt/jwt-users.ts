@@ -270,7 +270,8 @@ export class JwtUsers {
       return jwt;
     }
     const error = timeError(jwt.value, this.#nowSeconds);
-    return error === null ? readUserClaims(jwt.value) : refused(error);
+    const user = error === null ? readUserClaims(jwt.value) : refused(error);
+    return user.ok ? accepted({ ...user.value, presentedJwt: text }) : user;
   }
 
   /** An ML-DSA signature is verified later, when the account's keys are known. */
@@ -367,15 +368,16 @@ function answerError(
   { accounts, xkey }: ExternalAuthorization,
 ): string | null {
   const signer = jwt.issuerAccount || jwt.issuer;
-  // If ML-DSA is involved, the key itself must be the account's own or an unscoped signing key, even in an encrypted response.
   const isPostQuantum =
     claims.publicKeys.size > 0 || isMlDsa(jwt.algorithm) || isPostQuantumNkey(xkey);
+  // In these cases the key must be an unscoped signing key, or the account's own if that may sign, even in an encrypted response.
+  const needsOwnKey = isPostQuantum || claims.requiresSigningKeys;
   const isOwnKey =
     jwt.issuer === claims.identityKey ? !isStrict : claims.signingKeys.get(jwt.issuer) === null;
   const isKnown = signer === claims.subject || claims.signingKeys.has(signer);
   // Any key can write `issuer_account`, so the key that signed must belong to the account too.
   const isListed = jwt.issuer === claims.identityKey || claims.signingKeys.has(jwt.issuer);
-  if (isPostQuantum ? !(isOwnKey && isKnown) : !(isSealed || (isListed && isKnown))) {
+  if (needsOwnKey ? !(isOwnKey && isKnown) : !(isSealed || (isListed && isKnown))) {
     return "auth callout signing key is unknown";
   }
   const isAllowed =

@@ -20,6 +20,8 @@ export interface UserClaims
   readonly issuer: string;
   readonly account: string;
   readonly grants: UserGrants;
+  /** The encoded JWT, if the client sent it. It is a secret if it is a bearer token. */
+  readonly presentedJwt?: string;
   /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
 }

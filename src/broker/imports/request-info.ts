@@ -1,6 +1,7 @@
 // Builds the Nats-Request-Info header, which identifies a requester to a service in another account. Header blocks are cached per
 // connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
+import type { Identity } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
@@ -29,6 +30,8 @@ export interface Requester {
   readonly clientType: string;
   /** The requester's server, if it is not this one. */
   readonly server?: string;
+  /** Absent for the server's own requests, and on a link that this server dialled. */
+  readonly identity?: Identity | null;
 }
 
 /** A client with publish permission, a peer that may only respond there (allow_responses), or this or another server. */
@@ -76,6 +79,12 @@ export interface ClientInfo {
   readonly cluster: string | undefined;
   /** The other clusters, nearest first. */
   readonly alts?: readonly string[] | undefined;
+  readonly jwt?: string | undefined;
+  /** The key that signed the user, or else the account. */
+  readonly issuer_key?: string | undefined;
+  /** The name in the user's JWT. */
+  readonly name_tag?: string | undefined;
+  readonly tags?: readonly string[] | undefined;
   readonly kind: string | undefined;
   readonly client_type: string | undefined;
   /** The requester's original reply subject, if the service needs it. */
@@ -83,13 +92,15 @@ export interface ClientInfo {
 }
 
 const textFields: ReadonlySet<string> = new Set(
-  "start host acc svc user name lang ver server cluster kind client_type reply".split(" "),
+  "start host acc svc user name lang ver server cluster jwt issuer_key name_tag kind client_type reply".split(
+    " ",
+  ),
 );
 
-/** Fields that this server does not know, such as the JWT that nats-server adds, are passed on unread. */
+/** Fields that this server does not know are passed on unread. */
 function hasRightType([name, value]: readonly [string, unknown]): boolean {
-  if (name === "alts") {
-    return Array.isArray(value) && value.every((cluster) => typeof cluster === "string");
+  if (name === "alts" || name === "tags") {
+    return Array.isArray(value) && value.every((item) => typeof item === "string");
   }
   if (name === "id" || name === "rtt") {
     return Number.isFinite(value);
@@ -131,8 +142,27 @@ export function clientInfo(
     server: hasServer ? omitEmpty(requester.server ?? names.server) : undefined,
     cluster: hasServer ? omitEmpty(names.cluster) : undefined,
     alts: hasServer ? omitEmpty(names.alternates ?? []) : undefined,
+    ...(isDetailed && requester.identity && claimsOf(requester.identity)),
     kind: isDetailed ? requester.kind : undefined,
     client_type: isDetailed ? omitEmpty(requester.clientType) : undefined,
+  };
+}
+
+/** A bearer token is left out, because the service could log in with it. */
+function claimsOf({
+  account,
+  nkey,
+  token,
+}: Identity): Pick<ClientInfo, "jwt" | "issuer_key" | "name_tag" | "tags"> {
+  if (token === null) {
+    return nkey === null ? {} : { issuer_key: account };
+  }
+  const { user, isBearer } = token;
+  return {
+    jwt: isBearer ? undefined : user.presentedJwt,
+    issuer_key: user.issuer === user.account ? account : user.issuer,
+    name_tag: omitEmpty(user.name),
+    tags: omitEmpty(user.tags),
   };
 }
 

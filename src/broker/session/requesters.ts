@@ -82,6 +82,7 @@ function describe({ connection, session }: OpenClient): Requester {
     name,
     lang: language,
     version,
+    identity: session.identity,
     kind: "Client",
     clientType: session.kind === "mqtt" ? "mqtt" : "nats",
   };

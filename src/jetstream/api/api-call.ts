@@ -177,7 +177,7 @@ export class ApiCall {
   /** The requesting client; null if its details were not collected, because no advisory, watcher or other server needed them. */
   get client(): ClientInfo | null {
     const { client } = this.#operation;
-    return client && { ...client, alts: undefined };
+    return client && { ...client, alts: undefined, jwt: undefined };
   }
 
   /** Logs that this request has destroyed data, and which client sent it. The server's own housekeeping is logged for debugging. */

@@ -176,7 +176,12 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.isSpoke = connect.isHub;
     this.isMovable = connect.movesLinks;
     this.takesHolds = connect.takesHolds && !connect.isHub;
-    this.introduction = { name: connect.name, version: connect.version, user: identity.user };
+    this.introduction = {
+      name: connect.name,
+      version: connect.version,
+      user: identity.user,
+      identity,
+    };
     const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);
     const hashed = { own: connect.remoteAccount, remote: account.name };
     this.account = account;

@@ -34,6 +34,7 @@ const account: AccountClaims = {
   signingKeys: new Map(),
   revocations: new Map(),
   refusesBearers: false,
+  requiresSigningKeys: false,
   authorization: null,
   exports: [],
   imports: [],
