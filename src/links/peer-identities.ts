@@ -20,7 +20,8 @@ const conflictPrefix = "Duplicate JetStream peer ID: ";
 
 /** What this server's meta group knows about peer IDs. */
 export interface PeerRegistry {
-  readonly identity: { readonly peer: string };
+  /** `group` is "" until the meta group has other members. */
+  readonly identity: { readonly peer: string; readonly group: string };
   /** Whether this server has caught up with a meta leader, and has one now. */
   readonly isJoined: boolean;
   registeredName(peer: string): string | undefined;
@@ -30,6 +31,8 @@ export interface PeerRegistry {
 
 export interface PeerIdentitiesDeps {
   readonly serverName: string;
+  /** False if the name is generated at each start. */
+  readonly isNamed: boolean;
   readonly clock: Clock;
   readonly broker: Pick<Broker, "connections" | "silentPeers">;
   /** Null unless clustered JetStream is running. */
@@ -60,6 +63,10 @@ function conflictText(refused: string, holder: string): string {
   return `server ${goQuote(refused)} uses a copy of the store of the running server ${goQuote(holder)}`;
 }
 
+function isWorkingMember({ isJoined, identity }: PeerRegistry): boolean {
+  return isJoined && identity.group !== "";
+}
+
 export class PeerIdentities {
   /** Why this server has stopped its JetStream; null if it has not. */
   withdrawal: string | null = null;
@@ -75,12 +82,37 @@ export class PeerIdentities {
 
   /** The running servers that this one has refused. A server that has not joined may itself be the copy, and lists none. */
   get duplicates(): readonly DuplicatePeer[] {
+    return this.#deps.registry()?.isJoined === true ? this.#refused : [];
+  }
+
+  /** The names of the linked servers whose stores belong to another meta group. */
+  get foreignServers(): readonly string[] {
+    const own = this.#deps.registry()?.identity.group ?? "";
+    const foreign = this.#links.filter(
+      ({ info }) => own !== "" && ![own, ""].includes(info.streamGroup),
+    );
+    return [...new Set(foreign.map(({ remoteName }) => remoteName))].sort();
+  }
+
+  /** What the stores of the other servers have to do with a missing meta leader; null if nothing. */
+  get obstacle(): string | null {
+    if (this.#deps.registry()?.isJoined !== false) {
+      return null;
+    }
+    const copy =
+      this.#refused[0]?.name ?? this.#links.find(({ info }) => info.isRefusedCopy)?.remoteName;
+    if (copy !== undefined) {
+      return `server ${goQuote(copy)} uses a copy of the store of another server`;
+    }
+    const foreign = this.foreignServers.join(", ");
+    return foreign === "" ? null : `the stores of ${foreign} belong to another cluster`;
+  }
+
+  get #refused(): readonly DuplicatePeer[] {
     const now = this.#deps.clock.monotonicMillis();
-    return this.#deps.registry()?.isJoined !== true
-      ? []
-      : [...this.#claims].flatMap(([id, { refusal, lastMillis }]) =>
-          refusal && (now - lastMillis < reportMillis || this.#isConnected(id)) ? [refusal] : [],
-        );
+    return [...this.#claims].flatMap(([id, { refusal, lastMillis }]) =>
+      refusal && (now - lastMillis < reportMillis || this.#isConnected(id)) ? [refusal] : [],
+    );
   }
 
   get #links(): readonly MeshSession[] {
@@ -105,12 +137,8 @@ export class PeerIdentities {
       return true;
     }
     if (info.peer === registry.identity.peer) {
-      if (link.kind === "route" && link.isDialled && !registry.isJoined) {
-        // The other server decides, and closes the link.
-        link.sendGreeting();
-        return false;
-      }
-      return this.#refuse(link, info, this.#deps.serverName);
+      this.#meetCopy(link, info, registry);
+      return false;
     }
     // Across a gateway, a server that has stopped only its JetStream cannot be told from its successor. Their own cluster decides.
     const rivals = this.#links.filter(
@@ -134,13 +162,34 @@ export class PeerIdentities {
     for (const { connection } of rivals.filter((rival) => !live.includes(rival))) {
       connection.closeFor(closedReason.staleConnection);
     }
-    this.#claims.delete(info.serverId);
+    // The claim stays: the other server may still be checking this one, and their delays must not restart each other.
+    const claim = this.#claims.get(info.serverId);
+    if (claim !== undefined) {
+      claim.refusal = null;
+    }
     return true;
+  }
+
+  /** The other server has this server's own peer ID. */
+  #meetCopy(link: MeshSession, info: LinkInfo, registry: PeerRegistry): void {
+    const { serverName, isNamed } = this.#deps;
+    if (link.kind === "route" && link.isDialled && !isWorkingMember(registry)) {
+      // The other server decides, and closes the link.
+      link.sendGreeting();
+    } else {
+      this.#refuse(link, info, serverName);
+    }
+    const isRenamed = isNamed && (registry.registeredName(info.peer) ?? serverName) !== serverName;
+    if (isRenamed && !registry.isJoined) {
+      // There may never be a meta leader to decide, and both servers would serve the same unreplicated streams.
+      this.yieldTo(info.serverName);
+    }
   }
 
   /** Handles an -ERR of an authenticated server. A working member of a meta group ignores it, because its cluster may have been copied. */
   onError(text: string): void {
-    if (text.startsWith(conflictPrefix) && this.#deps.registry()?.isJoined === false) {
+    const registry = this.#deps.registry();
+    if (text.startsWith(conflictPrefix) && registry !== null && !isWorkingMember(registry)) {
       this.#withdraw(text.slice(conflictPrefix.length));
     }
   }

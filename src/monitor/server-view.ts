@@ -175,7 +175,10 @@ export interface ServerView extends SystemView {
   missingLinks(): readonly MissingLink[];
   /** The host names in `cluster.routes` whose latest lookup failed. */
   unresolvedRoutes(): readonly string[];
-  peerIdentities(): Pick<PeerIdentities, "duplicates" | "withdrawal">;
+  peerIdentities(): Pick<
+    PeerIdentities,
+    "duplicates" | "foreignServers" | "obstacle" | "withdrawal"
+  >;
   /** The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot be measured. */
   storeSpace(): DiskSpace | null;
   /** Whether JetStream is waiting for space on a full disk, or restarting because there is space again. */

@@ -1,6 +1,7 @@
 // Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
 
 import type { Broker } from "../broker/broker.ts";
+import { hostAndPort } from "../formats/address.ts";
 import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
@@ -82,5 +83,9 @@ function flushLinksTo(deps: JetStreamPeersDeps, serverName: string, onFlushed: (
 
 /** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */
 function unanswered({ cluster, gateways, leafnodes }: JetStreamPeersDeps): readonly string[] {
-  return [...cluster.unanswered, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
+  // A refused copy has stopped its JetStream, but its store belongs to a cluster.
+  const refused = [...cluster.mesh.servers]
+    .filter(({ info }) => info.isRefusedCopy)
+    .map(({ address }) => hostAndPort(address));
+  return [...cluster.unanswered, ...refused, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
 }

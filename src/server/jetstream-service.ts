@@ -26,6 +26,7 @@ import {
   messagesPrefix,
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
+import { discardUnjoinedIdentity } from "../jetstream/meta-group/unjoined-store.ts";
 import { ClusterImport } from "../jetstream/migration/cluster-import.ts";
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
@@ -147,6 +148,8 @@ export class JetStreamService implements Service {
   /** The default storage limit before a full disk. Computed again, it could be below the streams' size. */
   #formerMaxStore = 0;
   #pausedPeer: string | null = null;
+  /** Links outlast a restart of JetStream, so the peer ID may change only at the first start. */
+  #hasAdvertisedPeer = false;
   /** Set once the running engine has had a failure for lack of space. */
   #awaitsSpace = false;
   /** Holds the memory streams during a restart after a full disk, until recovery is complete. */
@@ -563,6 +566,12 @@ export class JetStreamService implements Service {
     }
     const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress, this.#disk);
     const directory = `${this.#storeDirectory}${clusterEnding}`;
+    const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
+    if (!this.#hasAdvertisedPeer && this.#deps.unanswered().length > 0) {
+      const { serverName, serverId } = this.#deps;
+      discardUnjoinedIdentity({ storage, directory, sealer, serverName, serverId });
+    }
+    this.#hasAdvertisedPeer = true;
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
     return {
@@ -570,7 +579,7 @@ export class JetStreamService implements Service {
       clusterName: () => clusterName.text,
       storage,
       directory,
-      sealer: clusterSealer({ host, options: options().jetStream, directory }, storage),
+      sealer,
       frames: new SystemTransport(client, framesPrefix, host.timers, isNear),
       messages,
       others: () => others(messages.reached),

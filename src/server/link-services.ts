@@ -37,6 +37,7 @@ export function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdent
   const { name, host, broker, jetStream } = deps;
   return new PeerIdentities({
     serverName: name,
+    isNamed: name !== deps.id,
     clock: host.clock,
     broker,
     registry: () => jetStream.engine?.cluster ?? null,

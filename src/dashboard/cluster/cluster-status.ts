@@ -20,6 +20,7 @@ const causes: readonly Finding["check"][] = [
   "disk_space",
   "disk_slow",
   "duplicate_peer",
+  "wrong_store",
   "meta_no_quorum",
 ];
 const accountInSubject = /account '([^']{1,256})'/;

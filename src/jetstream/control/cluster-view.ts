@@ -408,7 +408,17 @@ export class ClusterView implements ClusterStatus {
   }
 
   problem(): string | null {
-    return metaProblem(this.#deps);
+    const problem = metaProblem(this.#deps);
+    const emptyStores = this.#emptyStores;
+    return problem === null || emptyStores === null ? problem : `${problem}: ${emptyStores}`;
+  }
+
+  /** Names the servers whose empty stores may be why there is no meta leader; null if there are none. */
+  get #emptyStores(): string | null {
+    const { meta, serverName } = this.#deps;
+    const isJoining = meta.group?.leader === "" && meta.group.members.voters.length === 0;
+    const names = isJoining ? [serverName] : this.lostQuorum()?.wiped;
+    return names === undefined ? null : `${names.join(", ")} started with an empty store`;
   }
 
   lagging(): Gradual<readonly UnreadyStream[]> {

@@ -71,6 +71,7 @@ export class EngineCluster {
   #unfit: UnfitLeader | null = null;
   #isReconcileDue = false;
   #missingServers = "";
+  #wipedServers = "";
 
   /** Throws ServerError when its files cannot be read. */
   constructor(deps: EngineClusterDeps) {
@@ -111,7 +112,11 @@ export class EngineCluster {
     const isLocalUnreplicated = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
     const shared = { ...deps, ...accountDeps, meta, replicator, streams, isLocalUnreplicated };
-    this.#stored = new StoredReplicas({ ...shared, markers: this.#markers });
+    this.#stored = new StoredReplicas({
+      ...shared,
+      markers: this.#markers,
+      isOpen: (id) => this.#replicas.has(id as ReplicaId),
+    });
     const placement = new StreamPlacement(shared);
     this.status = new ClusterView(shared);
     this.assignments = new AssignmentReads(meta, this.#replicas, storage);
@@ -145,6 +150,7 @@ export class EngineCluster {
       {
         ...this.#deps,
         markers: this.#markers,
+        disposeOfFiles: (...request) => this.#stored.dispose(...request),
         pauses: this.#pauses,
         batches: this.#batches,
         service: () => this.#service,
@@ -361,6 +367,7 @@ export class EngineCluster {
     }
     this.#stopUncontrolledStreams();
     this.#logMissingServers();
+    this.#logWipedServers();
     this.#scheduleReconcile();
   }
 
@@ -390,6 +397,16 @@ export class EngineCluster {
       storage.log.notice(`JetStream cluster ${what}; existing local streams remain available`);
     }
     this.#missingServers = missing;
+  }
+
+  #logWipedServers(): void {
+    const wiped = this.status.lostQuorum()?.wiped.join(", ") ?? "";
+    if (wiped !== "" && wiped !== this.#wipedServers) {
+      this.#deps.storage.log.warn(
+        `JetStream cluster has no quorum, because ${wiped} started with an empty store: restart them with their volumes, or run nats server cluster rescue if those are lost`,
+      );
+    }
+    this.#wipedServers = wiped;
   }
 
   #becomeReady(): void {

@@ -87,8 +87,9 @@ function streamProblem(
 
 /** This server's peer ID and its former ones. A former identity need not have timed out yet; being inactive is enough. */
 function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly PeerId[] {
+  const ownName = meta.state?.servers.get(replicator.peer)?.name ?? serverName;
   const former = [...(meta.state?.servers.values() ?? [])]
-    .filter(({ name, peer }) => name === serverName && !replicator.isActive(peer))
+    .filter(({ name, peer }) => name === ownName && !replicator.isActive(peer))
     .map(({ peer }) => peer);
   return [replicator.peer, ...former];
 }

@@ -7,6 +7,7 @@ import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-i
 import type { Replicator } from "../../replication/replicator.ts";
 import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaState, PlacedStream } from "./meta-state.ts";
+import { nameToRegister, type ServerNames } from "./registered-name.ts";
 
 type Liveness = Pick<Replicator, "isActive" | "silenceOf">;
 
@@ -95,6 +96,23 @@ export class Announcements {
     this.#names.set(peer, { value, tick: this.#ticks });
   }
 
+  /** A member also repeats its announcement for as long as its record has another name. */
+  namesOf(
+    registered: ServerNames["registered"],
+    replicator: Pick<Replicator, "peer" | "isActive">,
+    ownName: string,
+  ): ServerNames {
+    const running = (peer: PeerId): string | undefined => {
+      if (peer === replicator.peer) {
+        return ownName;
+      }
+      return replicator.isActive(peer)
+        ? (this.#names.get(peer)?.value ?? registered.get(peer))
+        : undefined;
+    };
+    return { registered, running };
+  }
+
   noteReplica(peer: PeerId, value: ReplicaId): void {
     this.#replicas.set(peer, { value, tick: this.#ticks });
   }
@@ -113,7 +131,7 @@ export class Announcements {
   /** The voters whose server now runs with another peer id or another replica of the group. */
   deadVoters(
     { id: self, members }: ReplicaGroup,
-    nameOf: (peer: PeerId) => string | undefined,
+    readNames: () => ServerNames,
     liveness: Liveness,
   ): readonly ReplicaId[] {
     const { voters, leaving, learners } = members;
@@ -125,12 +143,18 @@ export class Announcements {
       if (newest !== id) {
         return true;
       }
-      const name = liveness.silenceOf(peer).isSilent ? nameOf(peer) : undefined;
+      if (!liveness.silenceOf(peer).isSilent) {
+        return false;
+      }
+      const names = readNames();
+      const name = names.registered.get(peer);
       const others = [...this.#names.keys(), ...oldestFirst.map(peerOf)].filter(
         (one) => one !== peer,
       );
-      const hasName = (other: PeerId): boolean =>
-        (this.#names.get(other)?.value ?? (liveness.isActive(other) && nameOf(other))) === name;
+      const hasName = (other: PeerId): boolean => {
+        const running = this.#names.get(other)?.value ?? names.running(other);
+        return running !== undefined && nameToRegister(other, running, names) === name;
+      };
       return name !== undefined && others.some(hasName);
     };
     return [...new Set([...leaving, ...voters])].filter((id) => id !== self && isDead(id));

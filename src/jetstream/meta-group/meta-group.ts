@@ -40,6 +40,7 @@ import {
 } from "./meta-message.ts";
 import { type MetaHistory, type MetaListener, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
+import { nameToRegister, renamedServers, type ServerNames } from "./registered-name.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { StateCurrency } from "./state-currency.ts";
 
@@ -73,7 +74,7 @@ export interface MetaGroupDeps {
 
 /** The prefix of meta group names. No other group has it. */
 const groupMark = "M-";
-const fileName = "founding";
+export const bootstrapFileName = "founding";
 
 export class MetaGroup {
   readonly #deps: MetaGroupDeps;
@@ -113,7 +114,7 @@ export class MetaGroup {
       () => deps.listener.changed(),
     );
     this.#rescue = new MetaRescue((peer) => replicator.silenceOf(peer).isSilent);
-    this.#file = new ReplacedFile(storage, directory, fileName, () =>
+    this.#file = new ReplacedFile(storage, directory, bootstrapFileName, () =>
       encodeBootstrap(this.#peer, this.#saved),
     );
     this.#saved = this.#unlessUnrecoverable(savedBootstrap(deps, this.#file));
@@ -242,7 +243,9 @@ export class MetaGroup {
   /** Sends an entry to the meta leader. It may be lost, so the caller repeats it until the state reflects it. */
   report(entry: MetaEntry): void {
     const group = this.#group;
-    if (this.isLeading) {
+    if (this.isLeading && entry.kind === "server") {
+      this.#register(entry.server);
+    } else if (this.isLeading) {
       this.propose(entry);
     } else if (group !== null && group.leader.length > 0) {
       this.#send(peerOf(group.leader), { kind: "report", group: group.name, entry });
@@ -464,7 +467,7 @@ export class MetaGroup {
     if (text !== this.#conflict) {
       this.#conflict = text;
       this.#deps.storage.log.error(
-        `JetStream cluster: servers from two different clusters are connected; clusters are never merged (${text})`,
+        `JetStream cluster: servers from two different clusters are connected; clusters are never merged (${text}); if servers started without their volumes, restart them with their volumes`,
       );
     }
   }
@@ -533,7 +536,7 @@ export class MetaGroup {
       this.#joining.set(from, message.replica);
       this.#admitJoining(group);
     } else if (mayReport(from, message.entry)) {
-      this.propose(message.entry);
+      this.report(message.entry);
     }
   }
 
@@ -644,7 +647,7 @@ export class MetaGroup {
     }
   }
 
-  /** On the leader: promotes learners and retires former identities. */
+  /** On the leader: promotes learners, completes changes of name, and retires former identities. */
   #updateMembers(group: ReplicaGroup): void {
     const { replicator, storage } = this.#deps;
     const { state } = this;
@@ -652,6 +655,9 @@ export class MetaGroup {
       return;
     }
     this.#promote(group);
+    for (const server of renamedServers(state.servers.values(), this.#names())) {
+      this.propose({ kind: "server", server });
+    }
     for (const pair of formerIdentities(state, replicator)) {
       for (const entry of retire(pair, state, group, storage.random)) {
         this.propose(entry);
@@ -667,8 +673,7 @@ export class MetaGroup {
       for (const peer of this.state?.servers.keys() ?? []) {
         replicator.watch(peer);
       }
-      const nameOf = (peer: PeerId): string | undefined => this.nameOf(peer);
-      group.setDeadMembers(this.#announcements.deadVoters(group, nameOf, replicator));
+      group.setDeadMembers(this.#announcements.deadVoters(group, () => this.#names(), replicator));
     }
     if (group.isRecovering) {
       const { voters, leaving } = group.members;
@@ -684,6 +689,27 @@ export class MetaGroup {
   nameOf(peer: PeerId): string | undefined {
     const applied = this.state?.servers.get(peer)?.name;
     return applied ?? (this.isCurrent ? undefined : this.history()?.serverNames.get(peer));
+  }
+
+  #names(): ServerNames {
+    const { replicator, describeServer } = this.#deps;
+    const registered = new Map(this.isCurrent ? [] : this.history()?.serverNames);
+    for (const { peer, name } of this.state?.servers.values() ?? []) {
+      registered.set(peer, name);
+    }
+    return this.#announcements.namesOf(registered, replicator, describeServer().name);
+  }
+
+  /** On the leader: proposes a server's record if it has changed. */
+  #register(reported: MetaServer): void {
+    const known = this.state?.servers.get(reported.peer);
+    const server = {
+      ...reported,
+      name: nameToRegister(reported.peer, reported.name, this.#names()),
+    };
+    if (known === undefined || !isSameServer(known, server)) {
+      this.propose({ kind: "server", server });
+    }
   }
 
   get #self(): MetaServer {
@@ -712,7 +738,7 @@ function savedBootstrap(
   { storage, directory, replicator }: MetaGroupDeps,
   file: ReplacedFile,
 ): SavedBootstrap {
-  const path = `${directory}/${fileName}`;
+  const path = `${directory}/${bootstrapFileName}`;
   const groups = replicator.names.filter(isMetaGroup);
   const read = readSavedBootstrap(file.read() ?? new Uint8Array(0));
   if (read !== null) {

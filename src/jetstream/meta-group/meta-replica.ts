@@ -35,6 +35,8 @@ export interface MetaListener {
 }
 
 export interface MetaHistory {
+  /** The state after the last entry of the log. */
+  readonly state: MetaState;
   readonly serverNames: ReadonlyMap<PeerId, string>;
   /** Includes streams that the log deletes. */
   readonly streams: readonly PlacedStream[];
@@ -211,6 +213,7 @@ export function metaHistory(applied: MetaState, entries: readonly CommittedEntry
     }
   }
   return {
+    state,
     serverNames: new Map([...state.servers].map(([peer, { name }]) => [peer, name])),
     streams: [...deleted, ...state.streams.values()],
   };

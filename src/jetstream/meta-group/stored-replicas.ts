@@ -18,6 +18,7 @@ export interface StoredReplicasDeps
   readonly stores: Stores;
   readonly meta: MetaGroup;
   readonly markers: MarkerRegistry;
+  readonly isOpen: (replica: string) => boolean;
 }
 
 interface MarkerRegistry {
@@ -165,6 +166,10 @@ export class StoredReplicas {
     ) {
       return true;
     }
+    if (this.#deps.isOpen(id)) {
+      // LocalReplicas closes it first.
+      return false;
+    }
     const candidates = isStoredById(replica)
       ? [...state.streams.values()]
       : [state.find(location.account, location.stream)];
@@ -178,11 +183,16 @@ export class StoredReplicas {
       // These files may be the only copy until the stream's group has all its replicas again.
       return false;
     }
-    this.#dispose(replica, same !== undefined && same.replicas.length > 1);
+    this.dispose(replica, same !== undefined && same.replicas.length > 1);
     return true;
   }
 
-  #dispose({ location, id }: Unconfirmed, isRedundant: boolean): void {
+  /** Frees the directory of a closed replica. `onEnded` is also called after a failure, which is logged. */
+  dispose(
+    { location, id }: Pick<Unconfirmed, "location" | "id">,
+    isRedundant: boolean,
+    onEnded?: () => void,
+  ): void {
     const { stores, storage, directory, replicator, markers } = this.#deps;
     const aside = `${directory}/aside/${id || replicator.newReplica()}`;
     const onDone = (failure: string | null): void => {
@@ -190,6 +200,7 @@ export class StoredReplicas {
         storage.log.error(
           `JetStream stream ${nameOf(location)}: cannot remove an obsolete replica: ${failure}`,
         );
+        onEnded?.();
         return;
       }
       const outcome = isRedundant
@@ -199,6 +210,7 @@ export class StoredReplicas {
         `JetStream stream ${nameOf(location)}: a replica that the meta group does not list ${outcome}`,
       );
       markers.forget(location);
+      onEnded?.();
     };
     if (isRedundant) {
       stores.removeStream(location, onDone);

@@ -142,11 +142,13 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
   #isAnswered(route: ConfiguredRoute): boolean {
     const hasRoutes = this.#deps.mesh().routedIds.length > 0;
     // A server that starts later at an address that refuses connections will find this one through the same name.
-    const isChecked = ({ hasAnswered, isExploring, outcome }: RouteTarget): boolean =>
-      hasAnswered ? !isExploring : outcome === "refused";
+    const isChecked = ({ hasAnswered, awaitsRoute, isExploring, outcome }: RouteTarget): boolean =>
+      hasAnswered && !awaitsRoute ? !isExploring : outcome === "refused";
     // Reaching itself through a name or a load balancer does not show that this server is the only one.
-    const isProof = ({ hasAnswered, isOwnListener, serverId }: RouteTarget): boolean =>
-      hasAnswered && (serverId !== "" || hasRoutes || (isOwnListener && route.isLiteral));
+    const isProof = ({ hasAnswered, awaitsRoute, isOwnListener, serverId }: RouteTarget): boolean =>
+      hasAnswered &&
+      !awaitsRoute &&
+      (serverId !== "" || hasRoutes || (isOwnListener && route.isLiteral));
     return this.#someFamily(route, (targets) => targets.every(isChecked) && targets.some(isProof));
   }
 

@@ -138,6 +138,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     return serverId === null ? this.#missing.size > 0 : this.#missing.has(serverId);
   }
 
+  isConfirmed(serverId: string): boolean {
+    return this.#servers.get(serverId)?.routes.some(({ isProven }) => isProven) === true;
+  }
+
   needsOf(serverId: string): RouteNeeds | null {
     const server = this.#servers.get(serverId);
     if (server === undefined) {

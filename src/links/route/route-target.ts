@@ -51,6 +51,8 @@ export interface RouteNeeds {
 export interface MeshView {
   /** Null if there is no route to that server. */
   needsOf(serverId: string): RouteNeeds | null;
+  /** Whether both servers have accepted a route between them. */
+  isConfirmed(serverId: string): boolean;
   readonly routedIds: readonly string[];
   /** True if a routed server reports a route to this server, or to any if `serverId` is null, and there is none here. */
   isMissing(serverId: string | null): boolean;
@@ -80,6 +82,8 @@ export class RouteTarget implements Disposable {
   outcome: TargetOutcome = "none";
   /** A server, possibly this one, has answered here. */
   hasAnswered = false;
+  /** Another server has answered here, but no route to it has been confirmed, for example because one side refuses the other. */
+  awaitsRoute = false;
   /** The address is this server's own listener, so it is never dialled again. */
   isOwnListener = false;
   /** Different servers answer at this address. */
@@ -165,6 +169,7 @@ export class RouteTarget implements Disposable {
       this.#seenIds.add(serverId);
     }
     this.outcome = "server";
+    this.awaitsRoute = !mesh.isConfirmed(serverId);
     this.hasAnswered = true;
     this.serverId = serverId;
     this.serverName = serverName;
@@ -206,6 +211,7 @@ export class RouteTarget implements Disposable {
 
   /** Starts the diallers for missing connections and stops all others. */
   update(): void {
+    this.awaitsRoute &&= !this.#deps.mesh().isConfirmed(this.serverId);
     const { accounts, isDialledHere } = this.#needs();
     for (const [account, dialler] of this.#diallers) {
       if (!accounts.includes(account)) {

@@ -8,7 +8,10 @@ import type { RosterEntry } from "./cluster-roster.ts";
 import type { Finding } from "./diagnostic.ts";
 
 export const copiedStoreAdvice =
-  "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise stop the refused server, or restart it with an empty store_dir and a name of its own";
+  "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise stop the refused server, or restart it with an empty store_dir and a name of its own; to form a new cluster from an image of a member, empty store_dir on every server";
+
+export const foreignStoreAdvice =
+  "nothing was deleted, and clusters are never merged: if servers started without their volumes, restart all of them with their volumes, without waiting for /healthz in between; otherwise correct the routes, or empty the store_dir of the unwanted cluster's servers; do not run rescue";
 
 export function serverDown({ name, lastSeenMillis, isMember }: RosterEntry): Finding {
   const seconds = Math.floor(lastSeenMillis / millisPerSecond);
@@ -30,7 +33,7 @@ export function jetStreamStopped({ name }: RosterEntry): Finding {
     subject: `server '${name}'`,
     problem: "it is running and reachable, but its JetStream has stopped",
     advice:
-      "that server's own findings and its log name the cause, such as a full disk or lame duck mode",
+      "that server's own findings and its log name the cause, such as a copied store, a full disk or lame duck mode",
   };
 }
 
@@ -64,6 +67,27 @@ export function duplicatePeer({ name, host, holder }: DuplicatePeer): Finding {
     subject: `server '${name}' at ${host}`,
     problem: `it was refused, because it uses a copy of the store, and so the identity, of the running server '${holder}'`,
     advice: copiedStoreAdvice,
+  };
+}
+
+export function foreignStores(own: string, others: readonly string[]): Finding {
+  return {
+    check: "wrong_store",
+    severity: "error",
+    subject: `server '${own}'`,
+    problem: `its store and those of ${others.join(", ")} belong to different clusters`,
+    advice: foreignStoreAdvice,
+  };
+}
+
+export function displacedStore(name: string, registered: string): Finding {
+  return {
+    check: "wrong_store",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem: `it runs on the store of '${registered}', and is listed under that name while another member's store is missing`,
+    advice:
+      "start a server on the missing volume; if that is lost, start the remaining server with an empty store_dir, or remove the offline member with nats server cluster peer-remove",
   };
 }
 

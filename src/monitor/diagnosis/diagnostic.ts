@@ -59,6 +59,7 @@ export const checkNames = [
   "jetstream_stopped",
   "meta_no_quorum",
   "duplicate_peer",
+  "wrong_store",
   "name_lookup",
   "disk_space",
   "disk_slow",

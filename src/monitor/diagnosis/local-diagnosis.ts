@@ -16,7 +16,9 @@ import { gradualHealthz, type HealthBody, missedHub, plainHealthz } from "../pag
 import { varz } from "../pages/varz.ts";
 import type { ServerView, TlsListener } from "../server-view.ts";
 import {
+  displacedStore,
   duplicatePeer,
+  foreignStores,
   jetStreamStopped,
   metaQuorumLost,
   serverDown,
@@ -158,11 +160,28 @@ export class LocalDiagnosis {
     if (lost) {
       yield metaQuorumLost(lost);
     }
-    yield* view.peerIdentities().duplicates.map(duplicatePeer);
+    yield* this.#storeFindings();
     const isServerMissing = others.length === 0 || others.some(({ state }) => state !== "up");
     yield* view
       .unresolvedRoutes()
       .map((host) => located(unresolvedRoute(host, isServerMissing), where));
+  }
+
+  *#storeFindings(): Findings {
+    const { name } = this.#view.identity();
+    const { duplicates, foreignServers } = this.#view.peerIdentities();
+    yield* duplicates.map(duplicatePeer);
+    if (foreignServers.length > 0) {
+      yield foreignStores(name, foreignServers);
+    }
+    const status = this.#view.jetStream()?.context.cluster?.status;
+    if (status?.isJoined !== true) {
+      return;
+    }
+    const registered = status.registeredName(status.identity.peer) ?? name;
+    if (registered !== name && status.members().some(({ silentMillis }) => silentMillis !== null)) {
+      yield displacedStore(name, registered);
+    }
   }
 
   *#serverFindings(health: HealthBody): Iterable<Finding> {

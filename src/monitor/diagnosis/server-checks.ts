@@ -5,7 +5,7 @@ import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
-import { copiedStoreAdvice } from "./cluster-checks.ts";
+import { copiedStoreAdvice, foreignStoreAdvice } from "./cluster-checks.ts";
 import { type Finding, nearLimit } from "./diagnostic.ts";
 import { inside, objectsIn } from "./page-fields.ts";
 
@@ -29,6 +29,28 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
   [
     /uses a copy of the store/,
     { check: "duplicate_peer", severity: "error", advice: copiedStoreAdvice },
+  ],
+  [
+    /belong to another cluster/,
+    { check: "wrong_store", severity: "error", advice: foreignStoreAdvice },
+  ],
+  [
+    /started with an empty store/,
+    {
+      check: "wrong_store",
+      severity: "error",
+      advice:
+        "if a volume was not mounted, restart its server with it; otherwise start the servers that are down, and run the doctor on a server that has kept its store",
+    },
+  ],
+  [
+    /is not served: the cluster has/,
+    {
+      check: "wrong_store",
+      severity: "error",
+      advice:
+        "the disk is not at fault: if you need the local copy, back it up from a standalone server on that directory, and restore it in place of the cluster's stream; a restart of this server ends this finding",
+    },
   ],
   [
     /halted by an internal error/,

@@ -209,7 +209,8 @@ function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Healt
   const { status = null } = jetStream.context.cluster ?? {};
   const problem = status?.problem() ?? null;
   if (problem !== null) {
-    return jetStreamProblem(options, problem);
+    const { obstacle } = view.peerIdentities();
+    return jetStreamProblem(options, obstacle === null ? problem : `${problem}: ${obstacle}`);
   }
   if (status !== null && options.isMetaOnly) {
     return well;

@@ -5,6 +5,8 @@ import { examineServer } from "../../../src/doctor/server-examination.ts";
 import type { Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 
+export type Volume = ReadonlyMap<string, Uint8Array>;
+
 export const three: readonly number[] = [0, 1, 2];
 
 export function memberConfig(more = "", seeds: readonly number[] = three): string {
@@ -17,8 +19,8 @@ export function memberConfig(more = "", seeds: readonly number[] = three): strin
 
 export class DiagnosedCluster extends ConfiguredServers {
   /** The stream S has one message, and s0 leads it. */
-  static async formed(more = ""): Promise<DiagnosedCluster> {
-    const world = new DiagnosedCluster();
+  static async formed(more = "", seed = 1): Promise<DiagnosedCluster> {
+    const world = new DiagnosedCluster(seed);
     world.registerNames();
     for (const index of three) {
       world.start(index, memberConfig(`server_tags: [t${index}]\n${more}`));
@@ -83,12 +85,30 @@ export class DiagnosedCluster extends ConfiguredServers {
   }
 
   copyStore(from: number, to: number): void {
+    this.#write(to, this.simulation.machine(ip(from)).disk.files());
+  }
+
+  #write(to: number, volume: Volume): void {
     const { disk } = this.simulation.machine(ip(to));
-    for (const [path, bytes] of this.simulation.machine(ip(from)).disk.files()) {
+    for (const [path, bytes] of volume) {
       disk.makeDirectory(path.slice(0, path.lastIndexOf("/")));
       using file = disk.openFile(path, "create");
       file.write(bytes, 0, bytes.length, 0);
     }
+  }
+
+  /** Kills the server and returns its files, leaving an empty directory. */
+  detach(index: number): Volume {
+    this.kill(index);
+    const volume = new Map(this.simulation.machine(ip(index)).disk.files());
+    this.wipe(index);
+    return volume;
+  }
+
+  /** Kills the server and replaces its files. */
+  attach(index: number, volume: Volume): void {
+    this.wipe(index);
+    this.#write(index, volume);
   }
 
   wipe(index: number): void {

@@ -142,8 +142,8 @@ export class FakeView implements ServerView {
     return [];
   }
 
-  peerIdentities(): { duplicates: []; withdrawal: null } {
-    return { duplicates: [], withdrawal: null };
+  peerIdentities(): ReturnType<ServerView["peerIdentities"]> {
+    return { duplicates: [], foreignServers: [], obstacle: null, withdrawal: null };
   }
 
   spaceOutage(): null {

@@ -5,7 +5,6 @@ import { equalBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { clearList } from "../../../base/lists.ts";
-import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../../replication/replicated-state.ts";
@@ -25,7 +24,7 @@ import {
   filesOf,
   memoryFilesOf,
   openReplicated,
-  replicasDirectory,
+  removeProgressFile,
 } from "./replica-opening.ts";
 import {
   isClosed,
@@ -38,6 +37,7 @@ import {
   type Standalone,
 } from "./replica-registry.ts";
 import { demote, openDemoted, promote } from "./replica-scaling.ts";
+import { closeUnlisted, isOnlyCopy, isUnlisted, keepOnlyCopy } from "./retired-replicas.ts";
 import { UnassignedStreams } from "./unassigned-streams.ts";
 
 /** The time that the other initial members get to open their replicas before the first one campaigns. */
@@ -78,6 +78,10 @@ export class LocalReplicas implements ReplicaHost {
         yield state.local;
       }
     }
+  }
+
+  has(id: ReplicaId): boolean {
+    return this.#registry.all.has(id);
   }
 
   withGroup(id: ReplicaId | undefined): LocalReplica | null {
@@ -265,7 +269,11 @@ export class LocalReplicas implements ReplicaHost {
       if (state !== undefined && "local" in state) {
         // A stopped stream no longer knows its consumers on its origins. A stream that only moves still needs them.
         const isDeleted = meta.state?.streams.has(meta.state.erasing.get(id) ?? "") === false;
-        isDeleted ? state.local.stream?.abandon() : state.local.stream?.stop();
+        if (isDeleted) {
+          state.local.stream?.abandon();
+        } else if (!isOnlyCopy(this.#deps, id)) {
+          state.local.stream?.stop();
+        }
       }
     }
   }
@@ -376,6 +384,13 @@ export class LocalReplicas implements ReplicaHost {
     const { group } = state.replicated;
     if (isClosed(replica)) {
       this.#halt(replica, state);
+    } else if (group !== null && isUnlisted(this.#deps, group)) {
+      closeUnlisted(this.#registry, replica, state, group.name).catch((error: unknown) =>
+        this.#registry.fail(
+          replica,
+          `its obsolete replica cannot be closed: ${traceUnlessFatal(error)}`,
+        ),
+      );
     } else if (group?.error === incompleteCopy) {
       discardCopy(this.#registry, replica, state, group.name).catch((error: unknown) =>
         this.#registry.fail(replica, `its copy cannot be discarded: ${traceUnlessFatal(error)}`),
@@ -437,7 +452,7 @@ export class LocalReplicas implements ReplicaHost {
    */
   erase(id: ReplicaId, onDone: () => void, isDeleted: boolean): void {
     const registry = this.#registry;
-    const { storage, directory, accountDeps, markers } = registry.deps;
+    const { storage, accountDeps, markers } = registry.deps;
     registry.endHold(id);
     const replica = registry.get(id);
     const state = replica?.state;
@@ -445,13 +460,15 @@ export class LocalReplicas implements ReplicaHost {
       replica.onSettled = (): void => this.erase(id, onDone, isDeleted);
       return;
     }
+    if (!isDeleted && isOnlyCopy(this.#deps, id)) {
+      keepOnlyCopy(registry, id, onDone);
+      return;
+    }
     const isUnreplicated =
       replica !== null && "local" in replica.state && !("replicated" in replica.state);
     const files = isUnreplicated ? replica.location : (markers.locationOf(id) ?? filesOf(id));
     const onRemoved: OnDone = (kept) => {
-      const path = `${directory}/${replicasDirectory}/${id}`;
-      const reason =
-        kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
+      const reason = kept ?? removeProgressFile(registry, id);
       if (reason === undefined) {
         markers.forget(files);
         onDone();

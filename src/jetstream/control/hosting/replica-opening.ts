@@ -4,7 +4,7 @@ import { equalBytes } from "../../../base/bytes.ts";
 import { atOnce, type Gradual, runWithin } from "../../../base/gradual.ts";
 import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { TimeSlice } from "../../../base/scheduler.ts";
-import { ServerError } from "../../../base/server-error.ts";
+import { failureOf, ServerError } from "../../../base/server-error.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
@@ -28,7 +28,7 @@ import { takeOverFromBucket } from "./bucket-takeover.ts";
 import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
 /** Holds the progress file of each replica that has a Raft group. */
-export const replicasDirectory = "replicas";
+const replicasDirectory = "replicas";
 
 export function createStandalone(
   registry: ReplicaRegistry,
@@ -307,6 +307,13 @@ export function progressFile(
 ): ReplacedFile {
   const { storage, directory, sealer } = registry.deps;
   return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
+}
+
+/** Returns the reason for a failure. */
+export function removeProgressFile({ deps }: ReplicaRegistry, id: ReplicaId): string | undefined {
+  const { disk } = deps.storage;
+  const path = `${deps.directory}/${replicasDirectory}/${id}`;
+  return failureOf(() => disk.exists(path) && disk.remove(path))?.message;
 }
 
 /** Where an unreplicated memory stream keeps the configurations of its consumers. */

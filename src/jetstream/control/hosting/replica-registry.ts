@@ -19,6 +19,7 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import { heldStreamOf } from "../../holding/held-stream.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
+import type { StoredReplicas } from "../../meta-group/stored-replicas.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import type { ReceiverState } from "../../stream/receiver-state.ts";
 import { idOf, nameOf, type StreamName } from "../../stream/stream-name.ts";
@@ -33,6 +34,7 @@ export interface LocalReplicasDeps
   readonly accountDeps: AccountDeps;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;
+  readonly disposeOfFiles: StoredReplicas["dispose"];
   readonly pauses: RequestPauses;
   readonly batches: CarriedBatches;
   /** A replica became its group's leader. */

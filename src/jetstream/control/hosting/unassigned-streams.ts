@@ -181,19 +181,23 @@ export class UnassignedStreams {
       (!isSame || replicator.isActive(peerOf(first))) &&
       ++replica.nameClashes >= maxNameClashes
     ) {
-      void this.#setAside(replica, state.local);
+      void this.#setAside(replica, state.local, isSame);
     }
   }
 
   /** Stops serving the stream, and keeps its files where a standalone server can open them. */
-  async #setAside(replica: Replica, local: AccountStream): Promise<void> {
+  async #setAside(replica: Replica, local: AccountStream, isSame: boolean): Promise<void> {
     const { accountDeps, markers } = this.#deps;
     const { log, stores } = accountDeps;
     const { id, account, location } = replica;
     const directory = `${this.#deps.directory}/aside/${id}`;
+    const isUnusedCopy =
+      isSame && local.stream !== null && local.access.store.state.lastSequence === 0;
     replica.state = { kind: "erasing" };
     await account.host.close(local, "shutdown");
-    let reason = "the cluster has a different stream with the same name";
+    let reason = isSame
+      ? "the cluster has another copy of it, because this store was cloned or was replaced while it was away"
+      : "the cluster has a different stream with the same name";
     if (local.access.config.storage === "memory") {
       reason += ", and the local stream was in memory";
     } else {
@@ -211,7 +215,9 @@ export class UnassignedStreams {
     log.error(
       `JetStream stream '${location.account} > ${location.stream}' is not served: ${reason}`,
     );
-    this.failures.push({ ...location, consumer: "", reason, isOfName: true });
+    if (!isUnusedCopy) {
+      this.failures.push({ ...location, consumer: "", reason, isOfName: true });
+    }
     this.#registry.settle(replica, null);
   }
 }

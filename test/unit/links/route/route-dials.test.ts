@@ -22,6 +22,7 @@ test("a configured address gets its answer even if its server was announced and 
     mesh: () => ({
       routedIds,
       isMissing: () => false,
+      isConfirmed: (id) => routedIds.includes(id),
       needsOf: (id) => (routedIds.includes(id) ? { accounts: [], isDialledHere: false } : null),
     }),
     open: (socket, { target }) => {
