@@ -119,6 +119,8 @@ test.each(seeds(1))(
       );
       servers.cutOffCluster("west");
       const info = await servers.ask(3, "$JS.API.STREAM.INFO.M", "", success);
+      // The followers of a new mirror begin to respond for its origin a little later than the leader.
+      await servers.pause(2000);
       // All replicas respond, so the loss of the leader goes unnoticed.
       servers.kill(servers.at(info.cluster.leader));
       const last = '{"last_by_subj":"o.a"}';
