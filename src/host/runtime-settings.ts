@@ -1,21 +1,19 @@
-// Makes the runtime use its most expensive JIT tier later (decision 0032), collect garbage less often (decision 0053) and start more
-// threads (decision 0089). The runtime reads these settings only from the environment at startup, so the executable replaces itself
-// once, with the same process ID. It does so only where nothing else about the process would change.
+// Applies the settings of runtime-settings.sh to the executable. The runtime reads them only from the environment at startup, so the
+// executable replaces itself once, with the same process ID. It does so only where nothing else about the process would change.
 
 import { FFIType, ptr } from "bun:ffi";
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
 import { cFunctions } from "./c-library.ts";
+import script from "./runtime-settings.sh" with { type: "text" };
 
 const jitThreshold = "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp";
 
-/** package.json and src/node/bun.sh set the same values, for a server that runs from source. */
-export const runtimeSettings: ReadonlyMap<string, string> = new Map([
-  [jitThreshold, "1000000"],
-  ["BUN_GC_TIMER_INTERVAL", "10000"],
-  // With a large pool, whose threads start on demand, disk I/O needs no threads of its own (shared-pool.ts).
-  ["UV_THREADPOOL_SIZE", "128"],
-]);
+export const runtimeSettings: ReadonlyMap<string, string> = new Map(
+  script
+    .matchAll(/^export (\w+)="\$\{\w+:-(\d+)\}"$/gm)
+    .map(([, name = "", value = ""]) => [name, value] as const),
+);
 
 /** Linux shortens the name of a process to this many bytes. */
 const processNameLength = 15;

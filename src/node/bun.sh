@@ -6,15 +6,12 @@
 start() {
   bun=$1
   shift
-  # See src/host/runtime-settings.ts.
-  export BUN_JSC_thresholdForFTLOptimizeAfterWarmUp="${BUN_JSC_thresholdForFTLOptimizeAfterWarmUp:-1000000}"
-  export BUN_GC_TIMER_INTERVAL="${BUN_GC_TIMER_INTERVAL:-10000}"
-  export UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-128}"
   # Files in the working directory (.env, bunfig.toml) must not change the program's behaviour.
   BUN_BE_BUN=1 exec "$bun" --no-env-file --config=/dev/null "$@"
 }
 
 folder=$(dirname -- "$(readlink -f -- "$0")")
+. "$folder/../host/runtime-settings.sh"
 entry=$1
 shift
 # A published package has each entry point as one bundle, which starts in half the time. A git checkout runs the sources.

@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { runtimeSettings } from "../../src/host/runtime-settings.ts";
 import { waitUntil, within } from "./wait-until.ts";
 
 const root: string = resolve(import.meta.dir, "..", "..");
@@ -215,8 +216,8 @@ function spawn(options: StartOptions, directory: string): Bun.Subprocess {
   return Bun.spawn(limited, {
     stdio: ["ignore", log, log],
     cwd: directory,
-    // The executable and the commands that run the sources set this too.
-    env: { UV_THREADPOOL_SIZE: "128", ...usersEnvironment() },
+    // The executable and the commands that run the sources set these too.
+    env: { ...Object.fromEntries(runtimeSettings), ...usersEnvironment() },
   });
 }
 

@@ -9,12 +9,17 @@ import { runtimeSettings } from "../../../src/host/runtime-settings.ts";
 const root = join(import.meta.dir, "../../..");
 const settings = Object.fromEntries(runtimeSettings);
 
-test("the commands that run the server from source set the same values", () => {
-  for (const file of ["package.json", "src/node/bun.sh"]) {
-    for (const [name, value] of runtimeSettings) {
-      expect(readFileSync(join(root, file), "utf8")).toContain(`\${${name}:-${value}}`);
-    }
-  }
+test("a shell exports the settings that the executable reads, and the runtime accepts them", () => {
+  const script = `. src/host/runtime-settings.sh && exec "$0" -p 'JSON.stringify(process.env)'`;
+  const env = { UV_THREADPOOL_SIZE: "7" };
+  const done = Bun.spawnSync(["/bin/sh", "-c", script, process.execPath], { cwd: root, env });
+  const { PWD, SHLVL, _, ...exported } = JSON.parse(done.stdout.toString());
+  expect(done.stderr.toString()).toBe("");
+  expect(exported).toEqual({ ...settings, ...env });
+});
+
+test.each(["package.json", "src/node/bun.sh"])("%s sources the settings", (file) => {
+  expect(readFileSync(join(root, file), "utf8")).toMatch(/\. \S+\/runtime-settings\.sh/);
 });
 
 test("a sync completes while other jobs of the thread pool hang", () => {
