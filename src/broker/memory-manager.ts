@@ -50,6 +50,8 @@ const slowMillis = 20_000;
  */
 const keptBytes: number = 16 * 1024 * 1024;
 const quietMillis = 30_000;
+/** Replaces `quietMillis` once a collection has run after that much rest, because further ones find little. */
+const restingMillis = 300_000;
 /** For a process above this size, both times grow in proportion, as the cost of a collection does. */
 const smallProcessBytes: number = 256 * 1024 * 1024;
 
@@ -72,6 +74,8 @@ export class MemoryManager implements Disposable {
   #collectedMillis: number;
   /** The same for a collection of any kind. */
   #collectedYoungMillis = Number.NEGATIVE_INFINITY;
+  /** When the process was last not at rest. */
+  #busyMillis: number;
 
   constructor(
     host: MemoryHost,
@@ -86,6 +90,7 @@ export class MemoryManager implements Disposable {
     this.#smallestYoung = this.#smallest;
     this.#startBytes = this.#smallest;
     this.#collectedMillis = host.clock.monotonicMillis() - collectingMillis;
+    this.#busyMillis = host.clock.monotonicMillis();
     const turns = timers.scheduler.background;
     const releaseIdle = (): void => {
       const steps = outboxMemory.releaseIdle((bytes, offset, length) =>
@@ -94,15 +99,18 @@ export class MemoryManager implements Disposable {
       this.#releasing = steps;
       turns.run("memory release", steps, () => this.#releasing === steps);
     };
-    this.#timers.use(timers.every(idleMillis, releaseIdle));
+    this.#timers.use(timers.every(idleMillis, releaseIdle, "shared"));
     budget.onTight.add(releaseIdle);
     this.#timers.defer(() => budget.onTight.delete(releaseIdle));
-    this.#timers.use(
-      timers.every(watchMillis, () => {
-        this.#watchTraffic();
-        this.#watchGrowth();
-      }),
-    );
+    const watch = (plannedMillis = watchMillis): void => {
+      // The host lengthens the wait only while the process is at rest.
+      if (plannedMillis <= watchMillis) {
+        this.#busyMillis = host.clock.monotonicMillis();
+      }
+      this.#watchTraffic();
+      this.#watchGrowth();
+    };
+    this.#timers.use(timers.every(watchMillis, watch, "shared"));
   }
 
   #watchTraffic(): void {
@@ -167,11 +175,13 @@ export class MemoryManager implements Disposable {
     const growth = bytes - this.#smallest;
     const scale = Math.max(1, bytes / smallProcessBytes);
     const hasGrownMuch = growth > Math.max(growthBytes, this.#smallest * growthShare);
+    const hasRested = this.#collectedMillis - this.#busyMillis >= quietMillis;
+    const repeatMillis = hasRested ? restingMillis : quietMillis;
     return (
       (hasGrownMuch && sinceMillis >= collectingMillis) ||
       (this.#smallestYoung - this.#smallest > slowGrowthBytes &&
         sinceMillis >= slowMillis * scale) ||
-      (bytes - this.#startBytes > keptBytes && sinceMillis >= quietMillis * scale)
+      (bytes - this.#startBytes > keptBytes && sinceMillis >= repeatMillis * scale)
     );
   }
 

@@ -48,8 +48,8 @@ export class History implements Disposable {
   readonly #clock: Clock;
   readonly #samples: Ring<Sample> = new Ring(maxSamples);
   readonly #timer: Disposable;
-  /** When the next tick is due. Unset until the first tick, so that startup time does not count as delay. */
-  #expectedMillis: number = Number.POSITIVE_INFINITY;
+  /** The time of the last tick. Unset until the first tick, so that startup time does not count as delay. */
+  #tickedMillis: number = Number.POSITIVE_INFINITY;
   /** The longest event loop delay since the last sample. */
   #delayMillis = 0;
   #ticks = 0;
@@ -57,7 +57,7 @@ export class History implements Disposable {
   constructor(view: ServerView, clock: Clock, timers: Pick<Timers, "every">) {
     this.#view = view;
     this.#clock = clock;
-    this.#timer = timers.every(tickMillis, () => this.#tick());
+    this.#timer = timers.every(tickMillis, (planned) => this.#tick(planned), "shared");
     this.#take();
   }
 
@@ -69,10 +69,10 @@ export class History implements Disposable {
     return { measures, samples };
   }
 
-  #tick(): void {
+  #tick(plannedMillis = tickMillis): void {
     const now = this.#clock.monotonicMillis();
-    this.#delayMillis = Math.max(this.#delayMillis, now - this.#expectedMillis);
-    this.#expectedMillis = now + tickMillis;
+    this.#delayMillis = Math.max(this.#delayMillis, now - this.#tickedMillis - plannedMillis);
+    this.#tickedMillis = now;
     this.#ticks += 1;
     if (this.#ticks >= ticksPerSample) {
       this.#ticks = 0;

@@ -4,6 +4,7 @@ import { type JobQueue, Scheduler } from "../base/scheduler.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { exitingOnError } from "./fatal-errors.ts";
+import { SharedTick } from "./shared-tick.ts";
 
 /** The rounding error by which the combined time may run ahead of the wall clock. */
 const roundingMillis = 0.1;
@@ -37,10 +38,27 @@ export class BunClock implements Clock {
 /** Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately. */
 const longestMillis = 2 ** 31 - 1;
 
-/** All servers in a process share it, because they share one event loop. */
-export const loopScheduler: Scheduler = new Scheduler(new BunClock(), {
-  endOfTurn: (action) => setImmediate(exitingOnError, action),
+const sharedTick: SharedTick = new SharedTick({
+  timers: {
+    after: (millis, action) => {
+      const timer = setTimeout(exitingOnError, timerMillis(millis), action);
+      return { [Symbol.dispose]: () => clearTimeout(timer) };
+    },
+  },
+  monotonicMillis: () => performance.now(),
+  cpuMillis: () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
 });
+
+function endOfTurn(action: () => void): void {
+  sharedTick.noteTurn();
+  setImmediate(exitingOnError, action);
+}
+
+/** All servers in a process share it, because they share one event loop. */
+export const loopScheduler: Scheduler = new Scheduler(new BunClock(), { endOfTurn });
 
 export class BunTimers implements Timers {
   readonly scheduler: Scheduler = loopScheduler;
@@ -51,13 +69,16 @@ export class BunTimers implements Timers {
     return due;
   }
 
-  every(millis: number, action: () => void): Disposable {
+  every(millis: number, action: (plannedMillis?: number) => void, schedule?: "shared"): Disposable {
+    if (schedule === "shared") {
+      return sharedTick.add(millis, action);
+    }
     const timer = setInterval(exitingOnError, timerMillis(millis), action);
     return { [Symbol.dispose]: () => clearInterval(timer) };
   }
 
   endOfTurn(action: () => void): void {
-    setImmediate(exitingOnError, action);
+    endOfTurn(action);
   }
 }
 

@@ -603,8 +603,10 @@ export abstract class LinkSession implements Link {
     const isUsed = this.connection.isHeld || this.connection.lastActiveMillis > this.#probedMillis;
     if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
       this.probe();
+      return nowMillis + pauseMillis;
     }
-    return nowMillis + pauseMillis;
+    // All unused links are checked in one wake-up.
+    return (Math.floor(nowMillis / diallerProbeMillis) + 1) * diallerProbeMillis;
   }
 
   /** Called if the peer has not identified itself in time. */

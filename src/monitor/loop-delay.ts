@@ -1,5 +1,5 @@
-// Measures event loop delay, which is how long a message could have waited to be processed. It costs one timer, whatever the
-// load.
+// Measures event loop delay, which is how long a message could have waited to be processed. It takes ten samples a second,
+// or one while the server is at rest.
 
 import { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -15,11 +15,12 @@ export class LoopDelay implements Disposable {
 
   constructor(clock: Pick<Clock, "monotonicMillis">, timers: Pick<Timers, "every">) {
     let before = clock.monotonicMillis();
-    this.#timer = timers.every(tickMillis, () => {
+    const sample = (plannedMillis = tickMillis): void => {
       const now = clock.monotonicMillis();
-      this.delays.add(Math.max(0, now - before - tickMillis));
+      this.delays.add(Math.max(0, now - before - plannedMillis));
       before = now;
-    });
+    };
+    this.#timer = timers.every(tickMillis, sample, "shared");
   }
 
   [Symbol.dispose](): void {

@@ -81,7 +81,9 @@ export class InputPauses {
         flushRoutes(() => this.#pauses.has(pause) && timer.start(timers, catchUpMillis, resume));
       }
     };
-    resources.use(timers.every(watchMillis, () => this.noteRunning(clock.monotonicMillis())));
+    resources.use(
+      timers.every(watchMillis, () => this.noteRunning(clock.monotonicMillis()), "shared"),
+    );
     resources.defer(() => timer.close());
     return resources;
   }

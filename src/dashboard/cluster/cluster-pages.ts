@@ -45,7 +45,8 @@ export class ClusterPages implements Disposable {
     this.#queries = queries;
     // The roster must see a server's route before the server fails, even if no dashboard is open.
     this.#timer =
-      view.options().cluster && timers.every(rosterMillis, () => queries.roster.others());
+      view.options().cluster &&
+      timers.every(rosterMillis, () => queries.roster.observe(), "shared");
   }
 
   /** Unless `account` is "", the findings about other accounts are omitted. */

@@ -50,7 +50,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   constructor(deps: ClusterAdministrationDeps) {
     this.#deps = deps;
     this.rebalancing = deps.rebalancing;
-    this.#ticker = deps.timers.every(tickMillis, () => this.#tick());
+    this.#ticker = deps.timers.every(tickMillis, () => this.#tick(), "shared");
   }
 
   [Symbol.dispose](): void {

@@ -44,7 +44,7 @@ export class ClusterAdvisories implements Disposable {
 
   constructor(deps: ClusterAdvisoriesDeps) {
     this.#deps = deps;
-    this.#ticker = deps.timers.every(checkMillis, () => this.#checkQuorums());
+    this.#ticker = deps.timers.every(checkMillis, () => this.#checkQuorums(), "shared");
   }
 
   [Symbol.dispose](): void {

@@ -52,7 +52,7 @@ export class ClusterUsage implements Disposable {
     this.#remote = new RemoteReports(deps);
     const deliver = (message: PassingMessage): void => this.#onUsage(message.bodyText());
     this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
-    this.#resources.use(deps.timers.every(publishMillis, () => this.#publishUsage()));
+    this.#resources.use(deps.timers.every(publishMillis, () => this.#publishUsage(), "shared"));
   }
 
   [Symbol.dispose](): void {

@@ -147,7 +147,9 @@ export class LeaderBalancer implements Disposable {
     this.#acceptsFrom = this.#now + settleMillis;
     const deliver = ({ body }: PassingMessage): void => this.#receive(decode(reportCodec, body));
     this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
-    this.#resources.use(deps.timers.every(roundMillis, () => this.#round()));
+    this.#resources.use(
+      deps.timers.every(roundMillis, (planned) => this.#round(planned), "shared"),
+    );
   }
 
   /** Call before the server transfers its leaderships to stop, so that it is not given new ones. */
@@ -175,13 +177,13 @@ export class LeaderBalancer implements Disposable {
     return this.#deps.clock.monotonicMillis();
   }
 
-  #round(): void {
+  #round(plannedMillis = roundMillis): void {
     const { meta, replicator, balancesLeaders } = this.#deps;
     if (!meta.isSettled || replicator.fitness.handicapOf(replicator.peer) > 0) {
       this.decline();
     }
     const isAccepting = balancesLeaders() && this.#now >= this.#acceptsFrom;
-    this.#measureDistances();
+    this.#measureDistances(plannedMillis);
     const { load, led } = this.#measure();
     const idle = led.filter(({ meter }) => !meter.isBusy).length;
     const moves = isAccepting ? this.#plan(load, led) : [];
@@ -208,8 +210,8 @@ export class LeaderBalancer implements Disposable {
 
   // --- measuring
 
-  #measureDistances(): void {
-    this.#distances.noteTimerDelay(Math.abs(this.#now - this.#measuredAt - roundMillis));
+  #measureDistances(plannedMillis: number): void {
+    this.#distances.noteTimerDelay(Math.abs(this.#now - this.#measuredAt - plannedMillis));
     for (const { peer, isAccepting } of this.#neighbours) {
       const millis = this.#deps.replicator.roundTripMillis(peer);
       // Until both servers have settled, 0 may mean that nothing was measured.

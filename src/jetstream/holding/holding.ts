@@ -60,7 +60,7 @@ export class Holding implements NoticeListener, Disposable {
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
     this.#deps.notices.listen(systemClient);
-    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.led.review()));
+    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.led.review(), "shared"));
   }
 
   get heldBytes(): number {

@@ -49,6 +49,10 @@ export class ClusterRoster {
   }
 
   /** Call this regularly: a server outside the meta group is remembered only if a call has seen its route. */
+  observe(): void {
+    this.#observeRoutes(this.#view.routes(), this.#members(), this.#clock.wallMillis());
+  }
+
   others(): readonly RosterEntry[] {
     const now = this.#clock.wallMillis();
     const members = this.#members();

@@ -13,7 +13,7 @@ export function releaseIdleBlocks(
     cache.buffers.releaseIdle(pages);
   };
   const resources = new DisposableStack();
-  resources.use(timers.every(intervalMillis, release));
+  resources.use(timers.every(intervalMillis, release, "shared"));
   resources.use(budget.report("caches", () => cache.bytes));
   budget.onTight.add(release);
   resources.defer(() => budget.onTight.delete(release));

@@ -12,8 +12,15 @@ const mebibyte = 1024 * 1024;
 const aWhile = 1_500;
 const longIdle = 10_000;
 
-function openScene(create: (seed: number) => Stage["fabric"]) {
+function openScene(create: (seed: number) => Stage["fabric"], isAtRest = false) {
   const time = new SimulatedTime();
+  if (isAtRest) {
+    const every = time.every.bind(time);
+    time.every = (millis, action: (plannedMillis?: number) => void): Disposable => {
+      const plannedMillis = Math.max(millis, 1000);
+      return every(plannedMillis, () => action(plannedMillis));
+    };
+  }
   const stage = new Stage(create(1));
   const seen = { prepared: 0, released: 0, collected: 0, young: 0, resident: 50 * mebibyte };
   const memory = {
@@ -193,6 +200,16 @@ for (const { name, create } of wasmImplementationsFound) {
       seen.collected = 0;
       await time.run(300_000);
       expect(seen.collected).toBe(count);
+      stateWriter[Symbol.dispose]();
+    });
+
+    test("collects only every five minutes at rest", async () => {
+      const { time, seen, stateWriter } = openScene(create, true);
+      seen.resident = 130 * mebibyte;
+      await time.run(60_000);
+      expect(seen.collected).toBe(2);
+      await time.run(600_000);
+      expect(seen.collected).toBe(4);
       stateWriter[Symbol.dispose]();
     });
 
