@@ -15,9 +15,10 @@ export function compile(target: string | null, path: string): void {
     target === null
       ? []
       : [`--target=bun-${target}`, `--compile-executable-path=${installRuntime(target)}`];
-  // Build under a temporary name and then rename, because a running executable cannot be overwritten.
-  const aside = join(dirname(path), `.aside-${process.pid}`);
-  mkdirSync(dirname(path), { recursive: true });
+  // Build in a temporary directory and then rename, because a running executable cannot be overwritten.
+  const directory = join(dirname(path), `.aside-${process.pid}`);
+  const aside = join(directory, "midge");
+  mkdirSync(directory, { recursive: true });
   const done = Bun.spawnSync(
     [
       process.execPath,
@@ -27,24 +28,27 @@ export function compile(target: string | null, path: string): void {
       `--define=midgeCommit=${commitDefinition().midgeCommit}`,
       "--minify",
       "--bytecode",
+      // Code behind import() or require() is then linked only when it is used.
+      "--splitting",
       "--format=esm",
       "--sourcemap",
       // Files in the working directory must not change the program's behaviour.
       "--no-compile-autoload-dotenv",
       "--no-compile-autoload-bunfig",
-      "src/cli/main.ts",
+      "src/cli/executable.ts",
       "--outfile",
       aside,
     ],
     { cwd: root, stdio: ["ignore", 2, 2] },
   );
-  // The source map is embedded in the executable.
-  rmSync(`${aside}.map`, { force: true });
+  if (done.success) {
+    renameSync(aside, path);
+  }
+  // The source maps are embedded in the executable.
+  rmSync(directory, { recursive: true });
   if (!done.success) {
-    rmSync(aside, { force: true });
     throw new Error("bun build failed");
   }
-  renameSync(aside, path);
 }
 
 if (import.meta.main) {

@@ -1,9 +1,8 @@
 #!/usr/bin/env bun
-// This is the executable's entry point. It parses the command line, runs the server or a subcommand, and sets the exit code.
+// This is the program. It parses the command line, runs the server or a subcommand, and sets the exit code.
 
-import { messageOrRethrow, ServerError } from "../base/server-error.ts";
-import "./prepare-runtime.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { messageOrRethrow, ServerError } from "../base/server-error.ts";
 import { changesBetween } from "../config/diff/changes.ts";
 import type { Flags } from "../config/flags.ts";
 import {
@@ -23,7 +22,7 @@ import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
-import { commands, runCommand } from "./commands.ts";
+import type { Command } from "./command.ts";
 import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
 
@@ -198,7 +197,7 @@ async function serve(flags: Flags): Promise<number> {
   return server.whenStopped;
 }
 
-function runRequest(request: Request): number | Promise<number> {
+function runRequest(request: Request, commands: readonly Command[]): number | Promise<number> {
   switch (request.kind) {
     case "version":
       return print(`${program}: v${serverVersion} (midge ${buildVersion(host.process)})\n`);
@@ -224,10 +223,19 @@ function runRequest(request: Request): number | Promise<number> {
 
 async function main(): Promise<number> {
   const args = process.argv.slice(2);
-  const names = commands.map(({ name }) => name);
-  const deps = { program, print, fail, host, ports, inputLines, interrupted };
   try {
-    return (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args, names)));
+    const request = parseArguments(args);
+    if (request.kind === "serve") {
+      return await serve(request.flags);
+    }
+    // A server loads neither the commands nor the stream behind process.stdout.
+    const { commands, runCommand } = await import("./commands.ts");
+    process.stdout.on("error", () => undefined);
+    const names = commands.map(({ name }) => name);
+    const deps = { program, print, fail, host, ports, inputLines, interrupted };
+    return (
+      (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args, names), commands))
+    );
   } catch (failure) {
     return fail(messageOrRethrow(failure));
   }
@@ -250,7 +258,6 @@ function traceOf(error: unknown): string {
 
 process.on("uncaughtException", stopBecauseOf);
 process.on("unhandledRejection", stopBecauseOf);
-process.stdout.on("error", () => undefined);
 const exitCode: number = await main();
 const unprinted: Awaited<typeof printed> = await printed;
 // A reader such as `head` may close the pipe early.

@@ -11,7 +11,6 @@ import { BunProcess } from "./bun-process.ts";
 import { BunBoxes, BunCiphers } from "./crypto/bun-ciphers.ts";
 import { BunCrypto } from "./crypto/bun-crypto.ts";
 import { BunRandom } from "./crypto/bun-random.ts";
-import { openJwkSet } from "./crypto/jose-keys.ts";
 import { BunDisk } from "./disk/bun-disk.ts";
 import { ConsoleLog } from "./logging/console-log.ts";
 import { BunHttp } from "./network/bun-http.ts";
@@ -19,7 +18,7 @@ import { BunHttpClient } from "./network/bun-http-client.ts";
 import { BunNetwork } from "./network/bun-network.ts";
 import { BunWebsockets } from "./network/bun-websocket.ts";
 import { openPipe } from "./network/in-process-network.ts";
-import { S3Bucket } from "./s3/s3-bucket.ts";
+import { loadJoseKeys, loadS3Bucket } from "./on-demand.ts";
 import { BunTls } from "./tls/bun-tls.ts";
 import { checksumModule, compressionModule, fabricModule } from "./wasm-modules.ts";
 
@@ -39,6 +38,7 @@ export class BunHost implements Host {
     open: (settings) => {
       const { disk, clock } = this;
       const environment = (name: string): string | undefined => this.process.environment(name);
+      const { S3Bucket } = loadS3Bucket();
       return new S3Bucket({ disk, clock, environment, timeoutMillis: s3TimeoutMillis }, settings);
     },
   };
@@ -46,7 +46,7 @@ export class BunHost implements Host {
   readonly tls: BunTls = new BunTls();
   readonly ciphers: BunCiphers = new BunCiphers();
   readonly boxes: BunBoxes = new BunBoxes();
-  readonly openJwkSet: OpenJwkSet = openJwkSet;
+  readonly openJwkSet: OpenJwkSet = (...args) => loadJoseKeys().openJwkSet(...args);
   readonly compression: Compression = new BunCompression();
   readonly memory: BunMemory = new BunMemory();
   readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);

@@ -25,10 +25,11 @@ import { delayedWrites } from "./consumer/delayed-writes.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { SharedWindows } from "./consumer/receive/shared-window.ts";
 import type { ClusteredEngineDeps } from "./control/cluster-deps.ts";
-import { EngineCluster } from "./control/engine-cluster.ts";
+import type { EngineCluster } from "./control/engine-cluster.ts";
 import { LocalCatalog } from "./control/local-catalog.ts";
 import type { DiskSpace } from "./disk-headroom.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
+import { loadEngineCluster } from "./on-demand.ts";
 import { reservationError, ServerResources } from "./resources.ts";
 import { isOutOfSpace, lacksSpace } from "./store/space-failures.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
@@ -137,7 +138,7 @@ export class Engine {
     this.#journalTimes = cluster?.storage.group.syncTimes ?? null;
     this.#cluster =
       cluster &&
-      new EngineCluster({
+      new (loadEngineCluster().EngineCluster)({
         ...cluster,
         serverName,
         serverId,

@@ -28,12 +28,13 @@ import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { withDefaultDomains } from "../resolver/default-domains.ts";
 import { JwtUpdates } from "../resolver/jwt-updates.ts";
-import { OperatorMode } from "../resolver/operator-mode.ts";
+import type { OperatorMode } from "../resolver/operator-mode.ts";
 import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
 import type { ClaimsStore } from "../system/claims-requests.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
+import { loadOperatorMode } from "./on-demand.ts";
 import type { Pending, Service } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
 
@@ -79,7 +80,9 @@ export class AccountSource implements Service {
     this.#oidcTokens = this.#resources.use(new TokenVerifier(host));
     this.checkOidcFiles(options);
     const { random, boxes } = host;
-    const opened = OperatorMode.open(options, host, () => tls.resolver);
+    const opened =
+      options.operatorMode &&
+      loadOperatorMode().OperatorMode.open(options, host, () => tls.resolver);
     if (opened?.ok === false) {
       throw new OperatorError("operator", opened.refusal);
     }

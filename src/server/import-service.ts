@@ -7,6 +7,7 @@ import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts"
 import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import { goDuration } from "../formats/go-time.ts";
+import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
 import { dialTlsOf } from "../links/gateway/gateway-mesh.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -14,13 +15,9 @@ import { readLinkInfo } from "../protocol/server-info.ts";
 import { meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
+import { loadStoreImport } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
-import {
-  describeStream,
-  describeTotals,
-  type ImportListener,
-  StoreImport,
-} from "./store-import.ts";
+import type { ImportListener, StoreImport } from "./store-import.ts";
 
 const timeoutMillis = 3000;
 const maxInfoBytes = 1024 * 1024;
@@ -42,16 +39,16 @@ export class ImportService implements Service {
       return null;
     }
     const { parent: directory } = storeDirectoryOf(jetStream, host);
-    const work = new StoreImport({
+    if (!isNatsServerStore(host.disk, `${directory}/jetstream`)) {
+      return null;
+    }
+    const work = new (loadStoreImport().StoreImport)({
       host,
       options: jetStream,
       directory,
       listener: this.#listener(),
       configuration: options,
     });
-    if (!work.hasOriginal) {
-      return null;
-    }
     if (work.isImported) {
       const failure = failureOf(() => work.requireUnchanged());
       if (failure !== null) {
@@ -100,6 +97,7 @@ export class ImportService implements Service {
     }
     log.notice(`Importing the nats-server store "${work.original}" into "${work.imported}"`);
     await work.run(false);
+    const { describeTotals } = loadStoreImport();
     const took = goDuration(Math.round(clock.monotonicMillis() - began) * nanosPerMilli);
     log.notice(
       `Imported and verified ${describeTotals(work.totals)} in ${took}; the original is unchanged`,
@@ -139,6 +137,7 @@ export class ImportService implements Service {
 
   #listener(): ImportListener {
     const { log } = this.#deps.host;
+    const { describeStream } = loadStoreImport();
     return {
       note: (text) => log.notice(`  Import: ${text}`),
       stream: (summary) => log.notice(`  Import: ${describeStream(summary)}`),

@@ -5,8 +5,8 @@ import { loggable } from "../base/loggable.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
-import { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
-import { Dashboard } from "../dashboard/dashboard.ts";
+import type { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
+import type { Dashboard } from "../dashboard/dashboard.ts";
 import { addressOf } from "../formats/address.ts";
 import { LocalDiagnosis } from "../monitor/diagnosis/local-diagnosis.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
@@ -14,6 +14,7 @@ import { MonitorServer } from "../monitor/monitor-server.ts";
 import { PortLogin } from "../monitor/port-login.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
+import { loadClusterQueries, loadDashboard } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
 /** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
@@ -48,11 +49,19 @@ export class MonitorPort implements Service {
     const { host, options, tls, broker, accounts } = this.#deps;
     const isLinked = [options.cluster, options.gateway, options.leafnodes].some(Boolean);
     const client = isLinked && accounts.system ? broker.internalClient(accounts.system) : null;
-    const diagnosis = this.#diagnosis;
-    const queries = new ClusterQueries({ view: this.#view, host, diagnosis, client });
-    this.#queries = queries;
     const { http, https } = options;
     const listen = http ?? https;
+    if (listen === null && client === null) {
+      return;
+    }
+    const diagnosis = this.#diagnosis;
+    const queries = new (loadClusterQueries().ClusterQueries)({
+      view: this.#view,
+      host,
+      diagnosis,
+      client,
+    });
+    this.#queries = queries;
     if (listen === null) {
       return;
     }
@@ -66,7 +75,7 @@ export class MonitorPort implements Service {
     this.pages.loopDelays = this.#loopDelay.delays;
     this.pages.diagnosis = diagnosis;
     const { basePath } = this.pages;
-    this.#dashboard = new Dashboard({
+    this.#dashboard = new (loadDashboard().Dashboard)({
       view: this.#view,
       host,
       basePath,

@@ -7,11 +7,12 @@ import type { MqttOptions } from "../config/options/mqtt-options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import { MqttBroker } from "../mqtt/mqtt-broker.ts";
+import type { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Listener } from "../ports/network.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
+import { loadMqttBroker } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
 const defaultReplicas = 3;
@@ -120,7 +121,7 @@ export class MqttService implements Service {
         options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
       peersKnowLimits: () => this.#peersKnowLimits(),
     };
-    return new MqttBroker(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
+    return new (loadMqttBroker().MqttBroker)(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
   }
 
   #peersKnowLimits(): boolean | null {

@@ -364,4 +364,8 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
 };
 
 /** These files assemble JetStream from its directories, so no directory may import them. */
-export const jetStreamAssembly: readonly string[] = ["engine.ts", "control/engine-cluster.ts"];
+export const jetStreamAssembly: readonly string[] = [
+  "on-demand.ts",
+  "engine.ts",
+  "control/engine-cluster.ts",
+];

@@ -29,7 +29,7 @@ export function filesBelow(directory: string, ending: string): readonly SourceFi
 }
 
 const importPattern: RegExp =
-  /^\s*(?:import|export)\b[^"'`;]*?\bfrom\s*"([^"]+)"|^\s*import\s*"([^"]+)"|\bimport\(\s*"([^"]+)"/gm;
+  /^\s*(?:import|export)\b[^"'`;]*?\bfrom\s*"([^"]+)"|^\s*import\s*"([^"]+)"|\b(?:import|require)\(\s*"([^"]+)"/gm;
 
 /** Returns a file's import specifiers. They are parsed from the text, because Bun's scanner omits type imports. */
 export function importsOf(file: SourceFile): readonly string[] {

@@ -24,7 +24,6 @@ const outsideWorld: readonly RegExp[] = [
   /(?<![.\w#$])Bun\s*\./,
   /(?<![.\w#$])Buffer\b/,
   /(?<![.\w#$])(?:setTimeout|setInterval|setImmediate|queueMicrotask)\s*\(/,
-  /\brequire\s*\(/,
 ];
 
 const deniedGlobals: readonly string[] = [
@@ -64,6 +63,13 @@ describe("tidiness", () => {
     const inside = sources.filter((file) => !file.path.startsWith("src/host/"));
     const faults = outsideWorld.flatMap((pattern) => findLines(inside, pattern));
     expect(faults).toEqual([]);
+  });
+
+  test("outside the host module, only the on-demand.ts files call require", () => {
+    const others = sources.filter(
+      ({ path }) => !path.startsWith("src/host/") && basename(path) !== "on-demand.ts",
+    );
+    expect(findLines(others, /\brequire\s*\(/)).toEqual([]);
   });
 
   test("only the program's main file reads process.argv", () => {

@@ -6,10 +6,11 @@ import { goTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { AdjustableLog, LogSettings } from "../../ports/log.ts";
+import { loadSyslog } from "../on-demand.ts";
 import { localOffsetMinutes } from "./local-time.ts";
 import { LogFile, type RotationNotes } from "./log-file.ts";
 import { writeToStandardError } from "./pipe-writer.ts";
-import { type Severity, Syslog, type SyslogNames } from "./syslog.ts";
+import type { Severity, Syslog, SyslogNames } from "./syslog.ts";
 
 type Level = "INF" | "DBG" | "WRN" | "ERR" | "FTL" | "TRC";
 
@@ -126,7 +127,8 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   #openSyslog({ file, remoteSyslog, syslog }: LogSettings): void {
     const wanted = file === null ? (remoteSyslog ?? (syslog ? "" : null)) : null;
     if (wanted !== this.#syslogAddress) {
-      const opened = wanted === null ? null : new Syslog(wanted || null, this.#names);
+      const opened =
+        wanted === null ? null : new (loadSyslog().Syslog)(wanted || null, this.#names);
       this.#syslog?.[Symbol.dispose]();
       this.#syslog = opened;
       this.#syslogAddress = wanted;

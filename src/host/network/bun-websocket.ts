@@ -2,7 +2,6 @@
 // then opens a WebSocket or sends an HTTP error.
 
 import { createHash } from "node:crypto";
-import { constants, inflateRawSync } from "node:zlib";
 import type { NetworkError } from "../../base/server-error.ts";
 import { trim } from "../../base/trim.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../../ports/network.ts";
@@ -19,6 +18,7 @@ import type {
 } from "../../ports/websocket.ts";
 import { timerMillis } from "../bun-clock.ts";
 import { exitingOnError } from "../fatal-errors.ts";
+import { loadZlib } from "../on-demand.ts";
 import { targetOf } from "./bun-http.ts";
 import { BunNetwork } from "./bun-network.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
@@ -69,6 +69,7 @@ function packingUpTo(longestBytes: () => number): MessageCompression {
       return whole;
     },
     inflate: (packed, maxOutputLength) => {
+      const { constants, inflateRawSync } = loadZlib();
       const options = { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength };
       try {
         return inflateRawSync(Buffer.concat([...packed, emptyBlock]), options);

@@ -1,0 +1,22 @@
+// Loads the code of optional features when the configuration first uses them, at startup or in a reload (decision 0097). Loading is
+// synchronous, like every other state change. Code that all servers load may import only types from these files.
+
+export function loadDashboard(): typeof import("../dashboard/dashboard.ts") {
+  return require("../dashboard/dashboard.ts");
+}
+
+export function loadClusterQueries(): typeof import("../dashboard/cluster/cluster-queries.ts") {
+  return require("../dashboard/cluster/cluster-queries.ts");
+}
+
+export function loadMqttBroker(): typeof import("../mqtt/mqtt-broker.ts") {
+  return require("../mqtt/mqtt-broker.ts");
+}
+
+export function loadOperatorMode(): typeof import("../resolver/operator-mode.ts") {
+  return require("../resolver/operator-mode.ts");
+}
+
+export function loadStoreImport(): typeof import("./store-import.ts") {
+  return require("./store-import.ts");
+}
