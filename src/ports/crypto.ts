@@ -86,20 +86,12 @@ export interface Boxes {
   /** The post-quantum alternative. */
   readonly xWing: XWing;
   x25519PublicKey(secret: Uint8Array): Uint8Array;
-  /** A nonce must never be reused with the same pair of keys. */
-  sealBox(
-    bytes: Uint8Array,
-    nonce: Uint8Array,
-    recipient: Uint8Array,
-    secret: Uint8Array,
-  ): Uint8Array;
-  /** Returns null unless `sender` sealed the box for this secret key. */
-  openBox(
-    sealed: Uint8Array,
-    nonce: Uint8Array,
-    sender: Uint8Array,
-    secret: Uint8Array,
-  ): Uint8Array | null;
+  /** Performs the key exchange, which takes about a millisecond. Both sides get the same key. */
+  sharedKey(peer: Uint8Array, secret: Uint8Array): Uint8Array;
+  /** A nonce must never be reused with the same key. */
+  sealBox(bytes: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array;
+  /** Returns null unless the box was sealed with this key. */
+  openBox(sealed: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array | null;
 }
 
 export type CipherName = "chacha20-poly1305" | "aes-256-gcm";

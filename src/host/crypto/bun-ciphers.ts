@@ -94,21 +94,15 @@ export class BunBoxes implements Boxes {
     return nacl.scalarMult.base(secret);
   }
 
-  sealBox(
-    bytes: Uint8Array,
-    nonce: Uint8Array,
-    recipient: Uint8Array,
-    secret: Uint8Array,
-  ): Uint8Array {
-    return nacl.box(bytes, nonce, recipient, secret);
+  sharedKey(peer: Uint8Array, secret: Uint8Array): Uint8Array {
+    return nacl.box.before(peer, secret);
   }
 
-  openBox(
-    sealed: Uint8Array,
-    nonce: Uint8Array,
-    sender: Uint8Array,
-    secret: Uint8Array,
-  ): Uint8Array | null {
-    return nacl.box.open(sealed, nonce, sender, secret);
+  sealBox(bytes: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array {
+    return nacl.box.after(bytes, nonce, sharedKey);
+  }
+
+  openBox(sealed: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array | null {
+    return nacl.box.open.after(sealed, nonce, sharedKey);
   }
 }
