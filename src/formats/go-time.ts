@@ -2,11 +2,10 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
-import { trimEnd } from "../base/trim.ts";
 import { goQuote } from "./go-quote.ts";
 
 const secondsPerDay = 86_400;
-const bigSecondsPerDay = BigInt(secondsPerDay);
+const minutesPerDay = 1440;
 /** The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970. */
 const daysPerCycle = 146_097;
 const daysBeforeEpoch = 719_468;
@@ -34,16 +33,31 @@ export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
 export const minTimeNanos: bigint = -62_167_219_200_000_000_000n;
 export const maxTimeNanos: bigint = 253_402_300_799_999_999_999n;
 
+/** The minute that was formatted last, as "2006-01-02T15:04:". The times in one response are often close together. */
+const lastMinute = { sinceEpoch: Number.NaN, text: "" };
+
 /** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
-  const second = floorDivide(nanos, bigNanosPerSecond);
-  const fraction = Number(nanos - second * bigNanosPerSecond);
-  const day = floorDivide(second, bigSecondsPerDay);
-  const ofDay = Number(second - day * bigSecondsPerDay);
-  const time = [Math.floor(ofDay / 3600), Math.floor(ofDay / 60) % 60, ofDay % 60];
-  const clock = time.map((part) => pad(part, 2)).join(":");
-  const date = civilDate(Number(day));
-  return `${pad(date.year, 4)}-${pad(date.month, 2)}-${pad(date.day, 2)}T${clock}${decimals(fraction, 9)}Z`;
+  let seconds = Number(nanos / bigNanosPerSecond);
+  let fraction = Number(nanos % bigNanosPerSecond);
+  if (fraction < 0) {
+    seconds -= 1;
+    fraction += 1_000_000_000;
+  }
+  const minutes = Math.floor(seconds / 60);
+  if (minutes !== lastMinute.sinceEpoch) {
+    lastMinute.sinceEpoch = minutes;
+    lastMinute.text = minuteText(minutes);
+  }
+  return `${lastMinute.text}${pad(seconds - minutes * 60, 2)}${decimals(fraction, 9)}Z`;
+}
+
+function minuteText(sinceEpoch: number): string {
+  const days = Math.floor(sinceEpoch / minutesPerDay);
+  const ofDay = sinceEpoch - days * minutesPerDay;
+  const { year, month, day } = civilDate(days);
+  const clock = `${pad(Math.floor(ofDay / 60), 2)}:${pad(ofDay % 60, 2)}`;
+  return `${pad(year, 4)}-${pad(month, 2)}-${pad(day, 2)}T${clock}:`;
 }
 
 /** Rewrites an RFC 3339 time as Go prints it, in its own zone. Returns null for UTC, and for a text that Go cannot print. */
@@ -86,29 +100,36 @@ export function goUptime(nanos: bigint): string {
   const hours = Math.floor(minutes / 60);
   const days = Math.floor(hours / 24);
   const years = Math.floor(days / 365);
-  const parts: readonly (readonly [number, string])[] = [
-    [years, `${years}y`],
-    [days, `${days % 365}d`],
-    [hours, `${hours % 24}h`],
-    [minutes, `${minutes % 60}m`],
-  ];
-  const leading = parts.filter(([total]) => total > 0).map(([, text]) => text);
-  return `${leading.join("")}${seconds % 60}s`;
+  let text = years > 0 ? `${years}y` : "";
+  if (days > 0) {
+    text += `${days % 365}d`;
+  }
+  if (hours > 0) {
+    text += `${hours % 24}h`;
+  }
+  if (minutes > 0) {
+    text += `${minutes % 60}m`;
+  }
+  return `${text}${seconds % 60}s`;
 }
 
-/** Returns "." and the digits without trailing zeros, or "" if the value is 0. */
+/** Returns "." and the digits without trailing zeros, or "" if the value is 0. It has at most nine digits. */
 function decimals(value: number, width: number): string {
-  const digits = trimEnd(pad(value, width), "0");
-  return digits === "" ? "" : `.${digits}`;
+  let significant = value | 0;
+  if (significant === 0) {
+    return "";
+  }
+  let digits = width;
+  while (significant % 10 === 0) {
+    significant /= 10;
+    digits--;
+  }
+  return `.${pad(significant, digits)}`;
 }
 
 function pad(value: number, width: number): string {
-  return String(value).padStart(width, "0");
-}
-
-function floorDivide(value: bigint, by: bigint): bigint {
-  const quotient = value / by;
-  return value % by < 0n ? quotient - 1n : quotient;
+  const text = `${value}`;
+  return text.length < width ? text.padStart(width, "0") : text;
 }
 
 /** Days since 1970 to a date, counting years from March so that the leap day comes last. */

@@ -1,6 +1,7 @@
 // Serializes JSON that is too large to build in one turn. Lists and values are computed lazily while they are written, and the
 // text is produced in pieces.
 
+import { required, unreachable } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { goJson } from "./go-json.ts";
 
@@ -67,55 +68,176 @@ export function isGradual(value: unknown): boolean {
 
 function isMadeLater(value: unknown): boolean {
   return (
-    value instanceof GradualList || value instanceof GradualValue || value instanceof EncodedJson
+    typeof value === "object" &&
+    (value instanceof GradualList || value instanceof GradualValue || value instanceof EncodedJson)
   );
 }
 
 /** Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value is being computed. */
-export function* jsonPieces(value: unknown, indent = "", margin = ""): Generator<string> {
-  if (value instanceof GradualValue) {
-    yield* jsonPieces(yield* found(value), indent, margin);
-    return;
-  }
-  if (value instanceof EncodedJson) {
-    yield value.text;
-    return;
-  }
-  if (!isGradual(value)) {
-    yield goJson(value, indent).replaceAll("\n", `\n${margin}`);
-    return;
-  }
-  const isList = value instanceof GradualList;
-  const newLine = indent === "" ? "" : `\n${margin}`;
-  const separator = indent === "" ? ":" : ": ";
-  const members = isList ? value : Object.entries(value as object);
-  let before = `${isList ? "[" : "{"}${newLine}${indent}`;
-  let isEmpty = true;
-  for (const member of members) {
-    const [key, held] = isList ? ["", member] : (member as readonly [string, unknown]);
-    if (held === undefined) {
-      yield "";
-      continue;
-    }
-    yield isList ? before : `${before}${goJson(key)}${separator}`;
-    yield* jsonPieces(held, indent, `${margin}${indent}`);
-    before = `,${newLine}${indent}`;
-    isEmpty = false;
-  }
-  if (isEmpty) {
-    yield isList ? "[]" : "{}";
-  } else {
-    yield `${newLine}${isList ? "]" : "}"}`;
+export function* jsonPieces(value: unknown, indent = ""): Generator<string> {
+  const writer = new JsonWriter(indent);
+  yield writer.begin(value);
+  while (!writer.isDone) {
+    yield writer.step();
   }
 }
 
-function* found(value: GradualValue): Generator<string, unknown> {
-  const search = value.find();
-  for (;;) {
-    const part = search.next();
-    if (part.done === true) {
-      return part.value;
+/** A list or an object whose opening bracket has been written. */
+interface Container {
+  readonly depth: number;
+  isEmpty: boolean;
+}
+
+interface OpenList extends Container {
+  readonly kind: "list";
+  readonly items: Iterator<unknown>;
+}
+
+interface OpenObject extends Container {
+  readonly kind: "object";
+  readonly value: Readonly<Record<string, unknown>>;
+  /** The keys that remain to be written, last first. */
+  readonly keys: string[];
+}
+
+interface OpenSearch {
+  readonly kind: "search";
+  readonly depth: number;
+  readonly work: Gradual<unknown>;
+}
+
+/** Keeps its own stack, because nested generators would pass every piece through each level. */
+class JsonWriter {
+  readonly #indent: string;
+  readonly #open: (OpenList | OpenObject | OpenSearch)[] = [];
+  /** A line break and the indentation for each depth. */
+  readonly #newLines: string[] = [];
+
+  constructor(indent: string) {
+    this.#indent = indent;
+  }
+
+  get isDone(): boolean {
+    return this.#open.length === 0;
+  }
+
+  /** Returns the text of a value up to its first lazy part. */
+  begin(value: unknown, depth = 0): string {
+    if (!isGradual(value)) {
+      return this.#plain(value, depth);
     }
-    yield "";
+    if (value instanceof EncodedJson) {
+      return value.text;
+    }
+    if (value instanceof GradualValue) {
+      this.#open.push({ kind: "search", depth, work: value.find() });
+      return "";
+    }
+    if (value instanceof GradualList) {
+      this.#open.push({ kind: "list", depth, isEmpty: true, items: value[Symbol.iterator]() });
+      return "[";
+    }
+    const members = value as OpenObject["value"];
+    const keys = Object.keys(members).reverse();
+    this.#open.push({ kind: "object", depth, isEmpty: true, value: members, keys });
+    return "{";
+  }
+
+  /** Continues the innermost unfinished value. */
+  step(): string {
+    const open = required(this.#open.at(-1), "an unfinished JSON value");
+    switch (open.kind) {
+      case "list":
+        return this.#continueList(open);
+      case "object":
+        return this.#continueObject(open);
+      case "search":
+        return this.#continueSearch(open);
+      default:
+        return unreachable(open);
+    }
+  }
+
+  #continueSearch({ work, depth }: OpenSearch): string {
+    const part = work.next();
+    if (part.done !== true) {
+      return "";
+    }
+    this.#open.pop();
+    return this.begin(part.value, depth);
+  }
+
+  #continueList(list: OpenList): string {
+    const item = list.items.next();
+    if (item.done === true) {
+      return this.#close(list, "]");
+    }
+    if (item.value === undefined) {
+      return "";
+    }
+    return this.#separator(list) + this.begin(item.value, list.depth + 1);
+  }
+
+  /** Writes the members up to the next lazy one, and begins that. */
+  #continueObject(object: OpenObject): string {
+    const { keys, value, depth } = object;
+    const plain: [string, unknown][] = [];
+    let key = keys.pop();
+    while (key !== undefined && !isGradual(value[key])) {
+      if (value[key] !== undefined) {
+        plain.push([key, value[key]]);
+      }
+      key = keys.pop();
+    }
+    const text = plain.length === 0 ? "" : this.#members(object, Object.fromEntries(plain));
+    if (key === undefined) {
+      return text + this.#close(object, "}");
+    }
+    const colon = this.#indent === "" ? ":" : ": ";
+    return text + this.#separator(object) + goJson(key) + colon + this.begin(value[key], depth + 1);
+  }
+
+  #members(object: OpenObject, plain: object): string {
+    const text = this.#plain(plain, object.depth);
+    return this.#separator(object) + this.#unwrap(text, object.depth, 1);
+  }
+
+  /** Serializing the value inside `depth` lists is faster than indenting its lines afterwards. */
+  #plain(value: unknown, depth: number): string {
+    if (this.#indent === "") {
+      return goJson(value);
+    }
+    let wrapped = value;
+    for (let level = 0; level < depth; level++) {
+      wrapped = [wrapped];
+    }
+    return this.#unwrap(goJson(wrapped, this.#indent), 0, depth);
+  }
+
+  /** Removes `levels` pairs of brackets, with their white space, from the text of a value at `depth`. */
+  #unwrap(text: string, depth: number, levels: number): string {
+    let start = 0;
+    let end = text.length;
+    for (let level = depth; level < depth + levels; level++) {
+      start += 1 + this.#newLine(level + 1).length;
+      end -= 1 + this.#newLine(level).length;
+    }
+    return text.slice(start, end);
+  }
+
+  #separator(container: Container): string {
+    const comma = container.isEmpty ? "" : ",";
+    container.isEmpty = false;
+    return comma + this.#newLine(container.depth + 1);
+  }
+
+  #close({ isEmpty, depth }: Container, bracket: string): string {
+    this.#open.pop();
+    return isEmpty ? bracket : this.#newLine(depth) + bracket;
+  }
+
+  #newLine(depth: number): string {
+    this.#newLines[depth] ??= this.#indent === "" ? "" : `\n${this.#indent.repeat(depth)}`;
+    return this.#newLines[depth];
   }
 }

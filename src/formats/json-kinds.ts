@@ -335,6 +335,8 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
   const fields = Object.entries<Field<unknown>>(table).map(([key, each]) => ({ key, ...each }));
   const byName = new Map(fields.map((each) => [each.name.toLowerCase(), each]));
   const zero = Object.fromEntries(fields.map(({ key, kind }) => [key, kind.zero]));
+  // Copying an object that has all the properties is much faster than adding them one by one.
+  const blank = Object.fromEntries(fields.map(({ name }) => [name, undefined]));
   return {
     zero: zero as T,
     typeName,
@@ -359,16 +361,17 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
       return filled as T;
     },
     write(value): object {
-      const json: Record<string, unknown> = {};
+      const json: Record<string, unknown> = { ...blank };
+      const kept = (value as WithOriginals)[originals];
       for (const { key, name, kind, omitsEmpty } of fields) {
         const each = value[key as keyof T];
         const isEmpty = each === kind.zero || (Array.isArray(each) && each.length === 0);
-        const original = (value as WithOriginals)[originals]?.[key];
+        const original = kept?.[key];
         if (original !== undefined && each === original.read) {
           const { form } = original;
           json[name] = typeof form === "bigint" ? exactInteger(form) : form;
-        } else {
-          json[name] = omitsEmpty && isEmpty ? undefined : written(kind, each);
+        } else if (!omitsEmpty || !isEmpty) {
+          json[name] = written(kind, each);
         }
       }
       return json;

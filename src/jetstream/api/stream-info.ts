@@ -9,7 +9,7 @@ import { goTime, zeroTime } from "../../formats/go-time.ts";
 import { EncodedJson, GradualValue } from "../../formats/gradual-json.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import { apiErrors } from "../api-error.ts";
-import { reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
+import { type Metadata, reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import {
@@ -51,12 +51,12 @@ export function streamInfoJson(
   const { form } = wanted;
   const mirror = stream.mirrorStatus();
   const tier = form === "info" ? tieredStorageJson(access) : undefined;
-  const metadata = {
+  const metadata = (): Metadata => ({
     ...reportedMetadata(withoutReplyKeys(config.metadata ?? {}), context),
     ...(tier && context.settings.hasStatusInMetadata && tierStatusMetadata(tier)),
-  };
+  });
   return {
-    config: streamConfigJson(form === "list" ? config : { ...config, metadata }),
+    config: streamConfigJson(form === "list" ? config : { ...config, metadata: metadata() }),
     created: goTime(access.createdNanos),
     state: stateJson(stream, wanted),
     domain: form === "create" ? undefined : omitEmpty(context.settings.domain),

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import fc from "fast-check";
 import { goJson } from "../../../src/formats/go-json.ts";
 import {
   GradualList,
@@ -51,4 +52,33 @@ test("members are produced lazily, one at a time", () => {
   expect(made).toEqual([1]);
   expect([...pieces].join("")).toEndWith("3]}");
   expect(made).toEqual([1, 2, 3]);
+});
+
+/** Makes lists of even length lazy, and the objects that have one member. */
+function lazy(value: unknown): unknown {
+  if (Array.isArray(value)) {
+    return value.length % 2 === 0 ? new GradualList(value, lazy) : value;
+  }
+  if (typeof value !== "object" || value === null) {
+    return value;
+  }
+  const members = Object.entries(value).map(([key, member]) => [key, lazy(member)]);
+  if (members.length !== 1) {
+    return Object.fromEntries(members);
+  }
+  return new GradualValue(function* () {
+    yield;
+    return Object.fromEntries(members);
+  });
+}
+
+test("any document has the same text when parts of it are lazy", () => {
+  const documents = fc.array(fc.jsonValue({ depthSize: "medium", maxDepth: 4 }));
+  fc.assert(
+    fc.property(documents, fc.constantFrom("", "  ", "\t"), (list, indent) => {
+      const pieces = jsonPieces(new GradualList(list, lazy), indent);
+      expect([...pieces].join("")).toBe(goJson(list, indent));
+    }),
+    { seed: 1, numRuns: 200 },
+  );
 });
