@@ -18,6 +18,8 @@ export class ConfigIndex {
   readonly totals: Map<number, StreamTotals> = new Map();
   /** Stream names, keyed by subject. */
   readonly #subjects: PatternTrie<string> = new PatternTrie();
+  /** The names of mirrors, keyed by the name of their origin. */
+  readonly #mirrors: Map<string, Set<string>> = new Map();
   /** The last lookup. MQTT makes one for every QoS 1 and 2 message, and a publisher usually repeats its subject. */
   #lastSubject = "";
   #lastOwner = "";
@@ -30,6 +32,7 @@ export class ConfigIndex {
     if (former !== undefined) {
       this.#count(former, -1);
       this.#release(former);
+      this.#removeMirror(former);
     }
     if (config === null) {
       this.configs.delete(name);
@@ -38,6 +41,13 @@ export class ConfigIndex {
     this.configs.set(name, config);
     this.#count(config, 1);
     this.#claim(config);
+    if (config.mirror !== null) {
+      this.#mirrors.getOrInsertComputed(config.mirror.name, () => new Set()).add(name);
+    }
+  }
+
+  mirrorsOf(origin: string): Iterable<string> {
+    return this.#mirrors.get(origin) ?? [];
   }
 
   /** Whether a stream with another name has one of these subjects. */
@@ -56,6 +66,17 @@ export class ConfigIndex {
       this.#lastOwner = this.#subjects.match(subject)[0] ?? "";
     }
     return this.#lastOwner;
+  }
+
+  #removeMirror({ name, mirror }: StreamConfig): void {
+    if (mirror === null) {
+      return;
+    }
+    const names = this.#mirrors.get(mirror.name);
+    names?.delete(name);
+    if (names?.size === 0) {
+      this.#mirrors.delete(mirror.name);
+    }
   }
 
   #claim({ name, subjects }: Pick<StreamConfig, "name" | "subjects">): void {

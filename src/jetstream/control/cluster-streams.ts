@@ -153,16 +153,17 @@ export function metaStreamOf(
 /** The stream and its mirrors. */
 export function alternatesOf(
   state: MetaState | null,
-  all: Iterable<DecodedStream>,
+  configs: ConfigIndex,
   account: string,
   stream: string,
 ): readonly StreamAlternate[] {
-  return [...all]
-    .filter(({ placed }) => placed.stream.account === account)
-    .filter(({ config: { name, mirror } }) => name === stream || mirror?.name === stream)
-    .map(({ placed, config }) => {
-      const [replica] = placed.replicas;
+  // A mirror in another domain may have the name of its origin.
+  const names = new Set([stream, ...configs.mirrorsOf(stream)]);
+  return [...names]
+    .filter((name) => configs.configs.has(name))
+    .map((name) => {
+      const replica = state?.find(account, name)?.replicas[0];
       const server = replica === undefined ? undefined : state?.servers.get(peerOf(replica));
-      return { name: config.name, cluster: server?.cluster ?? "" };
+      return { name, cluster: server?.cluster ?? "" };
     });
 }

@@ -478,8 +478,8 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   alternates(account: string, stream: string): readonly StreamAlternate[] {
-    const { meta, streams } = this.#deps;
-    return alternatesOf(meta.state, streams().values(), account, stream);
+    const { meta, streamsOf } = this.#deps;
+    return alternatesOf(meta.state, streamsOf(account), account, stream);
   }
 
   #find(account: string, stream: string): DecodedStream | null {
