@@ -10,6 +10,8 @@ import type { SubjectFilter } from "./subject-filter.ts";
 
 /** The first step is short, because the scan that runs alongside often finds a match soon. Each further one is twice as long. */
 export const firstStepCost = 256;
+/** The first step of a walk covers a prefix with a few hundred subjects. */
+const firstStepNodes = 256;
 /** Limits on the subjects, and on their messages, whose back links are followed to find the next match. */
 const maxLinkedSubjects = 64;
 const maxLinkedMessages = 512;
@@ -56,6 +58,19 @@ export function* lowerBound(
   return lowest;
 }
 
+/** Like `lowerBound`, from one short walk that reads no record. Returns `from` if that is not enough. */
+export function quickLowerBound(index: MessageIndex, filter: SubjectFilter, from: number): number {
+  let lowest = index.state.lastSequence + 1;
+  const position = new WalkPosition().allow(firstStepNodes);
+  index.eachBounds(filter, position, (_messages, first, last) => {
+    if (last >= from) {
+      lowest = Math.min(lowest, first);
+    }
+    return lowest > from;
+  });
+  return position.isComplete ? Math.max(lowest, from) : from;
+}
+
 /** Like `firstLinked`, but pauses at cold records. */
 function* firstAfterLoads(
   source: BoundsSource,
@@ -95,7 +110,7 @@ function* walk(
 ): Gradual<void> {
   const position = new WalkPosition();
   for (let cost = firstStepCost; ; cost = Math.min(cost * 2, maxStepCost)) {
-    index.eachBounds(filter, position.allow(cost / nodeCost), visit);
+    index.eachBounds(filter, position.allow(Math.max(firstStepNodes, cost / nodeCost)), visit);
     if (position.isComplete || !isUseful()) {
       return;
     }

@@ -28,6 +28,10 @@ export class MatchPositions {
     this.#known = null;
   }
 
+  forget(key: string): void {
+    this.#known?.delete(key);
+  }
+
   /** Returns the filter's first cached sequence at or after `from`, or 0 if the cache does not cover `from`. */
   next(key: string, from: number): number {
     const known = this.#known?.get(key);

@@ -361,6 +361,12 @@ export class MessageIndex implements StoreIndex {
       : { messages: tree.messages(entry), first: tree.first(entry), last: tree.last(entry) };
   }
 
+  /** Whether `boundsOf(subject).last` is the subject's last message, and not only a bound. */
+  hasExactLast(subject: TextBytes): boolean {
+    const entry = this.#subjects.findBytes(subject);
+    return entry !== 0 && !this.#subjects.isLastStale(entry);
+  }
+
   /** Like `totals(...).last` without allocating; 0 if no message has the subject. */
   lastOf(subject: string): number {
     const key = this.#key.set(subject);

@@ -6,7 +6,7 @@ import { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { OnChanged } from "./kept-counts.ts";
-import { firstStepCost, lowerBound, upperBound } from "./match-bounds.ts";
+import { firstStepCost, lowerBound, quickLowerBound, upperBound } from "./match-bounds.ts";
 import { MatchCounter } from "./match-counter.ts";
 import { hopCost, MatchPositions, PositionRing } from "./match-positions.ts";
 import type { IndexedStore } from "./message-index.ts";
@@ -23,6 +23,7 @@ import {
   nodeCost,
   recordCost,
 } from "./search-costs.ts";
+import { sparseMatches } from "./sparse-matches.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 import { SubjectFilter } from "./subject-filter.ts";
 import { coldSequence } from "./unreadable.ts";
@@ -30,6 +31,8 @@ import { coldSequence } from "./unreadable.ts";
 const none: number = Number.POSITIVE_INFINITY;
 /** The number of messages that are scanned for one subject before its back links or the remote totals are used. */
 const singleSubjectScanLimit = 16;
+/** The cost of the scan with which a single lookup begins, before it walks the subject tree. */
+const probeCost = 4;
 /** Limits the back links that are followed to find a subject's first message. With more messages, the store is scanned instead. */
 const maxHops = 256;
 
@@ -73,6 +76,34 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#nearby(filter, from, none, view);
   }
 
+  firstNearby(filter: SubjectFilter, from: number): number {
+    const view = this.stepView;
+    if (filter.literal !== null) {
+      return this.#nearby(filter, from, none, view);
+    }
+    const found = this.#scanForwards(filter, from, none, probeCost, view);
+    if (found > 0) {
+      return found;
+    }
+    return this.#nearby(filter, quickLowerBound(this.#source.index, filter, -found), none, view);
+  }
+
+  *cacheMatches(filter: SubjectFilter, upTo: number): Gradual<Disposable | null> {
+    const { index } = this.#source;
+    const { firstSequence, lastSequence } = index.state;
+    if (filter.isAll || filter.literal !== null || this.#remoteAt(firstSequence) !== null) {
+      return null;
+    }
+    const { unobservedChanges } = index;
+    const isCold = this.#coldTest(this.stepView);
+    const found = yield* sparseMatches(this.#source, filter, Math.min(upTo, lastSequence), isCold);
+    if (found === null || unobservedChanges !== index.unobservedChanges) {
+      return null;
+    }
+    this.#positions.learn(filter.key, 1, found);
+    return { [Symbol.dispose]: () => this.#positions.forget(filter.key) };
+  }
+
   seekNext(filter: SubjectFilter, from: number, upTo: number = none): Gradual<number> {
     const view = this.stepView;
     return upTo === none
@@ -114,6 +145,14 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     const { index } = this.#source;
     let { restorations } = index;
     let sequence = yield* this.#skipToSubject(filter, from, upTo, view);
+    const cached = filter.isAll ? 0 : this.#positions.next(filter.key, from);
+    if (cached > 0) {
+      const found = this.#scanUntilCold(filter, cached, upTo, 1, view);
+      if (found > 0) {
+        return found;
+      }
+      sequence = Math.max(sequence, cached);
+    }
     let bounding: Gradual<number> | null = null;
     const delay = this.#walkDelays.get(filter) ?? 0;
     for (let [cost, spent] = [firstStepCost, 0]; ; cost = Math.min(cost * 2, maxStepCost)) {
@@ -149,7 +188,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     let { restorations } = index;
     let sequence = this.#lastPossible(filter, end);
     let bounding: Gradual<number> | null = null;
-    for (let cost = firstStepCost; ; cost = Math.min(cost * 2, maxStepCost)) {
+    // The subject tree knows where the very last match is. For an earlier one, it often has no useful bound.
+    const firstCost = end === index.state.lastSequence ? probeCost : firstStepCost;
+    for (let cost = firstCost; ; cost = Math.min(Math.max(cost * 2, firstStepCost), maxStepCost)) {
       if (restorations !== index.restorations) {
         [restorations, sequence, bounding] = [index.restorations, end, null];
       }
@@ -159,7 +200,7 @@ export class MessageSearch implements IndexedStore, StoreSearch {
         sequence = -coldSequence(failure, view);
       }
       if (sequence >= 0) {
-        if (cost > firstStepCost) {
+        if (cost > firstCost) {
           this.#lastMatches.set(filter, { upTo: end, found: sequence, restorations });
         }
         return sequence;
@@ -169,7 +210,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       sequence = bound.done === true ? Math.min(-sequence, bound.value) : -sequence;
       bounding = bound.done === true ? null : bounding;
       sequence = this.#skipObjectBackwards(filter, this.#lastPossible(filter, sequence));
-      yield;
+      if (cost > probeCost || view.isCold) {
+        yield;
+      }
     }
   }
 

@@ -101,7 +101,7 @@ export function purgeRequested(
     removed === "unavailable"
       ? onDone(failure ?? apiErrors.streamPurgeFailed(unreadableNow), 0)
       : onDone(failure, removed, restBelow);
-  const wide = attemptRead(() => WidePurge.of(request, target.store));
+  const wide = attemptRead(() => WidePurge.of(request, target));
   if (wide === "unavailable") {
     target.whenDurable((failure) => finish(wide, failure));
     return;
@@ -136,6 +136,7 @@ class WidePurge {
   /** See `OnPurged`. */
   restBelow = 0;
   readonly #store: MessageStore;
+  readonly #isReplicated: boolean;
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
   readonly #request: PurgeRequest;
@@ -146,17 +147,23 @@ class WidePurge {
   /** A cold step without a load to wait for is repeated with blocking reads. */
   #mayWait = true;
 
-  private constructor(store: MessageStore, request: PurgeRequest, wanted: SubjectFilter) {
+  private constructor(
+    { store, isReplicated }: RemovalTarget,
+    request: PurgeRequest,
+    wanted: SubjectFilter,
+  ) {
     const { sequence } = request;
     const below = sequence > 0 ? sequence : store.state.lastSequence + 1;
     this.#store = store;
+    this.#isReplicated = isReplicated;
     this.#filter = wanted.isAll ? "" : request.filter;
     this.#wanted = wanted;
     this.#request = { ...request, sequence: below };
   }
 
   /** Returns null if the purge is fast enough as a single entry. Throws UnreadableError. */
-  static of(request: PurgeRequest, store: MessageStore): WidePurge | null {
+  static of(request: PurgeRequest, target: RemovalTarget): WidePurge | null {
+    const { store } = target;
     const { filter, sequence, keep } = request;
     const { messages, lastSequence } = store.state;
     const wanted = new SubjectFilter(filter === "" ? [] : [filter]);
@@ -169,7 +176,7 @@ class WidePurge {
     const isShort = wanted.isAll
       ? messages - keep <= maxRemovalsPerStep
       : !mayScanFar && fewSubjects(store, wanted) !== null;
-    return isShort ? null : new WidePurge(store, request, wanted);
+    return isShort ? null : new WidePurge(target, request, wanted);
   }
 
   /** Searches for the next messages, or proposes their removal. Returns whether there is more to do. */
@@ -225,6 +232,9 @@ class WidePurge {
     const { keep, sequence, shouldYield } = this.#request;
     // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
     const limit = yield* this.#search(firstKept(store, wanted, keep, sequence));
+    using _matches = yield* this.#search(store.search.cacheMatches(wanted, limit - 1));
+    let removalsLeft = maxRemovalsPerStep;
+    let costBefore = store.search.cost;
     for (let next = 1; next < limit; ) {
       if (shouldYield?.() === true) {
         this.restBelow = limit;
@@ -243,7 +253,7 @@ class WidePurge {
         limit,
       );
       const { below, messages } = yield* this.#search(
-        cutBehind(store, wanted, from, maxRemovalsPerStep, end),
+        cutBehind(store, wanted, from, removalsLeft, end),
       );
       this.#hasProposed = true;
       propose({ kind: "clear", filter, from, below }, (removed) => {
@@ -251,8 +261,15 @@ class WidePurge {
         this.removed =
           sum === "unavailable" || removed === "unavailable" ? "unavailable" : sum + removed;
       });
-      next = messages === maxRemovalsPerStep ? below : end;
-      yield;
+      removalsLeft -= messages;
+      next = removalsLeft === 0 ? below : end;
+      // An unreplicated stream has applied the entry, so its cost is known. Each further step would cost another sync.
+      const isSpent = removalsLeft === 0 || store.search.cost - costBefore >= maxEntryCost;
+      if (this.#isReplicated || isSpent || store.failure !== null) {
+        yield;
+        removalsLeft = maxRemovalsPerStep;
+        costBefore = store.search.cost;
+      }
     }
   }
 }

@@ -92,7 +92,7 @@ export class ContentSearch {
     const { subjects, isBackward } = this.#query;
     const { store } = this.#stream;
     if (!isBackward) {
-      return yield* locateNext(store, subjects, this.#position);
+      return yield* locateNext(store, subjects, this.#position, "iteration");
     }
     const found =
       this.#position < 1 ? 0 : yield* store.search.seekPrevious(subjects, this.#position);

@@ -351,7 +351,7 @@ function* locatedFrom(
   if (sent % maxSent === maxSent - 1 && (yield* scanned(nextStep())) === "unavailable") {
     return "unavailable";
   }
-  return nearby === 0 ? yield* scanned(locateNext(store, filter, from)) : from;
+  return nearby === 0 ? yield* scanned(locateNext(store, filter, from, "lookup")) : from;
 }
 
 function* sendLastOfEach(

@@ -3,7 +3,7 @@
 import type { Gradual } from "../../../base/gradual.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import { findNearby, isAwaited } from "../../store/message-reads.ts";
+import { isAwaited } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
@@ -67,19 +67,22 @@ export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter
   return filter.isAll || index.countAtOnce(filter, 0) === state.messages;
 }
 
-/** Like `nextNearby`, but returns 0 at a cold record if the scan may wait for it. */
-function nextCached(store: MessageStore, filter: SubjectFilter, from: number): number {
-  const found = findNearby(store, filter, from, store.search.stepView);
-  return found === "unavailable" ? 0 : found;
-}
-
-/** Returns the sequence from which to read the next match. Throws UnreadableError. */
+/** Returns the sequence from which to read the next match. An "iteration" expects it to be near. Throws UnreadableError. */
 export function* locateNext(
   store: MessageStore,
   filter: SubjectFilter,
   from: number,
+  purpose: "lookup" | "iteration",
 ): Gradual<number> {
-  const found = nextCached(store, filter, from) || (yield* store.search.seekNext(filter, from));
+  const { search } = store;
+  const nearby = attemptRead(() =>
+    purpose === "lookup"
+      ? search.firstNearby(filter, from)
+      : search.nextNearby(filter, from, search.stepView),
+  );
+  // Only the search in steps can wait for a cold record.
+  const found =
+    nearby === 0 || nearby === "unavailable" ? yield* search.seekNext(filter, from) : nearby;
   const next = Math.max(from, Math.min(found, store.state.lastSequence + 1));
   if (isAwaited(store, from, next)) {
     throw new UnreadableError("a lost message is being restored");
@@ -95,7 +98,7 @@ export function* locate(
   upTo: number,
 ): Gradual<number> {
   if (next !== "") {
-    return yield* locateNext(store, new SubjectFilter([next]), Math.max(from, 1));
+    return yield* locateNext(store, new SubjectFilter([next]), Math.max(from, 1), "lookup");
   }
   yield* store.search.seekPrevious(new SubjectFilter([last]), upTo);
   return from;

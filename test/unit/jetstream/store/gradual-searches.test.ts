@@ -1,7 +1,7 @@
 // Counts and searches that run in steps are exact, whatever is stored or removed between the steps.
 
 import { expect, spyOn, test } from "bun:test";
-import type { Gradual } from "../../../../src/base/gradual.ts";
+import { atOnce, type Gradual } from "../../../../src/base/gradual.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { RunningCounts } from "../../../../src/jetstream/store/running-counts.ts";
@@ -210,3 +210,38 @@ test.each([
   const work = stage.store.search.seekNext(new SubjectFilter(["*.*.late"]), 1);
   expect(outrun(stage, work, subject)).toBe(expected);
 });
+
+test.each(["file", "memory"])(
+  "a lookup under a small prefix of a %s store reads only a few records",
+  (storage) => {
+    const store = open(storage, new SimulatedRandom(1));
+    for (let sequence = 1; sequence <= 2000; sequence++) {
+      const subject = `s.${Math.floor(sequence / 100)}.${sequence % 100}`;
+      store.append(runOfOne(newMessage({ sequence, subject })));
+    }
+    const { search } = store;
+    const filter = new SubjectFilter(["s.9.*"]);
+    const firsts = [1, 950, 1000].map((from) => search.firstNearby(filter, from));
+    expect(firsts).toEqual([900, 950, Infinity]);
+    expect(search.seekPrevious(filter, 2000).next()).toEqual({ done: true, value: 999 });
+    expect(search.cost).toBeLessThan(20);
+  },
+);
+
+test.each(["file", "memory"])(
+  "cached matches of a changing %s store are complete, and spare the scan",
+  (storage) => {
+    const stage = new Stage(storage, 3);
+    const { search } = stage.store;
+    const filter = new SubjectFilter(["slow.*.x"]);
+    using cached = finish(search.cacheMatches(filter, size), 30, () => stage.change());
+    expect(cached).not.toBeNull();
+    stage.append("slow.new.x");
+    const expected = stage.matches(filter);
+    const { cost } = search;
+    const found = [0, ...expected].map((after) => atOnce(search.seekNext(filter, after + 1)));
+    expect(found).toEqual([...expected, Infinity]);
+    expect(search.cost - cost).toBeLessThan(size / 10);
+    expect(atOnce(search.cacheMatches(new SubjectFilter(["hot.>"]), size))).toBeNull();
+  },
+);

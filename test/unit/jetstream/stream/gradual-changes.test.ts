@@ -209,3 +209,30 @@ test("messages that expire together are removed incrementally, as fast as new on
   rig.time.advance(100);
   expect(rig.sequences).toEqual([4 * stored + 1]);
 });
+
+test.each([
+  ["reads only its matches", 0],
+  ["is complete after one of them was erased", 6000],
+])("a purge of scattered subjects %s", (_name, erased) => {
+  const rig = new StreamRig();
+  const sequences = Array.from({ length: 12_000 }, (_, index) => index + 1);
+  rig.askTogether(
+    sequences.map((at) => ({ subject: `s.${at % 40}.${at % 7}`, body: "", reply: "" })),
+  );
+  rig.time.turn();
+  rig.store.remove(erased, true);
+  const { cost } = rig.store.search;
+  const counts: number[] = [];
+  rig.stream.purge({ filter: "s.0.*", sequence: 0, keep: 0 }, (_failure, removed) =>
+    counts.push(removed),
+  );
+  const steps = turnsUntil(rig, () => counts.length > 0);
+  if (erased === 0) {
+    expect(rig.store.search.cost - cost).toBeLessThan(1500);
+  }
+  expect(counts).toEqual([erased === 0 ? 300 : 299]);
+  expect(Math.max(...steps)).toBeLessThanOrEqual(maxRemovalsPerStep);
+  expect(rig.sequences.filter((at) => at <= sequences.length)).toEqual(
+    sequences.filter((at) => at % 40 !== 0),
+  );
+});
