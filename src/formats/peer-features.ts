@@ -2,7 +2,7 @@
 // compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
 
 /** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
-export const protocolLevel = 11;
+export const protocolLevel = 12;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -32,6 +32,8 @@ export const featureLevels = {
   receipts: 10,
   /** Gives a consumer without a name the one that the owner of the request has chosen. */
   consumerNames: 11,
+  /** Responds to requests for the digest of a replica's state. */
+  stateDigests: 12,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -26,6 +26,8 @@ export class Election {
    * two, or one whose majority is recovering, could never elect a leader.
    */
   electorate: readonly MemberId[] | null = null;
+  /** Returns the lowest term for an election, until this member has known a leader. See era.ts. */
+  minTerm: (() => number) | null = null;
   /** While recovering: an upper bound of each member's log, reported by that member when it had no leader. */
   readonly #logEnds: Map<MemberId, LogEnd> = new Map();
   /** Since the last leader: whether each member that took part in an election has lost its write cache. */
@@ -73,6 +75,7 @@ export class Election {
   /** Called on the winner. If it is blank, its first entry gives the group a common membership again. */
   won(): void {
     this.#wonTerm = this.#store.state.term;
+    this.minTerm = null;
     const voters = this.#founders;
     if (voters !== null) {
       const bytes = encodeMembers({ ...noMembers, voters });
@@ -155,7 +158,10 @@ export class Election {
   /** Starts an election in a new term. `isTransfer` means that the leader requested it to transfer leadership. */
   startElection(isTransfer: boolean): void {
     this.isTransfer = isTransfer;
-    const term = this.#store.state.term + 1;
+    // A sole voter may be an old copy from before its group grew, and must not outrank that group.
+    const isAlone = this.#store.log.members.voters.length === 1;
+    const minTerm = isAlone ? 0 : (this.minTerm?.() ?? 0);
+    const term = Math.max(this.#store.state.term + 1, minTerm);
     this.#store.save({ term, vote: this.#self });
     this.#candidacy = { isPre: false, agreeing: new Set(), change: this.#store.wantedChange };
     this.#sendToVoters({ kind: "requestVote", term, isTransfer, ...this.#logEnd });

@@ -5,6 +5,19 @@ import type { MemberStore } from "./member-store.ts";
 import type { Append, EntryPosition } from "./message.ts";
 
 /**
+ * Whether a log that has this term at this index lacks an entry that the member has committed. Raft rules that out for a leader's log,
+ * unless a quorum has lost entries, as in a restore from older disks.
+ */
+export function isContradiction(store: MemberStore, index: number, term: number): boolean {
+  const { log } = store;
+  if (index < log.snapshotPoint.index) {
+    return term > log.snapshotPoint.term;
+  }
+  const isConflict = index <= log.lastIndex && log.termAt(index) !== term;
+  return isConflict && (index <= store.committed || store.hasApplied(index));
+}
+
+/**
  * Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
  * ones. The log must match at `previousIndex`. Returns false if the entries contradict committed ones.
  */
@@ -17,11 +30,9 @@ export function acceptEntries(store: MemberStore, message: Append): boolean {
       if (known.kind === entryKind.damaged) {
         store.repair(entry);
       }
+    } else if (isContradiction(store, entry.index, entry.term)) {
+      return false;
     } else if (entry.index > log.snapshotPoint.index) {
-      // The term of a compacted previous entry was not compared above.
-      if (entry.index <= store.committed || entry.term < log.termAt(entry.index - 1)) {
-        return false;
-      }
       if (known !== undefined) {
         store.cut(entry.index);
       }

@@ -106,6 +106,11 @@ export class MemberStore {
   readonly cache: WriteCache;
   /** The commit index that the leader last reported. It may be beyond the end of the local log. */
   leaderCommitted = 0;
+  /**
+   * Whether the stored state has the effect of the entry at this index or of a later one. The commit index does not show that after a
+   * restart.
+   */
+  hasApplied: (index: number) => boolean = () => false;
   #committed: number;
   /** The term never decreases, and a vote stays for the rest of its term. */
   #state: SavedState;

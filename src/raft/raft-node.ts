@@ -8,7 +8,8 @@ import type { ApplySlices } from "./apply-slices.ts";
 import { Election } from "./election.ts";
 import { ElectionTimeout } from "./election-timeout.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
-import { acceptEntries, hintFor } from "./follower-log.ts";
+import { firstTermOfNewEra } from "./era.ts";
+import { acceptEntries, hintFor, isContradiction } from "./follower-log.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
@@ -26,6 +27,11 @@ import { type Action, Outbox } from "./outbox.ts";
 import { PartialCopy } from "./partial-copy.ts";
 import { localPaths, type Paths } from "./paths.ts";
 import { answerFetch, Repair } from "./repair.ts";
+import type { TermHistory } from "./term-history.ts";
+
+/** A member that has halted for this reason must give up its state and its log. */
+export const diverged =
+  "this replica's data contradicts its group, as happens after a restore of volumes from different times";
 
 export class RaftNode {
   readonly id: MemberId;
@@ -107,7 +113,7 @@ export class RaftNode {
 
   get saved(): Pick<
     MemberStore,
-    "state" | "log" | "wantedChange" | "storedIndex" | "cache" | "isCaching"
+    "state" | "log" | "wantedChange" | "storedIndex" | "cache" | "isCaching" | "hasApplied"
   > {
     return this.#store;
   }
@@ -264,6 +270,25 @@ export class RaftNode {
     this.#leadership?.commitAgreed();
   }
 
+  /** Reports that the disk may be an older copy, so that this member may have forgotten terms. */
+  mayBeRestored(wallMillis: () => number): void {
+    const { term } = this;
+    this.#election.minTerm = (): number => firstTermOfNewEra(term, wallMillis());
+  }
+
+  /** Reports the terms of a snapshot's entries before it is stored. Entries of the log that conflict with them are truncated. */
+  compareHistory(history: TermHistory): void {
+    const conflict = this.#error === null ? history.firstConflictWith(this.log) : null;
+    if (conflict === null) {
+      return;
+    }
+    if (isContradiction(this.#store, conflict.index, conflict.term)) {
+      this.diverge();
+    } else if (this.#leadership === null) {
+      this.#store.cut(conflict.index);
+    }
+  }
+
   /** Reports that a snapshot at `snapshotPoint` has been installed and is durable. */
   snapshotInstalled(snapshotPoint: SnapshotPoint): void {
     if (this.#error !== null || snapshotPoint.index <= this.#applied) {
@@ -275,9 +300,7 @@ export class RaftNode {
       return;
     }
     if (this.#store.contradicts(snapshotPoint)) {
-      this.halt(
-        `the snapshot at index ${snapshotPoint.index} has other entries than were committed`,
-      );
+      this.diverge();
       return;
     }
     if (snapshotPoint.term > this.term) {
@@ -322,6 +345,11 @@ export class RaftNode {
   halt(reason: string): void {
     this.#error ??= reason;
     this.#follow(noMember);
+  }
+
+  /** Halts because the state has the effect of an entry that the group's log does not have. */
+  diverge(): void {
+    this.halt(diverged);
   }
 
   receive(from: MemberId, message: Message): void {
@@ -661,20 +689,37 @@ export class RaftNode {
     if (this.#leader !== from) {
       this.#follow(from);
       this.#election.takePossibleLoss();
+      this.#election.minTerm = null;
     }
     if (message.kind === "installSnapshot") {
-      this.#store.leaderCommitted = message.snapshotPoint.index;
-      this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, message.snapshotPoint.index));
-      this.#requestSnapshot(from, message.snapshotPoint);
+      this.#takeSnapshotOffer(from, message.snapshotPoint);
+    } else {
+      this.#takeAppend(from, message);
+    }
+  }
+
+  #takeSnapshotOffer(from: MemberId, snapshotPoint: SnapshotPoint): void {
+    const { index, term } = snapshotPoint;
+    if (isContradiction(this.#store, index, term)) {
+      this.diverge();
       return;
     }
+    this.#store.leaderCommitted = index;
+    this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, index));
+    this.#requestSnapshot(from, snapshotPoint);
+  }
+
+  #takeAppend(from: MemberId, message: Append): void {
     const { previousIndex, previousTerm, entries, round } = message;
     const { log } = this;
     const isAccepted =
       previousIndex <= log.snapshotPoint.index || log.termAt(previousIndex) === previousTerm;
     this.#store.leaderCommitted = message.committed;
-    if (isAccepted && !acceptEntries(this.#store, message)) {
-      this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
+    if (
+      isContradiction(this.#store, previousIndex, previousTerm) ||
+      (isAccepted && !acceptEntries(this.#store, message))
+    ) {
+      this.diverge();
       return;
     }
     if (this.#catchUpIndex === null || !isAccepted || this.#isAfterSnapshot) {

@@ -42,6 +42,8 @@ const itemKind = {
   fragment: 11,
   snapshotRequest: 12,
   snapshotStatus: 13,
+  digestRequest: 14,
+  digest: 15,
 } as const;
 
 /** Identifies the group and the sending and receiving replicas of an item. */
@@ -162,6 +164,14 @@ export interface ReadIndexItem extends Address {
   readonly index: number;
 }
 
+/** A request for the digest of a replica's state at a log index, or the response. */
+export interface DigestItem extends Address {
+  readonly kind: "digestRequest" | "digest";
+  readonly index: number;
+  /** 0 in a request. */
+  readonly digest: number;
+}
+
 export type FrameItem = PeerItem | GroupItem;
 
 type PeerItem = Heartbeat | Ping | Pong | Fragment;
@@ -173,7 +183,8 @@ export type GroupItem =
   | ChunkRequest
   | SnapshotChunk
   | ReplicaMessage
-  | ReadIndexItem;
+  | ReadIndexItem
+  | DigestItem;
 
 const spareItems: Spares<{ -readonly [Key in keyof RaftItem]: RaftItem[Key] }> = new Spares(() => ({
   kind: "message",
@@ -246,6 +257,11 @@ export class FrameWriter {
     }
     if (item.kind === "request" || item.kind === "response") {
       writer.range(item.bytes, 0, item.bytes.length);
+      return;
+    }
+    if ("digest" in item) {
+      writer.number(item.index);
+      writer.number(item.digest);
       return;
     }
     if ("id" in item) {
@@ -392,6 +408,14 @@ function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): G
       return { kind: "request", ...address, bytes: reader.range() };
     case itemKind.response:
       return { kind: "response", ...address, bytes: reader.range() };
+    case itemKind.digestRequest:
+    case itemKind.digest:
+      return {
+        kind: kind === itemKind.digest ? "digest" : "digestRequest",
+        ...address,
+        index: reader.number(),
+        digest: reader.number(),
+      };
     case itemKind.askReadIndex:
     case itemKind.readIndex:
       return {

@@ -10,7 +10,7 @@ import type {
   SnapshotStatus,
 } from "./frame.ts";
 import type { PeerPath } from "./peer-channel.ts";
-import type { ReplicatedState, SnapshotTarget } from "./replicated-state.ts";
+import type { ReplicatedState, SnapshotTarget, TermHistory } from "./replicated-state.ts";
 import { raftTickMillis } from "./ticker.ts";
 
 /** The request is repeated every `retryTicks`. The transfer is abandoned after `timeoutTicks` and two round trips without a response. */
@@ -23,6 +23,7 @@ export interface IncomingSnapshotDeps {
   /** False for a sender of an earlier release, which sends one chunk for each request. */
   readonly isPipelined: boolean;
   readonly state: ReplicatedState;
+  readonly continuesLog: (history: TermHistory) => boolean;
   readonly path: PeerPath;
   readonly send: (request: ChunkRequest | SnapshotRequest) => void;
 }
@@ -67,7 +68,7 @@ export class IncomingSnapshot {
       return null;
     }
     this.#snapshotPoint = snapshotPoint;
-    this.#target ??= this.deps.state.receiveSnapshot(snapshotPoint.index);
+    this.#target ??= this.deps.state.receiveSnapshot(snapshotPoint.index, this.deps.continuesLog);
     if (chunk.bytes.length > 0) {
       this.#target.add(chunk.bytes.slice());
     }

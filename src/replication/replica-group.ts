@@ -14,7 +14,7 @@ import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, isJoining, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Action, Send } from "../raft/outbox.ts";
-import { RaftNode } from "../raft/raft-node.ts";
+import { diverged, RaftNode } from "../raft/raft-node.ts";
 import type { WriteCache } from "../raft/write-cache.ts";
 import type { GroupItem, ReplicaMessage } from "./frame.ts";
 import { GroupPaths, type MemberPaths } from "./group-paths.ts";
@@ -24,6 +24,7 @@ import { LogPurge } from "./log-purge.ts";
 import { LogRetention } from "./log-retention.ts";
 import { MemberLevels, type PeerLevels } from "./member-levels.ts";
 import { ReadIndex } from "./read-index.ts";
+import { hasAppliedFrom } from "./recovered-log.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 import { raftTickMillis } from "./ticker.ts";
 
@@ -62,6 +63,8 @@ export class ReplicaGroup {
   readonly name: string;
   readonly id: MemberId;
   readonly state: ReplicatedState;
+  /** The term with which the replica was opened. Its stored state reflected no later one. */
+  readonly termAtStart: number;
   readonly readIndex: ReadIndex;
   readonly paths: GroupPaths;
   readonly retention: LogRetention;
@@ -117,6 +120,7 @@ export class ReplicaGroup {
     this.name = name;
     this.id = id;
     this.state = state;
+    this.termAtStart = saved.state.term;
     this.#owner = owner;
     this.#levels = new MemberLevels(this, owner);
     this.paths = new GroupPaths(this, owner);
@@ -134,7 +138,13 @@ export class ReplicaGroup {
     const { draw } = this.#owner;
     const node = new RaftNode(id, saved, draw, stateIndex, paths, this.#slices, this.#pace);
     node.saved.cache.policy = this.state.caching ?? null;
+    node.saved.hasApplied = (index): boolean => hasAppliedFrom(node.saved, this.state, index);
     return node;
+  }
+
+  /** Declares that the group is older than this process, so that a restored disk may lack some of its terms. */
+  mayBeRestored(): void {
+    this.#node.mayBeRestored(() => Number(this.#owner.wallNanos / 1_000_000n));
   }
 
   // --- interface for the state machine
@@ -546,6 +556,12 @@ export class ReplicaGroup {
     this.work(false);
   }
 
+  /** Halts a replica whose state differs from that of a quorum. A leader first names a successor. */
+  diverge(successor: MemberId): void {
+    this.withNode((node) => node.resign(successor));
+    this.halt(diverged);
+  }
+
   /**
    * Performs the node's actions. While the journal is busy, new entries are sent when their own write can start, unless they are cached.
    * With `storesFirst`, the caller must call again after the journal's write if `hasUnapplied` is set.
@@ -775,6 +791,9 @@ export class ReplicaGroup {
       try {
         assert(index - entries.length <= this.#stateIndex, "the state has skipped an entry");
         this.#stateIndex = index;
+        for (const entry of entries) {
+          this.state.terms?.add(entry.index, entry.term);
+        }
         if (index > this.#node.saved.storedIndex) {
           this.state.caching?.applyingAhead(fresh, index);
         }

@@ -4,10 +4,13 @@
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
+import { diverged } from "../raft/raft-node.ts";
+import { TermHistory } from "../raft/term-history.ts";
 import type { CachePolicy } from "../raft/write-cache.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
 export type { Message, SnapshotPoint };
+export { diverged, TermHistory };
 
 export interface CommittedEntry {
   readonly index: number;
@@ -75,6 +78,15 @@ export interface ReplicatedState {
    * startup, before anything is applied.
    */
   isAheadOf?(lastIndex: number, entries: readonly CommittedEntry[]): boolean;
+  /**
+   * Whether the stored state has the effect of one of the log's entries from `index` on, which a leader is about to replace. With
+   * `followsRestart`, that leader's quorum has restarted since, so the state answers true if it is in doubt.
+   */
+  hasApplied?(index: number, entries: readonly CommittedEntry[], followsRestart: boolean): boolean;
+  /** The group adds each applied entry. The state stores the history, and sends it with its snapshots. */
+  readonly terms?: TermHistory;
+  /** A hash that is equal on all replicas that have applied the same entries, or null if the state cannot be compared now. */
+  digest?(): number | null;
   /** Asks the state to become durable soon, because only that prevents log compaction. */
   makeDurable(): void;
   /**
@@ -111,8 +123,11 @@ export interface ReplicatedState {
   readonly snapshotPosition?: number;
   /** Opens a snapshot of the current state for a receiver at this `snapshotPosition`, or returns null if that is not possible now. */
   openSnapshot(position: number, snapshotPoint: SnapshotPoint): SnapshotSource | null;
-  /** Starts receiving a snapshot of another replica's state at `index`. */
-  receiveSnapshot(index: number): SnapshotTarget;
+  /**
+   * Starts receiving a snapshot of another replica's state at `index`. The state passes the snapshot's history to `continuesLog`, and
+   * stores nothing of the snapshot if that returns false.
+   */
+  receiveSnapshot(index: number, continuesLog: (history: TermHistory) => boolean): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.sendToReplica`. The bytes are valid only during the call. */
   receive?(message: ReplicaMessage): void;
   /** Called when the replica halts. It stays halted until the server restarts or its disk recovers. */

@@ -34,11 +34,12 @@ import { LogMemory } from "./log-memory.ts";
 import type { PeerPath } from "./peer-channel.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
-import { dataEntriesOf, endsBeforeState } from "./recovered-log.ts";
+import { dataEntriesOf, endsBeforeState, withoutLog } from "./recovered-log.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { cachedPeerOf, newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
+import { StateComparison } from "./state-comparison.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
 import { UnstoredChanges } from "./unstored-changes.ts";
 import { blankOf, haltEndangeredCopy, VolatileLog, withoutCopy } from "./volatile-log.ts";
@@ -76,6 +77,7 @@ export class Replicator {
   readonly #peers: Peers;
   readonly #snapshots: SnapshotTransfers;
   readonly #demand: GroupDemand = new GroupDemand();
+  readonly #comparison: StateComparison = new StateComparison(this);
   readonly #memory: LogMemory;
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
@@ -208,7 +210,9 @@ export class Replicator {
     initialMembers: readonly MemberId[],
     state: ReplicatedState,
   ): ReplicaGroup {
-    return this.#begin(name, id, state, { initialMembers, index: state.durableIndex, lostTerm: 0 });
+    const index = state.durableIndex;
+    const knownTerm = state.terms?.termAt(index) ?? null;
+    return this.#begin(name, id, state, { initialMembers, index, knownTerm, lostTerm: 0 });
   }
 
   /**
@@ -261,7 +265,24 @@ export class Replicator {
       );
     }
     const saved = isBehind ? this.#journal.markTruncated(name, found.saved) : found.saved;
-    return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
+    const group = new ReplicaGroup(name, found.member, state, { saved, isIntact }, this);
+    group.mayBeRestored();
+    this.#comparison.add(group);
+    return this.#add(group);
+  }
+
+  /**
+   * Empties the log of a halted replica whose state has been set aside. The replica can then be resumed with an empty state.
+   * `initialMembers` is as for `begin`.
+   */
+  discardLog(group: ReplicaGroup, initialMembers: readonly MemberId[]): void {
+    if (this.#has(group)) {
+      const saved = withoutLog(group.saved, initialMembers);
+      this.#forget(group);
+      this.#journal.begin(group.name, group.id, saved);
+      this.#journal.found.set(group.name, { member: group.id, saved });
+      this.#flushLater();
+    }
   }
 
   /** The data entries of a group's log, whether committed or not. */
@@ -326,6 +347,7 @@ export class Replicator {
     this.#peersOf.delete(group);
     this.#snapshots.forget(group);
     this.#demand.forget(group);
+    this.#comparison.forget(group);
     this.#memory.forget(group);
     for (const groups of this.#groupsByPeer.values()) {
       groups.delete(group);
@@ -553,6 +575,8 @@ export class Replicator {
   #deliverBesideLog(group: ReplicaGroup, item: Exclude<GroupItem, RaftItem>): void {
     if ("snapshotId" in item) {
       this.#snapshots.receive(group, item);
+    } else if ("digest" in item) {
+      this.#comparison.receive(group, item);
     } else if ("id" in item) {
       group.stopLingering();
       group.readIndex.receive(item);
@@ -580,6 +604,7 @@ export class Replicator {
     this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
     if (this.#ticks % trimTicks === 0) {
       this.#trim();
+      this.#comparison.requestDue();
     }
     if (this.#ticks % purgeTicks === 0) {
       const purged = [...this.#demand.untrimmed].filter((group) => group.purge.advance(purgeTicks));

@@ -63,6 +63,10 @@ export class SnapshotTransfers {
         snapshotId: owner.draw.below(2 ** 32),
         isPipelined: hasFeature(owner.levelOf(from), "pacing"),
         state: group.state,
+        continuesLog: (history) => {
+          group.withNode((node) => node.compareHistory(history));
+          return group.error === null;
+        },
         path: group.paths.to(from),
         send: (request) => owner.post(from, request),
       });

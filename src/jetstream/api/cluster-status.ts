@@ -4,6 +4,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { PeerFeature } from "../../formats/peer-features.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
+import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** The identity that servers exchange before they establish a link. */
@@ -70,6 +71,8 @@ export interface ClusterStatus {
   isLinked(peer: string): boolean;
   /** The voters that keep the meta group from electing a leader, because their servers have returned without their data. */
   lostQuorum(): LostQuorum | null;
+  /** The data that this process has set aside because it contradicted a leader. */
+  divergedData(): readonly AsideData[];
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
   /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */

@@ -24,6 +24,7 @@ import type {
 } from "../api/cluster-status.ts";
 import { accessMismatch, bucketAccessOf } from "../meta-group/bucket-access.ts";
 import { metaProblem, type UnreadyStream, unreadyStreams } from "../meta-group/cluster-health.ts";
+import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import { isExcluded } from "../meta-group/placement.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
@@ -405,6 +406,10 @@ export class ClusterView implements ClusterStatus {
         fitness: replicator.fitness.of(peer),
       };
     });
+  }
+
+  divergedData(): readonly AsideData[] {
+    return this.#deps.meta.divergedData.list();
   }
 
   problem(): string | null {

@@ -15,7 +15,8 @@ const reconcileTicks = 5;
 /** At this interval all assignments are checked, not only the new and unfinished ones. */
 const allTicks = 15;
 
-export interface ClusterServiceDeps extends Omit<MetaGroupDeps, "replicator" | "listener"> {
+export interface ClusterServiceDeps
+  extends Omit<MetaGroupDeps, "replicator" | "listener" | "clusterDirectory"> {
   /** Carries the Raft traffic of all groups. */
   readonly frames: PeerTransport;
   readonly host: ReplicaHost;
@@ -82,7 +83,13 @@ export class ClusterService {
       isAtRest: () => this.meta.isSettled,
       onTick: () => this.#tick(),
     });
-    this.meta = new MetaGroup({ ...deps, directory: `${directory}/meta`, replicator, listener });
+    this.meta = new MetaGroup({
+      ...deps,
+      clusterDirectory: directory,
+      directory: `${directory}/meta`,
+      replicator,
+      listener,
+    });
     this.#replicas = new PlacedReplicas({
       replicator,
       meta: this.meta,

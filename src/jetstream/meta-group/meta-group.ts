@@ -3,9 +3,11 @@
 
 import { newToken } from "../../base/ids.ts";
 import { containedError } from "../../base/input-guard.ts";
+import { failureOf } from "../../base/server-error.ts";
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { diverged } from "../../replication/replicated-state.ts";
 import type { Replicator } from "../../replication/replicator.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
@@ -18,6 +20,7 @@ import {
   notBootstrapped,
   type SavedBootstrap,
 } from "./bootstrap.ts";
+import { DivergedData } from "./diverged-data.ts";
 import { Announcements, formerIdentities, retire } from "./former-identities.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
 import {
@@ -56,6 +59,8 @@ export interface MetaGroupDeps {
   /** Storage for the cluster's own files. */
   readonly storage: LogDeps;
   readonly directory: string;
+  /** The parent of `directory`. */
+  readonly clusterDirectory: string;
   /** Encrypts the meta state and the log entries on disk. Null if streams are not encrypted. */
   readonly sealer: Sealer | null;
   readonly replicator: Replicator;
@@ -102,12 +107,14 @@ export class MetaGroup {
   /** Every peer that has connected since this server started. */
   readonly #peers: Set<PeerId> = new Set();
   readonly currency: StateCurrency;
+  readonly divergedData: DivergedData;
 
   /** Throws DiskError. */
   constructor(deps: MetaGroupDeps) {
     const { storage, directory, replicator, messages } = deps;
     this.#deps = deps;
     this.#peer = replicator.peer;
+    this.divergedData = new DivergedData(storage, deps.clusterDirectory);
     this.currency = new StateCurrency(
       storage.timers,
       () => this.#group,
@@ -253,6 +260,13 @@ export class MetaGroup {
   }
 
   tick(): void {
+    if (
+      this.#group?.error === diverged &&
+      this.#replica?.isSaving === false &&
+      this.#ticks % repeatTicks === 0
+    ) {
+      this.#rebuild(this.#group);
+    }
     const group = this.#group;
     this.#ticks++;
     this.#rescue.tick(group);
@@ -265,7 +279,7 @@ export class MetaGroup {
     if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#bootstrap.settled(group.name, this.isOfOthers);
       // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
-      const hasAll = group.hasCaughtUp || group.applied === group.log.lastIndex;
+      const hasAll = group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
       this.#leaderTicks += hasAll || this.#leaderTicks >= currentTicks ? 1 : 0;
     }
     this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
@@ -369,6 +383,26 @@ export class MetaGroup {
     if (group.members.voters.length === 1 && group.members.voters[0] === group.id) {
       group.withNode((node) => node.campaign());
     }
+  }
+
+  /** Sets aside a meta state that contradicts the leader, and opens the same replica empty. After a failure, a later tick tries again. */
+  #rebuild(group: ReplicaGroup): void {
+    const { replicator, storage, listener } = this.#deps;
+    const { name } = group;
+    const { begun } = this.#saved;
+    const aside = this.divergedData.newDirectory(name);
+    const failure = failureOf(() => this.#replica?.setAside(aside));
+    if (failure !== null) {
+      storage.log.error(
+        `JetStream cluster: the diverged meta state cannot be set aside: ${failure.message}`,
+      );
+      return;
+    }
+    this.divergedData.report({ subject: "meta state", directory: aside });
+    replicator.discardLog(group, begun?.id === name ? begun.replicas : []);
+    this.currency.restart();
+    this.#open(name, begun, false);
+    listener.changed();
   }
 
   /** `isNew` means that this server has never had a replica of this group. */
@@ -533,6 +567,8 @@ export class MetaGroup {
       return;
     }
     if (message.kind === "join") {
+      // A member that asks to join does not know the leader, and may have lost its log.
+      group.withNode((node) => node.onPeerActive(message.replica));
       this.#joining.set(from, message.replica);
       this.#admitJoining(group);
     } else if (mayReport(from, message.entry)) {

@@ -4,13 +4,15 @@
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
-import type {
-  CommittedEntry,
-  ReplicatedState,
-  SnapshotPoint,
-  SnapshotSource,
-  SnapshotTarget,
+import {
+  type CommittedEntry,
+  type ReplicatedState,
+  type SnapshotPoint,
+  type SnapshotSource,
+  type SnapshotTarget,
+  TermHistory,
 } from "../../replication/replicated-state.ts";
+import { unorderedDigest } from "../../replication/state-digest.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -44,6 +46,7 @@ export interface MetaHistory {
 
 export class MetaReplica implements ReplicatedState {
   state: MetaState = new MetaState();
+  terms: TermHistory = new TermHistory();
   durableIndex = 0;
   isLeading = false;
   /** It has led in this process, so it has applied everything that was committed before the process started. */
@@ -55,6 +58,11 @@ export class MetaReplica implements ReplicatedState {
   /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
   #replayedIndex = 0;
   #isSaving = false;
+  /** True while the state is that of a received snapshot, and the log is not yet compacted to it. */
+  #isInstalling = false;
+  readonly #disk: LogDeps["disk"];
+  readonly #directory: string;
+  readonly #checksum: LogDeps["checksum"];
   /** When the state was last saved and how long that took; null if this process has not saved it. */
   saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
   readonly #clock: LogDeps["clock"];
@@ -63,6 +71,9 @@ export class MetaReplica implements ReplicatedState {
     this.#file = new ReplacedFile(deps, directory, fileName, () => this.#encode(), sealer);
     this.#listener = listener;
     this.#clock = deps.clock;
+    this.#disk = deps.disk;
+    this.#directory = directory;
+    this.#checksum = deps.checksum;
     this.#snapshots = new MetaSnapshots(deps.checksum);
     const bytes = this.#file.read();
     if (bytes !== null && this.#become(bytes)) {
@@ -85,6 +96,36 @@ export class MetaReplica implements ReplicatedState {
 
   isAheadOf(lastIndex: number): boolean {
     return this.#index > lastIndex;
+  }
+
+  hasApplied(index: number): boolean {
+    return index <= this.#index && !this.#isInstalling;
+  }
+
+  digest(): number {
+    const { servers, streams } = this.state;
+    const assignments = streams
+      .values()
+      .map(
+        ({ stream, replicas }) =>
+          `${stream.group} ${replicas} ${this.#checksum.ofLong(stream.description)}`,
+      );
+    return unorderedDigest([...servers.keys(), ...assignments]);
+  }
+
+  /** True while the snapshot file is being written. */
+  get isSaving(): boolean {
+    return this.#file.isWriting;
+  }
+
+  /** Moves the snapshot file, if there is one, to this directory. Throws DiskError. */
+  setAside(aside: string): void {
+    const path = `${this.#directory}/${fileName}`;
+    this.#disk.makeDirectory(aside);
+    if (this.#disk.exists(path)) {
+      this.#disk.rename(path, `${aside}/${fileName}`);
+      this.#disk.syncVolumeNow(aside);
+    }
   }
 
   makeDurable(): void {
@@ -141,16 +182,20 @@ export class MetaReplica implements ReplicatedState {
     return this.#snapshots.open({ snapshotPoint, bytes: this.#encode() }, position);
   }
 
-  receiveSnapshot(): SnapshotTarget {
+  receiveSnapshot(_index: number, continuesLog: (history: TermHistory) => boolean): SnapshotTarget {
     let pieces = 0;
     return {
       add: (piece) => this.#snapshots.add(piece, pieces++ === 0),
       finish: (onDone) => {
-        if (this.#become(this.#snapshots.takeReceived())) {
-          this.#save(onDone);
+        if (this.#become(this.#snapshots.takeReceived(), continuesLog)) {
+          this.#isInstalling = true;
+          this.#save((isDurable) => {
+            this.#isInstalling = false;
+            onDone(isDurable);
+          });
           this.#listener.changed();
         } else {
-          // The snapshot is invalid. The previous state is kept and saved again.
+          // The snapshot is invalid or of another log. The previous state is kept and saved again.
           this.#save(() => onDone(false));
         }
       },
@@ -163,16 +208,19 @@ export class MetaReplica implements ReplicatedState {
     writer.number(this.#index);
     const state = this.state.encode();
     writer.range(state, 0, state.length);
+    this.terms.write(writer);
     return writer.bytes.slice();
   }
 
-  #become(bytes: Uint8Array): boolean {
+  #become(bytes: Uint8Array, accepts: (history: TermHistory) => boolean = () => true): boolean {
     const reader = new VarintReader(bytes);
     const index = reader.number();
     const state = MetaState.decode(reader.range());
-    if (state === null || reader.isBroken) {
+    const terms = TermHistory.read(reader);
+    if (state === null || reader.isBroken || !accepts(terms)) {
       return false;
     }
+    this.terms = terms;
     this.#index = index;
     this.state = state;
     return true;

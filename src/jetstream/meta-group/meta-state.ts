@@ -342,3 +342,8 @@ export function assignmentsIn(
       initialMembers: initialMembers.includes(replica) ? initialMembers : [],
     }));
 }
+
+/** Whether the stream has several replicas, and its group has completed the last change of them. */
+export function isFullyReplicated({ replicas, leaving, origin }: PlacedStream): boolean {
+  return replicas.length > 1 && leaving.length === 0 && origin === null;
+}

@@ -12,6 +12,7 @@ import type { MetaStream } from "./meta-entry.ts";
 import type { MetaGroup } from "./meta-group.ts";
 import {
   assignmentsIn,
+  isFullyReplicated,
   type MetaState,
   type PlacedStream,
   type ReplicaAssignment,
@@ -183,7 +184,10 @@ export class PlacedReplicas {
       return host.isSettled(assignment.replica, placed.stream);
     }
     this.#reviewMembers(group, placed, state);
-    if (hasLost || group.log.loweredQuorum > 0) {
+    if (isOnly(placed) && group.peers.length > 0 && meta.currency.isCurrentFor(group)) {
+      // A restored log can list members that the meta group has released or never assigned. They will not respond.
+      group.lowerQuorum(1);
+    } else if (hasLost || group.log.loweredQuorum > 0) {
       // Members on servers that were removed from the cluster must not block the remaining members.
       group.lowerQuorum(quorumOfRest(group, (id) => state.left.has(peerOf(id))));
     }
@@ -297,7 +301,7 @@ export class PlacedReplicas {
     const isIntact = opened.durableIndex >= replicator.snapshotIndex(name);
     const group = isKnown
       ? replicator.resume(name, opened, isIntact)
-      : this.#create(assignment, opened);
+      : this.#create(asJoining(assignment, placed), opened);
     assert(typeof group !== "string", "the replica is missing from the journal");
     host.placed(group);
     return group;
@@ -374,6 +378,12 @@ export class PlacedReplicas {
 
 function isOnly({ replicas, leaving }: PlacedStream): boolean {
   return replicas.length === 1 && leaving.length === 0;
+}
+
+/** A stream that began with one replica and has been scaled up has its group. That replica must not bootstrap another one. */
+function asJoining(assignment: ReplicaAssignment, placed: PlacedStream): ReplicaAssignment {
+  const hasGrown = assignment.initialMembers.length === 1 && isFullyReplicated(placed);
+  return hasGrown ? { ...assignment, initialMembers: [] } : assignment;
 }
 
 /** An unreplicated stream is passing from a server's former identity to its new one. There is no group to join. */

@@ -11,7 +11,7 @@ export class StateCurrency {
   #read: { readonly waiting: readonly (() => void)[]; index: number } | null = null;
   #nextRead: (() => void)[] = [];
   /** For each stream group, the last term that `isCurrentFor` was called with, and the result. */
-  readonly #checkedTerms: WeakMap<object, { term: number; isCurrent: boolean }> = new WeakMap();
+  #checkedTerms: WeakMap<object, { term: number; isCurrent: boolean }> = new WeakMap();
 
   /** `group` returns the local replica of the meta group. `onProven` is called when a check that returned false becomes true. */
   constructor(timers: Timers, group: () => ReplicaGroup | null, onProven: () => void) {
@@ -66,6 +66,7 @@ export class StateCurrency {
 
   /** The local replica was removed. The callers of the open request wait for a request of its successor. */
   restart(): void {
+    this.#checkedTerms = new WeakMap();
     this.#nextRead = [...(this.#read?.waiting ?? []), ...this.#nextRead];
     this.#read = null;
   }

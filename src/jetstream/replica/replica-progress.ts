@@ -2,6 +2,7 @@
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import { TermHistory } from "../../replication/replicated-state.ts";
 import type { Stream } from "../stream/stream.ts";
 import { isConfiguration, isErasure } from "./entry-layout.ts";
 
@@ -42,6 +43,8 @@ export interface ReplicaProgress {
    * of the write in milliseconds, or a log index if they were taken over from a replica on disk.
    */
   readonly recency?: number;
+  /** The terms of the applied entries. It is empty if an earlier release wrote the file. */
+  readonly terms?: TermHistory;
   /** The last `configure` entry up to `index`. Null if the group has committed none, or if an earlier release wrote the file. */
   readonly configuration: Uint8Array | null;
   /** Entries that restore the rest of the replica's state other than its messages. */
@@ -64,6 +67,7 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
   let isUnverified = false;
   let tier = noTier;
   let recency = 0;
+  let terms = new TermHistory();
   while (!reader.isAtEnd) {
     const entry = reader.range();
     if (entry[0] === sequenceRecordTag) {
@@ -75,6 +79,7 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
       isUnverified = next() === 1;
       tier = { epoch: next(), uploadedSequence: next() };
       recency = next();
+      terms = TermHistory.read(numbers);
     } else if (isConfiguration(entry)) {
       configuration = entry;
     } else {
@@ -82,7 +87,7 @@ export function readProgress(bytes: Uint8Array): SavedProgress {
     }
   }
   const counters = { index, stored, lastSequence, idsIndex, removals, tier, recency };
-  return { ...counters, isUnverified, configuration, entries, erasures };
+  return { ...counters, terms, isUnverified, configuration, entries, erasures };
 }
 
 /** Encodes the contents of a replica's progress file. */
@@ -100,13 +105,10 @@ export function writeProgress(writer: VarintWriter, progress: ReplicaProgress): 
   sequence.number(progress.idsIndex ?? 0);
   sequence.number(progress.removals ?? 0);
   sequence.number(progress.isUnverified === true ? 1 : 0);
-  if (tier.epoch > 0 || recency > 0) {
-    sequence.number(tier.epoch);
-    sequence.number(tier.uploadedSequence);
-  }
-  if (recency > 0) {
-    sequence.number(recency);
-  }
+  sequence.number(tier.epoch);
+  sequence.number(tier.uploadedSequence);
+  sequence.number(recency);
+  progress.terms?.write(sequence);
   writer.number(index);
   writer.number(stored);
   writer.range(sequence.bytes, 0, sequence.length);

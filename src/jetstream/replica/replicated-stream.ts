@@ -13,23 +13,25 @@ import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
-import type {
-  CommittedEntry,
-  Message,
-  ReplicatedState,
-  SnapshotPoint,
-  SnapshotSource,
-  SnapshotTarget,
+import {
+  type CommittedEntry,
+  diverged,
+  type Message,
+  type ReplicatedState,
+  type SnapshotPoint,
+  type SnapshotSource,
+  type SnapshotTarget,
+  TermHistory,
 } from "../../replication/replicated-state.ts";
-import { incompleteCopy } from "../../replication/volatile-log.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
+import { usesCaching } from "../stream/config/caching-config.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
-import { ChangesReader, isChanges, isChangesAt } from "./changes-reader.ts";
+import { isChanges, isChangesAt } from "./changes-reader.ts";
 import { ElectionGrace } from "./election-grace.ts";
 import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
 import { loadForEntry } from "./entry-loads.ts";
@@ -55,8 +57,9 @@ import {
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { StreamReplica } from "./stream-replica.ts";
-import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
+import { hasMessageOf, hasRemovalOf, lastSequenceIn } from "./stored-effects.ts";
+import { type ReplayRule, StreamReplica } from "./stream-replica.ts";
+import { eachEntry, isOfEnd, StreamSnapshot, termsIn, termsRecord } from "./stream-snapshot.ts";
 import { uncommittedPublishes } from "./uncommitted-publishes.ts";
 import { WriteCaching } from "./write-caching.ts";
 
@@ -115,6 +118,7 @@ export class ReplicatedStream implements ReplicatedState {
   /** Set while the stream stops because the leadership has ended. */
   uncommitted: ReturnType<typeof uncommittedPublishes> = null;
   durableIndex = 0;
+  terms: TermHistory;
   /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
   hasLostRemovals = false;
   /** Whether the log shows that no other server has led the stream since this one last served it. */
@@ -147,6 +151,8 @@ export class ReplicatedStream implements ReplicatedState {
   #idsIndex = 0;
   /** Synced message ids were missing at startup, and no snapshot has brought them since. */
   #hasLostIds = false;
+  /** The index of the last snapshot that the store has received a part of. Below it, the store says nothing about the local log. */
+  #snapshotIndex = 0;
   #isSaving = false;
   /** Takes over the consumers of a snapshot. Anything that uses the consumers completes it first. */
   #installing: Scan | null = null;
@@ -164,6 +170,7 @@ export class ReplicatedStream implements ReplicatedState {
     const { definitions, openFile, isVolatile = false } = deps;
     this.#deps = deps;
     this.isVolatile = isVolatile;
+    this.terms = deps.saved?.terms ?? new TermHistory();
     this.caching = new WriteCaching(this, definitions ?? null);
     // `release` gives back only these entries.
     entryBuffers.isGivenBack = isChangesAt;
@@ -180,7 +187,7 @@ export class ReplicatedStream implements ReplicatedState {
     this.electionGrace = new ElectionGrace(this);
     this.#reports.receipts.onUnrepeatable = (): void => this.electionGrace.renew();
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
-    this.replica = new StreamReplica(this.stream, deps.clock);
+    this.replica = new StreamReplica(this.stream, deps.clock, (index) => this.#replayRuleAt(index));
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
     this.#file = openFile && !isVolatile ? openFile(() => this.#takeEncoded()) : null;
     this.#definitions =
@@ -459,7 +466,7 @@ export class ReplicatedStream implements ReplicatedState {
   get failure(): string | null {
     const { failure } = this.stream;
     if (failure === null && this.replica.isContradicted) {
-      return incompleteCopy;
+      return diverged;
     }
     return failure === null || failure === haltReason
       ? failure
@@ -493,12 +500,51 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
+  /** A write of the progress file is in progress, so the file cannot be moved. */
+  get isWritingProgress(): boolean {
+    return this.#file?.isWriting === true;
+  }
+
   isAheadOf(lastIndex: number, entries: readonly CommittedEntry[]): boolean {
     const { messages, lastSequence } = this.stream.store.state;
     const isUnlogged =
       messages > 0 && lastSequence > Math.max(this.#storedSequence, lastSequenceIn(entries));
     // A replica that halted while it was being opened has not read its progress.
     return this.stream.failure !== haltReason && (this.#stored > lastIndex || isUnlogged);
+  }
+
+  hasApplied(index: number, entries: readonly CommittedEntry[], followsRestart: boolean): boolean {
+    const { store } = this.stream;
+    if (this.#hasPartialSnapshot) {
+      return false;
+    }
+    return (
+      index <= this.#recoveredIndex ||
+      hasMessageOf(store, entries) ||
+      (followsRestart && hasRemovalOf(store, entries))
+    );
+  }
+
+  get #hasPartialSnapshot(): boolean {
+    return this.#snapshotIndex > (this.group?.applied ?? 0);
+  }
+
+  #replayRuleAt(index: number): ReplayRule {
+    const { group, stream } = this;
+    if (group === null) {
+      return "compare";
+    }
+    // Without write caching, a leader is never rebuilt for its own log. It may have the last copy of the stream.
+    if (group.isLeading) {
+      return usesCaching(stream.config, stream.settings.cachesWrites) ? "compare" : "accept";
+    }
+    const isNewerThanStore =
+      this.#snapshotIndex === 0 && group.log.termAt(index) > group.termAtStart;
+    return isNewerThanStore ? "reject" : "compare";
+  }
+
+  digest(): number | null {
+    return this.#hasPartialSnapshot || this.#installing !== null ? null : this.replica.digest();
   }
 
   makeDurable(): void {
@@ -541,7 +587,11 @@ export class ReplicatedStream implements ReplicatedState {
           this.#encoding = null;
           this.caching.whenStored(() => {
             this.#encoded = content ?? this.#encoded;
-            content === null ? finish("the stream was closed") : this.#file?.replace(finish);
+            if (content === null || this.group?.error === diverged) {
+              finish("the stream was closed");
+            } else {
+              this.#file?.replace(finish);
+            }
           });
         });
       }
@@ -577,6 +627,7 @@ export class ReplicatedStream implements ReplicatedState {
       idsIndex: this.#idsIndex,
       removals: this.#storedRemovals,
       tier: this.#storedTier,
+      terms: this.terms,
       isUnverified: this.#repair?.isVerified === false,
       configuration: this.#configuration?.entry ?? null,
       entries: [...this.#erased.entries, ...originEntries(this.stream)],
@@ -644,11 +695,16 @@ export class ReplicatedStream implements ReplicatedState {
     if (isAhead) {
       snapshot.setConsumersIndex(recovered);
     }
-    return this.#erased.prependTo(snapshot);
+    const erasures = [...this.#erased.entries];
+    snapshot.prepend([termsRecord(this.terms), ...erasures]);
+    return snapshot;
   }
 
   /** The snapshot is applied on top of the existing messages, so a part of it does no harm while a log has its entries. */
-  receiveSnapshot(index: number): SnapshotTarget {
+  receiveSnapshot(
+    index: number,
+    continuesLog: (history: TermHistory) => boolean = () => true,
+  ): SnapshotTarget {
     const { stream, replica } = this;
     this.#reads.stop();
     const receiver = new SnapshotReceiver(stream, (first, end) =>
@@ -656,7 +712,14 @@ export class ReplicatedStream implements ReplicatedState {
     );
     const consumersIndex = (): number => Math.max(index, receiver.consumersIndex);
     const last: Uint8Array[] = [];
+    let terms = new TermHistory();
     const take = (entry: Uint8Array): boolean => {
+      const sentTerms = termsIn(entry);
+      if (sentTerms !== null) {
+        terms = sentTerms;
+        return continuesLog(terms);
+      }
+      this.#snapshotIndex = index;
       if (isOfEnd(entry)) {
         last.push(entry.slice());
         return true;
@@ -684,6 +747,7 @@ export class ReplicatedStream implements ReplicatedState {
             this.#installing = null;
             if (isTaken === true) {
               this.#applied = index;
+              this.terms = terms;
               this.#recoveredIndex = receiver.consumersIndex;
               this.#hasLostIds = false;
               this.#deps.onConfigured?.();
@@ -697,39 +761,6 @@ export class ReplicatedStream implements ReplicatedState {
       abandon: () => undefined,
     };
   }
-}
-
-/**
- * The highest sequence that these entries assign; 0 if they assign none. Messages are stored only after their entry is durable,
- * so a stored message that no entry accounts for proves that the log lost its end.
- */
-export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
-  const reader = new ChangesReader();
-  for (const { bytes } of entries.toReversed()) {
-    const last = isChanges(bytes) ? lastSequenceOfChanges(reader.open(bytes)) : 0;
-    if (last > 0) {
-      return last;
-    }
-    const entry = readEntry(bytes);
-    switch (entry?.kind) {
-      case "append":
-        return entry.endSequence;
-      case "batch":
-        return entry.drafts.at(-1)?.sequence ?? 0;
-      case "skip":
-        return entry.next - 1;
-      default:
-    }
-  }
-  return 0;
-}
-
-function lastSequenceOfChanges(reader: ChangesReader): number {
-  let last = 0;
-  for (let change = reader.next(); change !== null; change = reader.next()) {
-    last = change.kind === "append" ? change.endSequence : last;
-  }
-  return last;
 }
 
 /**
@@ -754,25 +785,5 @@ class ErasedMessages {
       const [oldest = 0] = this.#entries.keys();
       this.#entries.delete(oldest);
     }
-  }
-
-  /** The same snapshot with the erasures as its first piece. */
-  prependTo(snapshot: SnapshotSource): SnapshotSource {
-    const writer = new VarintWriter();
-    for (const entry of this.entries) {
-      writer.range(entry, 0, entry.length);
-    }
-    const pieces = writer.length === 0 ? [] : [writer.bytes.slice()];
-    return {
-      awaitsDisk: (onLoaded) => snapshot.awaitsDisk?.(onLoaded) === true,
-      next: () => pieces.pop() ?? snapshot.next(),
-      get isBroken() {
-        return snapshot.isBroken === true;
-      },
-      get remaining() {
-        return snapshot.remaining ?? 0;
-      },
-      close: () => snapshot.close(),
-    };
   }
 }

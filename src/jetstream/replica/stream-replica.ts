@@ -4,12 +4,12 @@ import { equalBytes } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { clearList } from "../../base/lists.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import { unorderedDigest } from "../../replication/state-digest.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import { MessageView } from "../store/message-view.ts";
 import { attemptRead } from "../store/unreadable.ts";
-import { usesCaching } from "../stream/config/caching-config.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
@@ -33,13 +33,16 @@ export function isKept(config: ConsumerConfig | null): boolean {
   return config !== null && !config.direct && (config.durable !== "" || !config.memoryStorage);
 }
 
+/** How to treat a message whose sequence the store has passed: as a replay, as a contradiction, or by comparing the timestamps. */
+export type ReplayRule = "accept" | "reject" | "compare";
+
 export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
   /** A snapshot from this replica had consumers that were ahead of its index, so a receiver before 1.2.4 applies some changes twice. */
   hasSentAhead = false;
-  /** The store has a message that every log has lost, and an entry has used its sequence again. The store must be discarded. */
+  /** The store has a message that every log has lost, and an entry has used its sequence again. The replica must be rebuilt. */
   isContradicted = false;
   /** Counts the creations, updates and deletions of the consumers that are kept. */
   definitionChanges = 0;
@@ -49,10 +52,16 @@ export class StreamReplica {
   readonly #changed: ConsumerReplica[] = [];
   readonly #reader: ChangesReader = new ChangesReader();
   readonly #captures: Set<ChangeWatcher> = new Set();
+  readonly #replayRuleAt: (index: number) => ReplayRule;
   #isLocalLeader = false;
 
   /** The stream must not be running. */
-  constructor(stream: Stream, clock: StateClock) {
+  constructor(
+    stream: Stream,
+    clock: StateClock,
+    replayRuleAt: (index: number) => ReplayRule = () => "compare",
+  ) {
+    this.#replayRuleAt = replayRuleAt;
     this.stream = stream;
     this.clock = clock;
   }
@@ -74,7 +83,7 @@ export class StreamReplica {
       const known = this.consumers.get(entry.name);
       return (known !== undefined && index <= known.index) || this.#change(index, entry);
     }
-    this.#replay(entry);
+    this.#replay(index, entry);
     return !this.isContradicted;
   }
 
@@ -92,6 +101,14 @@ export class StreamReplica {
     for (const consumer of this.consumers.values()) {
       consumer.isLocalLeader = isLocalLeader;
     }
+  }
+
+  /** Covers the last sequence and the consumers' positions. digest-comparison.ts compares the messages. */
+  digest(): number {
+    const consumers = this.consumers
+      .values()
+      .map(({ name, ledger }) => `${name} ${ledger.deliveredConsumer}`);
+    return unorderedDigest([String(this.stream.store.state.lastSequence), ...consumers]);
   }
 
   /** Entries that recreate this replica's state other than its messages. The consumers come last. */
@@ -144,7 +161,7 @@ export class StreamReplica {
         }
         changed.push(consumer);
       } else if (includesStream) {
-        this.#replay(change);
+        this.#replay(index, change);
       }
     }
     for (const consumer of changed) {
@@ -154,27 +171,29 @@ export class StreamReplica {
     return !(reader.isBroken || this.isContradicted);
   }
 
-  #replay(entry: StreamEntry): void {
+  #replay(index: number, entry: StreamEntry): void {
     if (entry.kind === "append") {
-      this.isContradicted ||= this.#contradicts(entry);
+      this.isContradicted ||= this.#contradicts(index, entry);
     } else if (entry.kind === "batch") {
-      this.isContradicted ||= entry.drafts.some((draft) => this.#contradicts(draft));
+      this.isContradicted ||= entry.drafts.some((draft) => this.#contradicts(index, draft));
     }
-    this.stream.replay(entry);
+    if (!this.isContradicted) {
+      this.stream.replay(entry);
+    }
   }
 
-  /**
-   * Whether the store has an older message at a sequence of this draft. With write caching, part of a snapshot can outlive its
-   * entries: the sender's disk is lost, and the other replicas crash before they have synced them.
-   */
-  #contradicts(draft: MessageDraft): boolean {
-    const { store, config, settings } = this.stream;
-    if (
-      draft.sequence > store.state.lastSequence ||
-      draft.timeMicros <= store.state.lastTimeMicros ||
-      !usesCaching(config, settings.cachesWrites) ||
-      store.tier?.archive
-    ) {
+  /** Whether the store has used a sequence of this draft for another message, so that the draft must not be skipped as a replay. */
+  #contradicts(index: number, draft: MessageDraft): boolean {
+    const { store } = this.stream;
+    if (draft.sequence > store.state.lastSequence) {
+      return false;
+    }
+    const rule = this.#replayRuleAt(index);
+    if (rule !== "compare") {
+      return rule === "reject";
+    }
+    // A message that reuses a sequence is newer than the whole store. An uploaded message cannot be read here.
+    if (draft.timeMicros <= store.state.lastTimeMicros || store.tier?.archive) {
       return false;
     }
     const sequence = store.nextPresent(draft.sequence);

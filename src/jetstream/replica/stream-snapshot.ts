@@ -7,7 +7,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
-import type { SnapshotSource } from "../../replication/replicated-state.ts";
+import { type SnapshotSource, TermHistory } from "../../replication/replicated-state.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { SequenceView } from "../store/store-integrity.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -97,7 +97,12 @@ export class StreamSnapshot implements SnapshotSource {
 
   /** Tells the receiver not to apply the entries up to this index to the consumers again. Call it before `next`. */
   setConsumersIndex(index: number): void {
-    this.#head = [recordOf(recordKind.consumersIndex, [index, 0]), ...this.#head];
+    this.prepend([recordOf(recordKind.consumersIndex, [index, 0])]);
+  }
+
+  /** Sends these entries or records first. Call it before `next`. */
+  prepend(entries: readonly Uint8Array[]): void {
+    this.#head = [...entries, ...this.#head];
   }
 
   /** After the first call, a piece ends before a cold message. */
@@ -326,7 +331,24 @@ export const recordKind = {
   lastId: 6,
   /** Index, 0: the consumers and the configuration reflect the log up to this index, which is after the snapshot's. */
   consumersIndex: 7,
+  /** 0, 0, and the history of the sender's terms. It comes first. Earlier releases ignore it, or read the zeros as an empty gap. */
+  terms: 8,
 } as const;
+
+const termsPrefix: Uint8Array = Uint8Array.of(snapshotTag, recordKind.terms, 0, 0);
+
+export function termsRecord(terms: TermHistory): Uint8Array {
+  const writer = new VarintWriter();
+  terms.write(writer);
+  return concatBytes([termsPrefix, writer.bytes]);
+}
+
+/** Returns null for any other record or entry. */
+export function termsIn(record: Uint8Array): TermHistory | null {
+  return record[0] === snapshotTag && record[1] === recordKind.terms
+    ? TermHistory.read(new VarintReader(record.subarray(termsPrefix.length)))
+    : null;
+}
 
 function gapOf(from: number, below: number): Uint8Array {
   return recordOf(recordKind.gap, [from, below]);

@@ -283,8 +283,13 @@ class FileStores implements Stores {
     const from = this.#streamDirectory(location);
     const parent = `${directory}/${directoryName(location.account)}/${streamsDirectory}`;
     const move = (): void => {
-      disk.rename(from, `${parent}/${directoryName(location.stream)}`);
+      const to = `${parent}/${directoryName(location.stream)}`;
+      disk.rename(from, to);
       disk.syncVolumeNow(own);
+      // A standalone server does not open files that are marked as a replica of a group.
+      if (disk.exists(`${to}/${replicaName}`)) {
+        disk.remove(`${to}/${replicaName}`);
+      }
     };
     const failure = failureOf(() => {
       this.#deps.directories.settleNow(parent);

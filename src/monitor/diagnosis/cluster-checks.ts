@@ -3,6 +3,7 @@
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goTime } from "../../formats/go-time.ts";
 import type { LostQuorum } from "../../jetstream/api/cluster-status.ts";
+import type { AsideData } from "../../jetstream/meta-group/diverged-data.ts";
 import type { DuplicatePeer } from "../../links/peer-identities.ts";
 import type { RosterEntry } from "./cluster-roster.ts";
 import type { Finding } from "./diagnostic.ts";
@@ -34,6 +35,17 @@ export function jetStreamStopped({ name }: RosterEntry): Finding {
     problem: "it is running and reachable, but its JetStream has stopped",
     advice:
       "that server's own findings and its log name the cause, such as a copied store, a full disk or lame duck mode",
+  };
+}
+
+export function replicaDiverged({ subject, directory }: AsideData): Finding {
+  return {
+    check: "replica_diverged",
+    severity: "warning",
+    subject,
+    problem:
+      "it had changes that the cluster lacks, as after a restore of volumes from different times, and was copied from the leader again",
+    advice: `the former data is in ${directory}; delete that directory if you do not need the undone changes`,
   };
 }
 

@@ -38,6 +38,7 @@ export const checkNames = [
   "replica_down",
   "replica_lagging",
   "replica_damaged",
+  "replica_diverged",
   "consumer_offline",
   "consumer_stalled",
   "consumer_redelivering",

@@ -21,6 +21,7 @@ import {
   foreignStores,
   jetStreamStopped,
   metaQuorumLost,
+  replicaDiverged,
   serverDown,
   unresolvedRoute,
 } from "./cluster-checks.ts";
@@ -156,7 +157,11 @@ export class LocalDiagnosis {
 
   *#clusterFindings(others: readonly RosterEntry[], where: string): Findings {
     const view = this.#view;
-    const lost = view.jetStream()?.context.cluster?.status.lostQuorum();
+    const status = view.jetStream()?.context.cluster?.status;
+    for (const data of status?.divergedData() ?? []) {
+      yield located(replicaDiverged(data), where);
+    }
+    const lost = status?.lostQuorum();
     if (lost) {
       yield metaQuorumLost(lost);
     }

@@ -53,6 +53,15 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
     },
   ],
   [
+    /data contradicts its group/,
+    {
+      check: "replica_diverged",
+      severity: "error",
+      advice:
+        "the server sets that data aside and copies it from the leader; keep the other servers running until it is healthy",
+    },
+  ],
+  [
     /halted by an internal error/,
     {
       check: "replica_damaged",

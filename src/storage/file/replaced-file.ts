@@ -50,6 +50,10 @@ export class ReplacedFile {
     return opened.slice();
   }
 
+  get isWriting(): boolean {
+    return this.#isWriting;
+  }
+
   /** Calls `onDone` once the current content, or a later version, is durable. */
   replace(onDone: OnReplaced): void {
     this.#waiting.push(onDone);

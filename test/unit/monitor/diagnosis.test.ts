@@ -108,6 +108,7 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
   };
   const status = {
     lostQuorum: () => null,
+    divergedData: () => [],
     members: () => [],
     leads: () => true,
     progressOf: () => progress,

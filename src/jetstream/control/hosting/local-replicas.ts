@@ -7,13 +7,14 @@ import { traceUnlessFatal } from "../../../base/input-guard.ts";
 import { clearList } from "../../../base/lists.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
-import type { ReplicatedState } from "../../../replication/replicated-state.ts";
+import { diverged, type ReplicatedState } from "../../../replication/replicated-state.ts";
 import { incompleteCopy } from "../../../replication/volatile-log.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
 import { sameStreamConfig } from "../../assets/account-checks.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
+import { isFullyReplicated } from "../../meta-group/meta-state.ts";
 import type { ReplicaHost } from "../../meta-group/placed-replicas.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { type DecodedStream, descriptionOf } from "../cluster-streams.ts";
@@ -26,6 +27,7 @@ import {
   openReplicated,
   removeProgressFile,
 } from "./replica-opening.ts";
+import { rebuild } from "./replica-rebuild.ts";
 import {
   isClosed,
   isIdle,
@@ -51,6 +53,7 @@ export class LocalReplicas implements ReplicaHost {
   readonly #transfer: LeadershipTransfer;
   readonly #deps: LocalReplicasDeps;
   readonly #registry: ReplicaRegistry;
+  readonly #startNanos: bigint;
   #isMaintaining = false;
 
   constructor(deps: LocalReplicasDeps, transfer: LeadershipTransfer) {
@@ -58,6 +61,7 @@ export class LocalReplicas implements ReplicaHost {
     this.#registry = new ReplicaRegistry(deps);
     this.unassigned = new UnassignedStreams(this.#registry);
     this.#transfer = transfer;
+    this.#startNanos = deps.storage.clock.wallNanos();
   }
 
   // --- lookups
@@ -201,7 +205,7 @@ export class LocalReplicas implements ReplicaHost {
       // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
       const { isCurrent } = this.#deps.service().meta;
       if (isCurrent && isIdle(state) && state.local.stream !== null && this.#mayReopen(replica)) {
-        void promote(this.#registry, replica, state.local, stream);
+        this.#joinGroup(replica, state.local, stream);
       }
       return state.kind === "replicated" && state.replicated.group === null
         ? state.replicated
@@ -219,12 +223,26 @@ export class LocalReplicas implements ReplicaHost {
     return opened?.replicated ?? null;
   }
 
+  /** An unreplicated stream starts its group. If that group exists already, the local files are a restored copy from another time. */
+  #joinGroup(replica: Replica, local: AccountStream, stream: MetaStream): void {
+    const { state, currency } = this.#deps.service().meta;
+    const placed = state?.streams.get(stream.group);
+    if (placed === undefined || !isFullyReplicated(placed) || stream.isInMemory) {
+      void promote(this.#registry, replica, local, stream);
+    } else if (currency.isProven) {
+      this.#rebuild(replica, local, stream);
+    }
+  }
+
   placed(group: ReplicaGroup): void {
     const replica = this.withGroup(group.id);
     const { stream } = this.#deps.service().meta.state?.streams.get(group.name) ?? {};
     const { voters } = group.members;
     if (replica !== null) {
       replica.replicated.group = group;
+      if (replica.local.access.createdNanos < this.#startNanos) {
+        group.mayBeRestored();
+      }
     }
     if (voters.length === 1 && voters[0] === group.id) {
       group.withNode((node) => node.campaign());
@@ -391,7 +409,13 @@ export class LocalReplicas implements ReplicaHost {
           `its obsolete replica cannot be closed: ${traceUnlessFatal(error)}`,
         ),
       );
-    } else if (group?.error === incompleteCopy) {
+    } else if (group?.error === diverged && !state.replicated.isVolatile) {
+      // The assignment is missing while the meta state is being rebuilt too.
+      const placed = this.#deps.service().meta.state?.streams.get(group.name);
+      if (placed !== undefined && !state.replicated.isWritingProgress) {
+        this.#rebuild(replica, state.local, placed.stream);
+      }
+    } else if (group?.error === incompleteCopy || group?.error === diverged) {
       discardCopy(this.#registry, replica, state, group.name).catch((error: unknown) =>
         this.#registry.fail(replica, `its copy cannot be discarded: ${traceUnlessFatal(error)}`),
       );
@@ -399,6 +423,12 @@ export class LocalReplicas implements ReplicaHost {
       state.replicated.maintain();
       this.#registry.pulls.note(replica.id, state);
     }
+  }
+
+  #rebuild(replica: Replica, local: AccountStream, stream: MetaStream): void {
+    rebuild(this.#registry, replica, local, stream).catch((error: unknown) =>
+      this.#registry.fail(replica, `it cannot be rebuilt: ${traceUnlessFatal(error)}`),
+    );
   }
 
   /** The account is about to be removed from this server. The other replicas continue without it. */

@@ -28,7 +28,7 @@ import { takeOverFromBucket } from "./bucket-takeover.ts";
 import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
 /** Holds the progress file of each replica that has a Raft group. */
-const replicasDirectory = "replicas";
+export const replicasDirectory = "replicas";
 
 export function createStandalone(
   registry: ReplicaRegistry,

@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { ChangesReader, isChanges } from "../../../../src/jetstream/replica/changes-reader.ts";
-import { lastSequenceIn } from "../../../../src/jetstream/replica/replicated-stream.ts";
+import { lastSequenceIn } from "../../../../src/jetstream/replica/stored-effects.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
