@@ -18,7 +18,7 @@ import type { KeptStream } from "../jetstream/assets/kept-streams.ts";
 import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
-import { Engine } from "../jetstream/engine.ts";
+import type { Engine } from "../jetstream/engine.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
 import type { Holding } from "../jetstream/holding/holding.ts";
 import {
@@ -27,11 +27,11 @@ import {
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
 import { discardUnjoinedIdentity } from "../jetstream/meta-group/unjoined-store.ts";
-import { ClusterImport } from "../jetstream/migration/cluster-import.ts";
+import type { ClusterImport } from "../jetstream/migration/cluster-import.ts";
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
-import { TieredStorage } from "../jetstream/store/tier/tiered-storage.ts";
+import type { TieredStorage } from "../jetstream/store/tier/tiered-storage.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
@@ -43,7 +43,6 @@ import { RecordChecksum } from "../storage/log/record-checksum.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { S2Chunks } from "../wasm/s2-chunks.ts";
-import { abandonClusterImport, clusterImportFiles, serverNameHints } from "./import-directory.ts";
 import { logSettings } from "./jetstream-banner.ts";
 import {
   accountLimitsOf,
@@ -54,13 +53,12 @@ import {
   systemAccountProblem,
 } from "./jetstream-settings.ts";
 import {
-  clusterSealer,
-  natsHashes,
-  openClusterStorage,
-  openMemoryStores,
-  openStores,
-  sealingOf,
-} from "./jetstream-stores.ts";
+  loadClusterImport,
+  loadEngine,
+  loadImportDirectory,
+  loadStores,
+  loadTieredStorage,
+} from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 import { hasSpaceAfter } from "./space-probe.ts";
 import { SpaceWatch } from "./space-watch.ts";
@@ -255,6 +253,7 @@ export class JetStreamService implements Service {
   #makeClusterImport(engine: Engine): ClusterImport | null {
     const { host, options, serverName } = this.#deps;
     const { cluster, stores, context } = engine;
+    const { abandonClusterImport, clusterImportFiles, serverNameHints } = loadImportDirectory();
     const parent = this.#storeDirectory.slice(0, this.#storeDirectory.lastIndexOf("/"));
     if (cluster === null) {
       if (this.#storeDirectory !== "") {
@@ -262,7 +261,7 @@ export class JetStreamService implements Service {
       }
       return null;
     }
-    return new ClusterImport({
+    return new (loadClusterImport().ClusterImport)({
       systemClient: context.systemClient,
       timers: host.timers,
       log: host.log,
@@ -496,7 +495,7 @@ export class JetStreamService implements Service {
     try {
       const settings = this.#prepare();
       const tieredStorage = this.#openTieredStorage();
-      this.#engine = new Engine({
+      this.#engine = new (loadEngine().Engine)({
         ...host,
         settings,
         tieredStorage,
@@ -514,7 +513,7 @@ export class JetStreamService implements Service {
         hasWatchers: () => (accounts.system?.connections ?? 0) > 0,
         turnEnd: broker.flushList,
         hashOf: (name) => nameHash(host.crypto, name),
-        natsHashOf: natsHashes(host),
+        natsHashOf: loadStores().natsHashes(host),
         backupEncoder: () => S2Chunks.shared(host.compression.s2Module),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
@@ -543,12 +542,12 @@ export class JetStreamService implements Service {
     const settings = (): typeof initial => options().jetStream.tieredStorage ?? initial;
     const bucket = host.objectStores.open(settings);
     this.#bucket = bucket;
-    const sealing = sealingOf(host, jetStream);
+    const sealing = loadStores().sealingOf(host, jetStream);
     const formatDeps = {
       checksum: new RecordChecksum(Checksum.shared(host.checksumModule)),
       copyBytes: host.memory.copy,
     };
-    return new TieredStorage({
+    return new (loadTieredStorage().TieredStorage)({
       bucket,
       url: bucketUrlOf(initial),
       settings,
@@ -564,6 +563,7 @@ export class JetStreamService implements Service {
     if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
+    const { clusterSealer, openClusterStorage } = loadStores();
     const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress, this.#disk);
     const directory = `${this.#storeDirectory}${clusterEnding}`;
     const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
@@ -638,6 +638,7 @@ export class JetStreamService implements Service {
   #openStores(wake: () => void, tieredStorage: TieredStorage | null): Stores {
     const { host, options, serverId } = this.#deps;
     const { jetStream } = options();
+    const { openMemoryStores, openStores } = loadStores();
     this.#memoryStores ??= openMemoryStores(host, this.#wake);
     const deps = {
       memory: this.#memoryStores,

@@ -20,3 +20,23 @@ export function loadOperatorMode(): typeof import("../resolver/operator-mode.ts"
 export function loadStoreImport(): typeof import("./store-import.ts") {
   return require("./store-import.ts");
 }
+
+export function loadEngine(): typeof import("../jetstream/engine.ts") {
+  return require("../jetstream/engine.ts");
+}
+
+export function loadStores(): typeof import("./jetstream-stores.ts") {
+  return require("./jetstream-stores.ts");
+}
+
+export function loadTieredStorage(): typeof import("../jetstream/store/tier/tiered-storage.ts") {
+  return require("../jetstream/store/tier/tiered-storage.ts");
+}
+
+export function loadImportDirectory(): typeof import("./import-directory.ts") {
+  return require("./import-directory.ts");
+}
+
+export function loadClusterImport(): typeof import("../jetstream/migration/cluster-import.ts") {
+  return require("../jetstream/migration/cluster-import.ts");
+}

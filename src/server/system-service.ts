@@ -10,7 +10,7 @@ import type { ConnectionRecord } from "../broker/connection/connection-record.ts
 import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import { relayedRequests } from "../jetstream/api/api-router.ts";
+import { relayedRequests } from "../jetstream/api/api-subjects.ts";
 import { MonitorPages } from "../monitor/page-source.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
 import type { ServerView } from "../monitor/server-view.ts";

@@ -19,6 +19,7 @@ import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.t
 import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
+import { domainSubjects, ownSubjects } from "./api-subjects.ts";
 import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
 import { HeldReplies } from "./held-replies.ts";
 import type {
@@ -31,40 +32,6 @@ import type {
   RoutedRequest,
 } from "./request-dispatch.ts";
 
-/**
- * The API's subscriptions, after "API.". They cover as much as wildcards can while leaving out pull requests and direct gets.
- * Consumers and streams subscribe to those themselves, so that clients get "no responders" when none exists. No two patterns may
- * match the same subject, or a request would be executed twice.
- */
-const consumerSubjects: readonly string[] = [
-  "CONSUMER.*.*",
-  "CONSUMER.*.*.*",
-  ...["CREATE", "DURABLE", "INFO", "DELETE", "LEADER", "PEER"].map(
-    (verb) => `CONSUMER.${verb}.*.*.>`,
-  ),
-];
-const ownSubjects: readonly string[] = [
-  "*",
-  "*.*",
-  "STREAM.*.>",
-  "META.*.>",
-  "ACCOUNT.*.>",
-  ...consumerSubjects,
-];
-/** Under the domain prefix, only subjects with a known first token are accepted. */
-const domainSubjects: readonly string[] = [
-  "INFO",
-  "STREAM.>",
-  "META.>",
-  "SERVER.>",
-  "ACCOUNT.>",
-  "CONSUMER.*",
-  ...consumerSubjects,
-];
-/** The requests that a server without JetStream relays to the other servers of its cluster, through the system account. */
-export const relayedRequests: readonly string[] = ownSubjects.map(
-  (subject) => `$JS.API.${subject}`,
-);
 /** The system account has no streams or consumers, so the API can subscribe to everything there. */
 const systemSubjects: readonly string[] = [">"];
 const apiPrefix = "$JS.API.";

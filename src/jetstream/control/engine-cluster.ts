@@ -318,7 +318,7 @@ export class EngineCluster {
       replicator: this.#service.replicator,
       leaderships: () => this.#leaderships(),
     });
-    this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain()));
+    this.#timedServices.use(timers.every(maintenanceMillis, () => this.#maintain(), "shared"));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
     if (isAlone) {
       timers.after(readyMillis, () => this.#becomeReady());
