@@ -24,6 +24,8 @@ const MAX_SUBJECT_BYTES: usize = 1024;
 const MAX_BODY_BYTES: u32 = 5;
 /** The body of a direct get is cut off here. It matches `maxLoggedGetBytes` in src/base/holds.ts. */
 const MAX_GET_BYTES: u32 = 256;
+/** The end of a PubAck, which has its sequence. It matches `loggedPubAckBytes` in src/base/holds.ts. */
+const PUB_ACK_BYTES: u32 = 16;
 
 // The flags in `Account.logsTraffic`.
 const LOGS_MESH: u32 = 1;
@@ -141,7 +143,7 @@ function addPayload(payload: Payload): void {
   payloadTotal += bytes;
 }
 
-function add(replyLength: usize, bodyLength: u32, kind: u32): void {
+function add(replyLength: usize, bodyLength: u32, kind: u32, bodyOffset: u32 = 0): void {
   const subjectLength = message.subjectLength;
   if (subjectLength > MAX_SUBJECT_BYTES || replyLength > MAX_SUBJECT_BYTES) {
     return;
@@ -172,7 +174,7 @@ function add(replyLength: usize, bodyLength: u32, kind: u32): void {
   if (kind == KIND_WITH_PAYLOAD) {
     addPayload(changetype<Payload>(subject + subjectLength + replyLength));
   } else if (bodyLength > 0) {
-    const body = message.payload + message.headerLength;
+    const body = message.payload + message.headerLength + bodyOffset;
     copyBytes(subject + subjectLength + replyLength, body, bodyLength);
   }
 }
@@ -287,6 +289,7 @@ export function logArrived(isFromMesh: bool): void {
   if (opening == STORED || opening == REFUSED || isForInbox) {
     const isStatus =
       message.headerLength > VERSION_BYTES && load<u8>(message.payload + VERSION_BYTES) == SPACE;
-    add(0, 0, isStatus ? 2 : 1);
+    const kept: u32 = opening == STORED && bodyLength >= PUB_ACK_BYTES ? PUB_ACK_BYTES : 0;
+    add(0, kept, isStatus ? 2 : 1, bodyLength - kept);
   }
 }

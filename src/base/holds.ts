@@ -60,6 +60,9 @@ export const maxLoggedPayloadBytes: number = 16 * 1024 * 1024;
 /** The traffic log cuts the body of a direct get off at this length. */
 export const maxLoggedGetBytes = 256;
 
+/** The traffic log keeps this much of the end of a PubAck, which is enough for a sequence of eleven digits. */
+export const loggedPubAckBytes = 16;
+
 /** Whether the subject is that of a direct get, with or without a domain. */
 export function isDirectGet(subject: string): boolean {
   const hasGetAt = (at: number): boolean => subject.startsWith(".API.DIRECT.GET.", at);
@@ -78,7 +81,7 @@ export interface LoggedMessage {
   readonly link: number;
   readonly subject: string;
   readonly reply: string;
-  /** Empty except for an acknowledgement or a direct get. */
+  /** Empty except for an acknowledgement, a direct get, or the end of a PubAck. */
   readonly body: string;
   /** Locates the headers and body of a request outside `$JS.`, which may be a publish. */
   readonly payload: {

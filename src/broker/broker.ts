@@ -396,6 +396,7 @@ export class Broker {
     | "linkBacklogMillis"
     | "connectionIdAt"
     | "sourceAt"
+    | "routePeerAt"
     | "liveServers"
     | "probeIfQuiet"
   > {
@@ -414,6 +415,10 @@ export class Broker {
           return session.isSpoke ? "hub" : session.kind;
         }
         return session?.kind === "route" || session?.kind === "gateway" ? session.kind : "local";
+      },
+      routePeerAt: (slot) => {
+        const session = this.connections.at(slot)?.session;
+        return session?.kind === "route" ? (session.info?.serverId ?? null) : null;
       },
       probeIfQuiet: (slot) => {
         const session = this.connections.at(slot)?.session;

@@ -20,6 +20,7 @@ import {
   linkKind,
   noSlot,
   type SlotIndex,
+  type SubscriptionDetail,
   type SubscriptionRef,
 } from "../wasm/fabric.ts";
 import type { WriteOrder } from "./connection/flush-list.ts";
@@ -57,6 +58,7 @@ export interface InternalDelivery {
   readonly liveServers?: () => readonly string[];
   readonly connectionIdAt?: (slot: SlotIndex) => number;
   readonly sourceAt?: (slot: SlotIndex) => MessageSource;
+  readonly routePeerAt?: (slot: SlotIndex) => string | null;
   /** `Link.probeIfQuiet` of the slot, or false if it is no link. */
   readonly probeIfQuiet?: (slot: SlotIndex) => boolean;
   /** `Link.backlogMillis` of the slot, or 0 if it is no link. */
@@ -174,6 +176,11 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return account === this.account ? (this.#delivery.sourceAt?.(origin) ?? "local") : "import";
   }
 
+  /** The id of the server whose route the message came from, or null for any other source. */
+  routePeerOf({ origin }: PassingMessage): string | null {
+    return this.#delivery.routePeerAt?.(origin) ?? null;
+  }
+
   /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
   get isFedByHub(): boolean {
     return this.#delivery.fabric.linkCounters(this.account, linkKind.hub).inMessages > 0;
@@ -215,14 +222,18 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return matched.length > 0 && matched.every(({ queue }) => queue === standbyGroup);
   }
 
-  /** The connections with the most specific subscriptions to a reply subject, so that a monitoring wildcard does not count. */
-  #inboxSlotsOf(reply: string): readonly SlotIndex[] {
+  /** The most specific subscriptions to a reply subject, so that a monitoring wildcard does not count. */
+  inboxSubscriptionsOf(reply: string): readonly SubscriptionDetail[] {
     const matched = this.fabric
       .match(this.account, reply)
       .filter(({ subject }) => subject.length > 1);
     const rankOf = (subject: string): number => subject.length + (subject === reply ? 1 : 0);
     const best = matched.reduce((max, { subject }) => Math.max(max, rankOf(subject)), 0);
-    return matched.filter(({ subject }) => rankOf(subject) === best).map(({ slot }) => slot);
+    return matched.filter(({ subject }) => rankOf(subject) === best);
+  }
+
+  #inboxSlotsOf(reply: string): readonly SlotIndex[] {
+    return this.inboxSubscriptionsOf(reply).map(({ slot }) => slot);
   }
 
   /** The kinds of connection that lead to the subscribers of a reply subject. */

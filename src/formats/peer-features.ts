@@ -34,6 +34,8 @@ export const featureLevels = {
   consumerNames: 11,
   /** Responds to requests for the digest of a replica's state. */
   stateDigests: 12,
+  /** Decodes the senders in a report of receipts, and the repeated publishes that have `uniqueAfter`. */
+  receiptSenders: 12,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -89,6 +89,7 @@ export class HoldingService implements Service {
         const awaited = flushAll(deps.cluster.mesh.routes);
         return (slot) => awaited.size > 0 && awaited.has(sessionAt(slot));
       },
+      hasGateways: () => deps.options.gateway !== null,
       hasRoutes: () => [...deps.cluster.mesh.servers].length > 0,
       isSilent: (server) => this.#routesTo(server).some((one) => deps.broker.silentPeers.has(one)),
       hasHeard: (server, millis) =>

@@ -5,6 +5,7 @@ import { byteTextBytes } from "../../src/base/byte-text.ts";
 import {
   isDirectGet,
   type LoggedMessage,
+  loggedPubAckBytes,
   maxLoggedGetBytes,
   maxLoggedPayloadBytes,
   maxTrafficLogBytes,
@@ -70,7 +71,14 @@ export class PlainTrafficLog {
     const mayBeInbox = this.#inboxInitials.has(subject.charAt(0));
     const isJson = body.startsWith('{"stream') || body.startsWith('{"error"');
     if (reply === "" && (isJson || ((body === "" || message.headers !== "") && mayBeInbox))) {
-      this.#add({ ...message, body: "" }, millis, true, message.headers["NATS/1.0".length] === " ");
+      const isPubAck = body.startsWith('{"stream') && body.length >= loggedPubAckBytes;
+      const end = isPubAck ? body.slice(-loggedPubAckBytes) : "";
+      this.#add(
+        { ...message, body: end },
+        millis,
+        true,
+        message.headers["NATS/1.0".length] === " ",
+      );
     }
   }
 

@@ -13,6 +13,8 @@ export interface Link extends ConnectionSession {
   readonly kind: "route" | "gateway" | "leafnode";
   /** The name of the other server, or "" until it is known. */
   readonly remoteName: string;
+  /** What the other server has announced on a route or gateway. */
+  readonly info?: { readonly serverId: string };
   readonly connection: Connection;
   /** Whether the other server supports message tracing and reports its own events. */
   readonly takesTraces: boolean;

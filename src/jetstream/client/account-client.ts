@@ -29,6 +29,8 @@ export interface AccountClient {
   /** Identifies the connection that a message came from; 0 if there is none. */
   connectionIdAt?(origin: PassingMessage["origin"]): number;
   sourceOf?(message: PassingMessage): MessageSource;
+  /** The id of the server whose route the message came from, or null for any other source. */
+  routePeerOf?(message: PassingMessage): string | null;
   /** Whether the account has received messages from a hub. */
   readonly isFedByHub?: boolean;
   /** The names of this server, and of those in its cluster that are not silent. */

@@ -14,6 +14,7 @@ import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { LogReader, type LostPublishes, loggedPublishes, stepEntries } from "./lost-publishes.ts";
 import { failPublish } from "./refusals.ts";
+import { ReplyHistory } from "./reply-history.ts";
 
 /** The time for responses that are still on their way, and for the notice that the leader left in good order. */
 export const graceMillis = 200;
@@ -66,14 +67,14 @@ export class Failovers {
   *#run(batch: Failover[]): Gradual<void> {
     for (const [account, due] of Map.groupBy(batch.splice(0), ({ stream }) => stream.account)) {
       const client = this.#deps.clientOf(account);
-      client && this.#deps.later(0, makeUp(due, client, repeatedMillis(this.#deps)), client);
+      client && this.#deps.later(0, makeUp(due, client, this.#deps), client);
       yield;
     }
   }
 }
 
 /** Reads the log of one account once, for any number of its streams, and acts in the order of sending. */
-function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: number): Gradual<void> {
+function* makeUp(failovers: Failover[], client: InternalClient, deps: HoldingDeps): Gradual<void> {
   const wanted: PatternTrie<readonly [Failover, isAck: boolean]> = new PatternTrie();
   let first = Number.POSITIVE_INFINITY;
   for (const failover of failovers.filter((one) => !one.isSettled())) {
@@ -86,7 +87,10 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
   const noticedMillis = failovers[0]?.noticedMillis ?? 0;
   const { holds } = client.fabric;
   const isLogWhole = holds.logStartMillis < noticedMillis - maxNoticeMillis;
-  const log = new LogReader(client, first, noticedMillis - ageMillis);
+  const sinceMillis = noticedMillis - repeatedMillis(deps);
+  const log = new LogReader(client, first, sinceMillis);
+  const history = new ReplyHistory(log, sinceMillis, deps.hasGateways());
+  const answered: Map<Failover, LoggedMessage[]> = new Map();
   const lost: Map<Failover, LoggedMessage[]> = new Map();
   const onPublish = (failover: Failover, publish: LoggedMessage): void => {
     const { stream } = failover;
@@ -97,6 +101,8 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
       lost.get(failover)?.push(publish);
     } else if (stream.acknowledges && !log.responseTo(publish)) {
       lost.set(failover, [publish]);
+    } else {
+      answered.getOrInsert(failover, []).push(publish);
     }
   };
   yield* log.update();
@@ -104,7 +110,7 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
     const { subject, reply, body, millis, position } = request;
     const isOpen = !log.responseTo(request);
     // The leader does not acknowledge each message of a fast batch.
-    const found = (isOpen || lost.size > 0) && !reply.endsWith(".$FI") ? wanted.match(subject) : [];
+    const found = reply.endsWith(".$FI") ? [] : wanted.match(subject);
     const sent = found.filter(([{ from, until }]) => from <= position && position < until);
     for (const [failover, isAck] of sent) {
       if (!isAck) {
@@ -116,11 +122,16 @@ function* makeUp(failovers: Failover[], client: InternalClient, ageMillis: numbe
   });
   for (const failover of failovers) {
     const publishes = lost.get(failover);
+    if (publishes === undefined) {
+      failover.onDone(undefined, isLogWhole);
+      continue;
+    }
+    const uniqueAfter = yield* history.after(answered.get(failover) ?? []);
     // The log drops the payload of the first publish before the others.
-    let areRepeatable = isLogWhole && !(publishes?.[0] && !holds.payloadOf(publishes[0]));
-    yield* forEachInBatches(publishes ?? [], stepEntries, (one) => {
+    let areRepeatable = isLogWhole && !(publishes[0] && !holds.payloadOf(publishes[0]));
+    yield* forEachInBatches(publishes, stepEntries, (one) => {
       areRepeatable &&= one.payload !== null && log.isIdentified(one);
     });
-    failover.onDone(publishes && loggedPublishes(failover.stream, log, publishes), areRepeatable);
+    failover.onDone(loggedPublishes(failover.stream, log, publishes, uniqueAfter), areRepeatable);
   }
 }

@@ -39,6 +39,7 @@ export interface HoldingDeps {
   /** Sends a PING on every route. The result tells whether a connection is one of those that have not responded yet. */
   readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;
+  readonly hasGateways: () => boolean;
   readonly isSilent: (server: string) => boolean;
   readonly hasHeard: (server: string, withinMillis: number) => boolean;
   /**

@@ -70,9 +70,14 @@ export class LogReader {
     return response !== undefined && response.position > position ? response : null;
   }
 
+  /** Whether no other request, and no earlier response, has its reply subject. */
+  isUnique({ reply, position }: LoggedMessage): boolean {
+    return reply !== "" && this.#firstAt.get(reply) === position;
+  }
+
   /** Whether its reply subject is unique, and its client still waits here. */
-  isIdentified({ reply, position }: LoggedMessage): boolean {
-    return reply !== "" && this.#firstAt.get(reply) === position && isOwnInbox(this.client, reply);
+  isIdentified(request: LoggedMessage): boolean {
+    return this.isUnique(request) && isOwnInbox(this.client, request.reply);
   }
 }
 
@@ -83,11 +88,15 @@ export type LostPublishes = (
   sinceMillis: number,
 ) => Gradual<readonly HeldMessage[]>;
 
+/** Returns `Repetition.uniqueAfter` for a publish, which is infinite if the log proves nothing. */
+export type UniqueAfter = (publish: LoggedMessage) => number;
+
 /** `publishes` are in the order of sending, from the first one without a response. */
 export function loggedPublishes(
   stream: HeldStream,
   log: LogReader,
   publishes: readonly LoggedMessage[],
+  uniqueAfter: UniqueAfter,
 ): LostPublishes {
   return function* ({ later }, client, sinceMillis) {
     const repeats: HeldMessage[] = [];
@@ -111,7 +120,11 @@ export function loggedPublishes(
       const payload =
         !isOvertaken && mutes.get(publish) ? client.fabric.holds.payloadOf(publish) : null;
       if (payload !== null && isRepeatable(payload.headers)) {
-        repeats.push({ ...client.messageOf({ subject, reply, ...payload }), sentMillis });
+        repeats.push({
+          ...client.messageOf({ subject, reply, ...payload }),
+          sentMillis,
+          uniqueAfter: uniqueAfter(publish),
+        });
       } else if (!log.responseTo(publish)) {
         failPublish(client, stream, reply);
       }

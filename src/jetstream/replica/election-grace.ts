@@ -1,7 +1,7 @@
 // Decides whether a replica gives a silent leader as long to return as nats-server does. An earlier election is optional, and would lose
 // the messages that entry servers cannot repeat (docs/internals/repeated-publishes.md).
 
-import { hasFeature } from "../../formats/peer-features.ts";
+import { hasFeature, lacksFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -33,7 +33,11 @@ export class ElectionGrace {
   begin(silent: ReplicaId): boolean {
     const { stream, group } = this.#replica;
     const isRenewed = this.#secondsLeft > 0 && (group?.committed ?? 0) > this.#reportedAfter;
-    const isNeeded = isRenewed || this.#isPermanent || stream.accountClient.isFedByHub === true;
+    const isNeeded =
+      isRenewed ||
+      this.#isPermanent ||
+      this.#hasOlderMember ||
+      stream.accountClient.isFedByHub === true;
     if (isNeeded || group?.leader !== silent) {
       return isNeeded;
     }
@@ -52,6 +56,14 @@ export class ElectionGrace {
     const isChanged = config.allowCounter || config.subjectTransform !== null;
     const isSpecial = isChanged || config.noAck || config.allowAtomic || config.allowBatched;
     return config.subjects.some((one) => isSpecial || accountClient.isImported?.(one));
+  }
+
+  /** A successor before release 1.5 gets no receipts, and drops the repeated publishes. */
+  get #hasOlderMember(): boolean {
+    const { group } = this.#replica;
+    return (
+      group?.peers.some((peer) => lacksFeature(group.levelOf(peer), "receiptSenders")) ?? false
+    );
   }
 
   /** The stream has received a publish that cannot be repeated. A leader reports that at most once a second. */
@@ -75,8 +87,10 @@ export class ElectionGrace {
     this.#isReported = false;
     if (lastSequence > this.#lastSequence) {
       this.#secondsLeft--;
-      // Followers before release 1.4.3 do not derive a grace from the configuration.
-      this.#isPermanent && this.renew();
+      // Followers before release 1.4.3 do not derive a grace from the configuration, and none before 1.5 from its own release.
+      if (this.#isPermanent || this.#hasOlderMember) {
+        this.renew();
+      }
     }
     this.#lastSequence = lastSequence;
   }

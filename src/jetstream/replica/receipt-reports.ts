@@ -2,13 +2,14 @@
 // report only covers fewer sequences.
 //
 // A report is the prefix and then doubles: the term, the sequence after which it begins, its last sequence, and a receipt for each
-// sequence. Those at the end are omitted if their messages had no reply subject.
+// sequence. Those at the end are omitted if their messages had no reply subject. A negative value among the receipts is the negated
+// sender of those that follow, less one.
 
 import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { Message } from "../../replication/replicated-state.ts";
-import { Receipts } from "../stream/publish/receipts.ts";
+import { Receipts, unknownSender } from "../stream/publish/receipts.ts";
 import { termBefore } from "./receiver-reporter.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
@@ -23,7 +24,7 @@ const maxReportReceipts = 32 * 1024;
 
 /** All reports are encoded and decoded here. The prefix ends where the doubles begin, which are aligned. */
 const valuesOffset = 16;
-const buffer = new ArrayBuffer(valuesOffset + 8 * (headValues + maxReportReceipts));
+const buffer = new ArrayBuffer(valuesOffset + 8 * (headValues + 2 * maxReportReceipts));
 const report: Uint8Array = new Uint8Array(buffer, valuesOffset - prefix.length);
 const values: Float64Array = new Float64Array(buffer, valuesOffset);
 report.set(prefix);
@@ -49,7 +50,7 @@ export class ReceiptReports {
     if (
       reported < last &&
       hasRecentEntries(group, message) &&
-      hasFeature(group.levelOf(peer), "receipts")
+      hasFeature(group.levelOf(peer), "receiptSenders")
     ) {
       this.receipts.extendTo(last);
       const after = Math.max(reported, this.receipts.after, last - maxReportReceipts);
@@ -60,14 +61,19 @@ export class ReceiptReports {
 
   #encode(after: number, last: number): Uint8Array {
     const { receipts } = this;
-    const count = Math.max(0, receipts.lastWithReceipt - after);
     values[0] = this.#term;
     values[1] = after;
     values[2] = last;
-    for (let at = 0; at < count; at++) {
-      values[headValues + at] = receipts.at(after + 1 + at);
+    let end = headValues;
+    let sender = unknownSender;
+    for (let sequence = after + 1; sequence <= receipts.lastWithReceipt; sequence++) {
+      if (receipts.senderAt(sequence) !== sender) {
+        sender = receipts.senderAt(sequence);
+        values[end++] = -sender - 1;
+      }
+      values[end++] = receipts.at(sequence);
     }
-    return report.subarray(0, prefix.length + 8 * (headValues + count));
+    return report.subarray(0, prefix.length + 8 * end);
   }
 
   /** Returns false if the message is of another kind. A replica that still serves keeps its own receipts. */
@@ -78,7 +84,7 @@ export class ReceiptReports {
       }
     }
     const count = (bytes.length - prefix.length) / 8 - headValues;
-    if (!isLeading && Number.isInteger(count) && count >= 0 && count <= maxReportReceipts) {
+    if (!isLeading && Number.isInteger(count) && count >= 0 && count <= 2 * maxReportReceipts) {
       report.set(bytes);
       this.#take(values[0] ?? 0, values[1] ?? 0, values[2] ?? 0, count);
     } else if (bytes.length === graceReport.length) {
@@ -87,8 +93,13 @@ export class ReceiptReports {
     return true;
   }
 
-  #take(term: number, after: number, last: number, count: number): void {
+  #take(term: number, after: number, last: number, valueCount: number): void {
     const { receipts } = this;
+    const end = headValues + valueCount;
+    let count = valueCount;
+    for (let at = headValues; at < end; at++) {
+      count -= (values[at] ?? 0) < 0 ? 1 : 0;
+    }
     const isValid =
       Number.isSafeInteger(after) && Number.isSafeInteger(last + 1) && after + count <= last;
     if (!(isValid && term >= this.#term)) {
@@ -99,8 +110,15 @@ export class ReceiptReports {
     }
     this.#term = term;
     receipts.extendTo(after + count);
-    for (let at = 0; at < count; at++) {
-      receipts.set(after + 1 + at, values[headValues + at] ?? 0);
+    let sequence = after;
+    let sender = unknownSender;
+    for (let at = headValues; at < end; at++) {
+      const value = values[at] ?? 0;
+      if (value < 0) {
+        sender = -value - 1;
+      } else {
+        receipts.set(++sequence, value, sender);
+      }
     }
     receipts.extendTo(last);
   }

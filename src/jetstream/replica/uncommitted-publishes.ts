@@ -58,7 +58,7 @@ function* identified(
   for (const [sequence, message] of messages) {
     const reply = replies.get(sequence) ?? "";
     if (own.has(sequence) && uses.get(reply)?.length === 1) {
-      yield { ...message, reply, lowestSequence };
+      yield { ...message, reply, lowestSequence, uniqueAfter: lowestSequence - 1 };
     } else if (own.has(sequence) && term !== null) {
       yield { ...message, reply, lowestSequence: sequence, term };
     }

@@ -210,6 +210,18 @@ describeFabrics("holds", ({ create }) => {
     expect(reached).toEqual([[], [stream], [stream]]);
   });
 
+  test("the log has the end of a PubAck, and no part of a rejection", () => {
+    const { holds } = here.fabric;
+    const other = link(route, ">");
+    holds.setLogsTraffic(here.account, true);
+    here.client().send("SUB r 1\r\n");
+    for (const body of ['{"stream":"S","seq":123456789}', '{"error":{},"seq":0}', '{"stream"']) {
+      other.send(`RMSG A r ${body.length}\r\n${body}\r\n`);
+    }
+    const bodies = [...holds.readLog(here.account, 0)].map(({ body }) => body);
+    expect(bodies).toEqual(['"seq":123456789}', "", ""]);
+  });
+
   test("the log has the start of the body of a direct get, and tells a status from other responses", () => {
     const { holds } = here.fabric;
     const [other, client] = [link(route, ">"), here.client()];

@@ -9,6 +9,7 @@ import { emptyMessage, type MessageRun, messageTag } from "../../store/message-s
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";
+import { unknownSender } from "./receipts.ts";
 
 /** A run is not extended beyond this many messages. */
 export const maxRunMessages = 256;
@@ -58,6 +59,8 @@ export class MessageDraft {
   publisherReply = "";
   /** The publisher is a client or leaf node of this server. It is set only for a replicated stream. */
   hasEnteredHere = false;
+  /** Identifies the server that brought the run into this cluster. It is set only for a replicated stream. */
+  sender: number = unknownSender;
   headerBytes: Uint8Array = noBytes;
   headerStart = 0;
   headerLength = 0;
@@ -106,6 +109,7 @@ export class MessageDraft {
     this.replyLength = 0;
     this.publisherReply = "";
     this.hasEnteredHere = false;
+    this.sender = unknownSender;
     this.headerLength = 0;
     this.bodyLength = 0;
     this.isFromOrigin = false;

@@ -26,7 +26,7 @@ import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import { type AckQueue, reportsOutageAsError } from "./publish-ack.ts";
-import { type Receipts, receiptOf } from "./receipts.ts";
+import { type Receipts, receiptOf, senderOf } from "./receipts.ts";
 import { resolveRepeated } from "./repeated-publish.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
 import { WaitingPublishes } from "./waiting-publishes.ts";
@@ -151,7 +151,11 @@ export class Publishing implements Backlog {
     if (this.receipts === null) {
       return;
     }
-    const source = this.#stream.accountClient.sourceOf?.(message) ?? "local";
+    const { accountClient } = this.#stream;
+    const source = accountClient.sourceOf?.(message) ?? "local";
+    if (source !== "import") {
+      draft.sender = senderOf(accountClient.routePeerOf?.(message) ?? accountClient.serverId);
+    }
     draft.hasEnteredHere = source === "local" || source === "leafnode";
     if ((source !== "local" && source !== "route") || draft.replyLength === 0) {
       this.receipts.onUnrepeatable();
@@ -201,9 +205,10 @@ export class Publishing implements Backlog {
       this.receipts?.add(
         draft.sequence,
         receiptOf(draft.replyBytes, draft.replyStart, draft.replyLength),
+        draft.sender,
       );
     } else {
-      this.receipts?.addRows(draft.sequence, rows, firstRow, draft.total);
+      this.receipts?.addRows(draft.sequence, rows, firstRow, draft.total, draft.sender);
     }
     if (draft.hasEnteredHere) {
       this.receipts?.addOwn(draft.sequence, draft.total);

@@ -1,10 +1,12 @@
-// Remembers which publish each recent sequence of a replicated stream came from. A receipt is the hash of the publish's reply subject.
+// Remembers which publish each recent sequence of a replicated stream came from. A receipt is the hash of the publish's reply subject,
+// and is kept with its sender: the server that brought the publish into the cluster.
 // With the receipts of a failed leader, its successor can tell whether a repeated publish is stored (docs/internals/repeated-publishes.md).
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { assert } from "../../../base/assert.ts";
+import { holdHashOf } from "../../../base/holds.ts";
 
-/** The receipts that one replica keeps, at eight bytes each. It is a power of two. */
+/** The receipts that one replica keeps, at twelve bytes each. It is a power of two. */
 export const maxReceipts: number = 256 * 1024;
 /** Receipts are kept for longer than an entry server may take to repeat a publish. */
 export const maxReceiptMillis = 10_000;
@@ -16,6 +18,11 @@ const minCapacity = 16;
 /** Stands for a message without a reply subject. */
 const noReceipt = 0;
 const empty: Float64Array = new Float64Array(0);
+const noSenders: Int32Array = new Int32Array(0);
+/** Stands for a stream import, and for any sender in the reports of a leader before release 1.5. It matches no publish. */
+export const unknownSender = 0;
+/** The server ids whose hashes are cached. */
+const cachedSenders = 256;
 
 export class Receipts {
   /** The sequences above `after`, up to `last`, are covered. */
@@ -36,6 +43,8 @@ export class Receipts {
   #servedMillis = 0;
   /** Indexed by the low bits of the sequence. */
   #ring: Float64Array = empty;
+  /** Indexed like the ring. */
+  #senders: Int32Array = noSenders;
   /** Oldest first. A publish that was sent after `millis` cannot have `sequence` or a lower one. */
   readonly #samples: { readonly millis: number; readonly sequence: number }[] = [];
   /** The sequences of a range by their receipts. It exists only while repeated publishes arrive. */
@@ -47,6 +56,7 @@ export class Receipts {
     this.last = sequence;
     this.lastWithReceipt = 0;
     this.#ring = empty;
+    this.#senders = noSenders;
     this.#index = null;
   }
 
@@ -63,6 +73,11 @@ export class Receipts {
 
   at(sequence: number): number {
     return this.#ring[sequence & (this.#ring.length - 1)] ?? noReceipt;
+  }
+
+  /** The result is meaningful only for a sequence that has a receipt. */
+  senderAt(sequence: number): number {
+    return this.#senders[sequence & (this.#senders.length - 1)] ?? unknownSender;
   }
 
   /** Covers the sequences up to this one, as messages without a reply subject. */
@@ -84,13 +99,20 @@ export class Receipts {
   }
 
   /** The sequence must be covered, and above those that were set before. */
-  set(sequence: number, receipt: number): void {
+  set(sequence: number, receipt: number, sender: number): void {
+    this.#senders[sequence & (this.#senders.length - 1)] = sender;
     this.#ring[sequence & (this.#ring.length - 1)] = receipt;
     this.lastWithReceipt = sequence;
   }
 
   /** Records publishes with consecutive sequences. */
-  addRows(firstSequence: number, rows: ReplyRows, firstRow: number, count: number): void {
+  addRows(
+    firstSequence: number,
+    rows: ReplyRows,
+    firstRow: number,
+    count: number,
+    sender: number,
+  ): void {
     this.extendTo(firstSequence - 1);
     this.extendTo(firstSequence + count - 1);
     assert(firstSequence > this.after, "a run is longer than the receipts that are kept");
@@ -99,7 +121,11 @@ export class Receipts {
     for (let at = 0; at < count; at++) {
       const length = rows.replyLength(firstRow + at);
       if (length > 0) {
-        this.set(firstSequence + at, receiptOf(bytes, rows.replyStart(firstRow + at), length));
+        this.set(
+          firstSequence + at,
+          receiptOf(bytes, rows.replyStart(firstRow + at), length),
+          sender,
+        );
       } else {
         haveReplies = false;
       }
@@ -120,10 +146,10 @@ export class Receipts {
     return false;
   }
 
-  add(sequence: number, receipt: number): void {
+  add(sequence: number, receipt: number, sender: number): void {
     this.extendTo(sequence - 1);
     this.extendTo(sequence);
-    this.set(sequence, receipt);
+    this.set(sequence, receipt, sender);
   }
 
   addOwn(firstSequence: number, count: number): void {
@@ -179,7 +205,7 @@ export class Receipts {
     return 1 + (this.#samples.findLast(({ millis }) => millis < sentMillis)?.sequence ?? 0);
   }
 
-  /** Returns the sequence of a publish, 0 if it is not stored, and null if that is unknown. */
+  /** Returns the last sequence with this receipt, 0 if there is none, and null if that is unknown. */
   find(receipt: number, lowestSequence: number): number | null {
     const bound = lowestSequence - 1;
     const after = Math.max(bound, this.after);
@@ -204,11 +230,29 @@ export class Receipts {
 
   #resize(count: number): void {
     const ring = new Float64Array(2 ** Math.ceil(Math.log2(Math.max(minCapacity, count))));
+    const senders = new Int32Array(ring.length);
     for (let sequence = this.after + 1; sequence <= this.last; sequence++) {
       ring[sequence & (ring.length - 1)] = this.at(sequence);
+      senders[sequence & (ring.length - 1)] = this.senderAt(sequence);
     }
     this.#ring = ring;
+    this.#senders = senders;
   }
+}
+
+const sendersById: Map<string, number> = new Map();
+
+/** Hashes a server id to a positive 31-bit number. */
+export function senderOf(serverId: string): number {
+  let sender = sendersById.get(serverId);
+  if (sender === undefined) {
+    if (sendersById.size >= cachedSenders) {
+      sendersById.clear();
+    }
+    sender = Math.max(1, holdHashOf(serverId) >>> 1);
+    sendersById.set(serverId, sender);
+  }
+  return sender;
 }
 
 /** `_GR_` as a little-endian word, and the length of the gateway prefix that it begins. */

@@ -34,6 +34,7 @@ interface WaitingPublish {
   readonly subject: string;
   readonly publisherReply: string;
   readonly hasEnteredHere: boolean;
+  readonly sender: number;
   /** The reply subject, the headers and the body. */
   readonly bytes: Uint8Array;
   readonly replyLength: number;
@@ -79,12 +80,28 @@ export class WaitingPublishes {
       return false;
     }
     draft.shorten(1);
-    const { subject, publisherReply, hasEnteredHere, replyStart, replyLength, headerLength } =
-      draft;
+    const {
+      subject,
+      publisherReply,
+      hasEnteredHere,
+      sender,
+      replyStart,
+      replyLength,
+      headerLength,
+    } = draft;
     const reply = draft.replyBytes.subarray(replyStart, replyStart + replyLength);
     const bytes = concatBytes([reply, draft.headerBlock, draft.body]);
     const loads = this.#load(draft);
-    this.#add({ subject, publisherReply, hasEnteredHere, bytes, replyLength, headerLength, loads });
+    this.#add({
+      subject,
+      publisherReply,
+      hasEnteredHere,
+      sender,
+      bytes,
+      replyLength,
+      headerLength,
+      loads,
+    });
     return true;
   }
 
@@ -255,6 +272,7 @@ function fill(draft: MessageDraft, waiting: WaitingPublish): MessageDraft {
   draft.subject = waiting.subject;
   draft.publisherReply = waiting.publisherReply;
   draft.hasEnteredHere = waiting.hasEnteredHere;
+  draft.sender = waiting.sender;
   draft.setReply(bytes, 0, replyLength);
   draft.setHeaders(bytes, replyLength, headerLength);
   draft.setBody(bytes, bodyStart, bytes.length - bodyStart);

@@ -4,12 +4,14 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { ReceiptReports } from "../../../../../src/jetstream/replica/receipt-reports.ts";
+import { MessageDraft } from "../../../../../src/jetstream/stream/publish/message-draft.ts";
 import {
   maxReceiptMillis,
   maxReceipts,
   Receipts,
   receiptOf,
 } from "../../../../../src/jetstream/stream/publish/receipts.ts";
+import { resolveRepeated } from "../../../../../src/jetstream/stream/publish/repeated-publish.ts";
 
 const hashOf = (reply: string): number => receiptOf(utf8Bytes(`xy${reply}z`), 2, reply.length);
 
@@ -32,7 +34,7 @@ test("a stored publish is found or unknown, and a recent one is always found", (
       const stored = steps.map(({ skipped, millis }, at) => {
         now += millis;
         last += 1 + skipped;
-        receipts.add(last, at + 1);
+        receipts.add(last, at + 1, at + 7);
         receipts.applied(last, now);
         receipts.expire(now);
         return { receipt: at + 1, sequence: last, millis: now };
@@ -42,6 +44,9 @@ test("a stored publish is found or unknown, and a recent one is always found", (
         const isRecent = now - millis < maxReceiptMillis && last - sequence < maxReceipts;
         const found = receipts.find(receipt, receipts.lowestSequenceFor(now - millis));
         expect<unknown[]>(isRecent ? [sequence] : [sequence, null]).toContain(found);
+        if (found !== null) {
+          expect(receipts.senderAt(found)).toBe(receipt + 6);
+        }
       }
     }),
     { numRuns: 60, seed: 1 },
@@ -54,8 +59,8 @@ test.each([
   ["does not trust the receipts of another term", 2, false, [null, null]],
 ])("a new leader %s", (_, lastSequence, areValid, expected) => {
   const receipts = new Receipts();
-  receipts.add(1, 11);
-  receipts.add(2, 12);
+  receipts.add(1, 11, 1);
+  receipts.add(2, 12, 1);
   receipts.lead(lastSequence, areValid, 0);
   receipts.extendTo(5);
   expect([11, 12].map((receipt) => receipts.find(receipt, 1))).toEqual(expected);
@@ -82,7 +87,9 @@ test("a follower covers only consecutive reports of the latest term", () => {
 });
 
 test("no report makes a follower throw or exceed its limit", () => {
-  const values = fc.array(fc.oneof(fc.double(), fc.nat(9), fc.maxSafeInteger()));
+  const values = fc.array(
+    fc.oneof(fc.double(), fc.integer({ min: -3, max: 9 }), fc.maxSafeInteger()),
+  );
   fc.assert(
     fc.property(fc.array(values), (all) => {
       const reports = new ReceiptReports();
@@ -93,4 +100,30 @@ test("no report makes a follower throw or exceed its limit", () => {
     }),
     { seed: 1 },
   );
+});
+
+const [sender, bySender, byOther] = [5, -6, -8];
+
+test.each([
+  ["its own receipt", [bySender, hashOf("r")], "N/receipt 9 1 0 0", 1],
+  ["another server's receipt", [byOther, hashOf("r")], "N/receipt 9 1 0 0", "unsafe"],
+  [
+    "a receipt from before its server's log",
+    [bySender, hashOf("r")],
+    "N/receipt 9 1 0 1",
+    "unsafe",
+  ],
+  ["a log that proves nothing", [bySender, hashOf("r")], "N/receipt 9 1 0 Infinity", "unsafe"],
+  ["a malformed header", [bySender, hashOf("r")], "N/receipt 9 1 0 x", "unsafe"],
+  ["a receipt from a leader of release 1.4", [hashOf("r")], "N/receipt 9 1 0 0", "unsafe"],
+  ["a receipt, from an entry server of release 1.4", [bySender, hashOf("r")], "N 9 1 0", "unsafe"],
+  ["no receipt, among servers of release 1.4", [hashOf("other")], "N 9 1 0", 0],
+] as const)("a successor resolves a repeated publish with %s", (_, reported, header, expected) => {
+  const reports = new ReceiptReports();
+  reports.receive(reportOf([1, 0, 1, ...reported]), false);
+  const draft = new MessageDraft();
+  draft.sender = sender;
+  draft.setReply(utf8Bytes("r"));
+  draft.setHeaders(utf8Bytes(`NATS/1.0\r\nMidge-Repeated: ${header}\r\n\r\n`));
+  expect(resolveRepeated(draft, reports.receipts, "N")).toBe(expected);
 });
