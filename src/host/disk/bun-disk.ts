@@ -10,6 +10,7 @@ import {
   openSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statfsSync,
   statSync,
@@ -103,7 +104,7 @@ class BunAppendFile implements AppendFile {
 export class BunDisk implements Disk {
   /** Set by the executable. A program that embeds the server gets no additional thread. */
   queuesChanges = false;
-  /** Set by an executable that starts the exit thread. */
+  /** Set by the executable in a cluster. */
   lockOptions: LockOptions = {};
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
@@ -149,7 +150,7 @@ export class BunDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => this.#removal.rename(from, to));
+    attempt("rename", from, () => renameSync(from, to));
   }
 
   exists(path: string): boolean {

@@ -2,7 +2,7 @@
 // background, because freeing a large file takes tens of milliseconds. Files are freed one at a time, so that a pool thread
 // remains available for syncs.
 
-import { closeSync, constants, openSync, renameSync, rmSync, statSync } from "node:fs";
+import { closeSync, constants, openSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileCall, startFileCall } from "./disk-threads.ts";
 
@@ -34,34 +34,9 @@ export class FileRemoval {
 
   /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
-    this.#unlink(path, "removed", () => rmSync(path));
-  }
-
-  /**
-   * Frees even a small replaced file in the background. State files are replaced while the disk is busy, and a file system that discards
-   * freed blocks may wait for the disk. Throws the system error.
-   */
-  rename(from: string, to: string): void {
-    this.#unlink(to, "replaced", () => renameSync(from, to));
-  }
-
-  /** Opens a file that is about to be unlinked, if its space should be freed in the background. Pass the result to `release`. */
-  hold(path: string, fate: "removed" | "replaced"): number | null {
-    const minBytes = fate === "removed" ? largeBytes : 1;
-    return this.#waiting.length < this.#max ? openLarge(path, minBytes) : null;
-  }
-
-  release(descriptor: number | null): void {
-    if (descriptor !== null) {
-      this.#waiting.push(descriptor);
-      this.#free();
-    }
-  }
-
-  #unlink(path: string, fate: "removed" | "replaced", unlink: () => void): void {
-    const descriptor = this.hold(path, fate);
+    const descriptor = this.hold(path);
     try {
-      unlink();
+      rmSync(path);
     } catch (failure) {
       if (descriptor !== null) {
         closeSync(descriptor);
@@ -69,6 +44,21 @@ export class FileRemoval {
       throw failure;
     }
     this.release(descriptor);
+  }
+
+  /**
+   * Opens a file that is about to be removed, if its space should be freed in the background. Pass the result to `release`. Never hold the
+   * target of a rename, because an SMB share refuses to replace an open file.
+   */
+  hold(path: string): number | null {
+    return this.#waiting.length < this.#max ? openLarge(path) : null;
+  }
+
+  release(descriptor: number | null): void {
+    if (descriptor !== null) {
+      this.#waiting.push(descriptor);
+      this.#free();
+    }
   }
 
   /** Closes the next descriptor in the background. Closing the last descriptor of an unlinked file frees its space. */
@@ -85,10 +75,10 @@ export class FileRemoval {
 }
 
 /** Returns a descriptor for a large file, or null if the file is small or cannot be opened. */
-function openLarge(path: string, minBytes: number): number | null {
+function openLarge(path: string): number | null {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
-    return found?.isFile() && found.size >= minBytes ? openSync(path, "r") : null;
+    return found?.isFile() && found.size >= largeBytes ? openSync(path, "r") : null;
   } catch {
     return null;
   }

@@ -228,7 +228,7 @@ export class QueuedDisk implements Disk {
   remove(path: string): void {
     this.#expect("remove", path, "file");
     const steps = only("remove", path, ["unlinkat", workingDirectory, cText(path), 0]);
-    this.#names.change({ path, kind: "missing" }, this.#freeing(path, "removed", steps), false);
+    this.#names.change({ path, kind: "missing" }, this.#freeing(path, steps), false);
     this.#move(path, null);
   }
 
@@ -243,11 +243,7 @@ export class QueuedDisk implements Disk {
     }
     const call = ["renameat", workingDirectory, cText(from), workingDirectory, cText(to)] as const;
     const steps = only("rename", from, call);
-    this.#names.change(
-      { path: to, kind, from },
-      isNew ? steps : this.#freeing(to, "replaced", steps),
-      isNew && this.queue.isResponsive,
-    );
+    this.#names.change({ path: to, kind, from }, steps, isNew && this.queue.isResponsive);
     this.#move(to, null);
     for (const path of kind === "file" ? [from] : [...this.#contents.keys()]) {
       if (isWithin(path, from)) {
@@ -277,8 +273,8 @@ export class QueuedDisk implements Disk {
     this.queue.beginSync("sync", (onEnded) => this.#disk.syncDirectory(path, onEnded), onDone);
   }
 
-  *#freeing(path: string, fate: "removed" | "replaced", steps: Steps): Steps {
-    const held = this.#removal.hold(path, fate);
+  *#freeing(path: string, steps: Steps): Steps {
+    const held = this.#removal.hold(path);
     try {
       yield* steps;
     } finally {

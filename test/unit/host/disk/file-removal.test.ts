@@ -69,11 +69,3 @@ test("a missing file and a directory fail with the system's errors", () => {
   expect(() => removal.remove(directory)).toThrow();
   expect(existsSync(directory)).toBe(true);
 });
-
-test("even a small file that a rename replaces is freed in the background", () => {
-  const { removal, pending } = rig();
-  const [from, to] = [fileOf("new", 100), fileOf("old", 200)];
-  removal.rename(from, to);
-  expect([existsSync(from), Bun.file(to).size, pending.length]).toEqual([false, 100, 1]);
-  pending[0]?.();
-});
