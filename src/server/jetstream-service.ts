@@ -301,7 +301,29 @@ export class JetStreamService implements Service {
   stop(): Pending {
     this.#isLeaving = true;
     this.#spaceWatch.cancel();
-    return this.#engine === null ? null : this.#stop();
+    if (this.#engine === null) {
+      return null;
+    }
+    if (this.#engine.cluster === null) {
+      this.#absorbRequests();
+    }
+    return this.#stop();
+  }
+
+  /**
+   * Clients stay connected for their last PubAcks while the stores close. These subscriptions last until the broker stops, so that a request
+   * ends with its connection. Clients take "no responders" to mean that their consumer, or JetStream, does not exist.
+   */
+  #absorbRequests(): void {
+    const { accounts, broker, options } = this.#deps;
+    const { domain } = options().jetStream;
+    const patterns = domain === "" ? ["$JS.API.>"] : ["$JS.API.>", `$JS.${domain}.API.>`];
+    const sink = { deliver: (): void => undefined };
+    for (const account of accounts.all) {
+      for (const pattern of patterns) {
+        broker.internalClient(account).subscribeHere(pattern, sink);
+      }
+    }
   }
 
   /** Resolves when all writes are durable and the stores are closed. Never rejects. */
