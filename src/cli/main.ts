@@ -16,7 +16,6 @@ import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
 import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
-import { startExitThread } from "../host/exit-thread.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
@@ -183,7 +182,6 @@ async function serve(flags: Flags): Promise<number> {
   loneClient.isEnabled = loaded.options.cluster === null;
   if (loaded.options.cluster !== null && process.platform === "linux") {
     host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
-    startExitThread();
   }
   handleSignals(process, server, host.log);
   try {

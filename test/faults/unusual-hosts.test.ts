@@ -77,10 +77,6 @@ describe.skipIf(process.platform !== "linux")("a restricted server", () => {
 
   test.each([
     ["netlink sockets", restricted("only-ip-sockets")],
-    ["close_range", restricted("no-close-range")],
-    ["inotify", restricted("no-inotify")],
-    ["inotify watches", restricted("no-watches")],
-    ["anonymous files", restricted("no-memfd")],
     ["a temporary directory", ["env", "TMPDIR=/proc/missing"]],
     ["a JIT compiler", ["env", "BUN_JSC_useJIT=0"]],
   ])(

@@ -4,7 +4,7 @@
 
 import { strictEqual } from "node:assert";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -120,29 +120,7 @@ async function publishToStuckSubscribers(client: NatsConnection): Promise<void> 
   strictEqual(healthy.getReceived(), 1024);
 }
 
-/** The code of the exit thread is compiled for the machine at startup. */
-async function killClusteredServer(): Promise<void> {
-  const [log, clientPort] = [join(directory, "clustered.log"), port + 1];
-  writeFileSync(log, "");
-  const flags = ["-a", "127.0.0.1", "-p", `${clientPort}`, "--cluster", "nats://127.0.0.1:-1"];
-  const server = Bun.spawn([executable, ...flags, "-l", log], { env: {} });
-  await waitUntil("the server", () => readFileSync(log, "utf8").includes("is ready"), timeout);
-  const client = await connect({ port: clientPort, timeout, reconnect: false });
-  const tasks = `/proc/${server.pid}/task`;
-  const names = readdirSync(tasks).map((id) => readFileSync(`${tasks}/${id}/comm`, "utf8"));
-  strictEqual(names.filter((name) => name === "midge-exit\n").length, 2);
-  const since = performance.now();
-  const elapsed = (): number => Math.round(performance.now() - since);
-  server.kill("SIGKILL");
-  const [closed, exited] = await Promise.all([
-    client.closed().then(elapsed),
-    server.exited.then(elapsed),
-  ]);
-  report(`ok: a killed clustered server disconnects after ${closed} ms and exits after ${exited}`);
-}
-
 report(describeMachine());
-await killClusteredServer();
 writeFileSync("/sys/fs/cgroup/cgroup.subtree_control", "+memory");
 mkdirSync(cgroup);
 writeFileSync(`${cgroup}/memory.max`, String(limitBytes));

@@ -18,10 +18,6 @@ const calls = {
   sysinfo: [99, 179],
   ioSetup: [206, 0],
   ioGetEvents: [208, 4],
-  closeRange: [436, 436],
-  inotifyInit: [294, 26],
-  inotifyAddWatch: [254, 27],
-  memfdCreate: [319, 279],
 } as const;
 
 const [load, jumpIfEqual, finish] = [0x20, 0x15, 0x06];
@@ -50,10 +46,6 @@ const filters: Readonly<Record<string, readonly Instruction[]>> = {
   ),
   "no-aio": deny("ioSetup", errno.EPERM),
   "no-aio-results": deny("ioGetEvents", errno.EPERM),
-  "no-close-range": deny("closeRange", errno.ENOSYS),
-  "no-inotify": deny("inotifyInit", errno.EMFILE),
-  "no-watches": deny("inotifyAddWatch", errno.ENOSPC),
-  "no-memfd": deny("memfdCreate", errno.EPERM),
   "no-directory-sync": deny("fsync", errno.ENOSYS),
   "no-locks": deny("flock", errno.EPERM),
   "no-statfs": deny("statfs", errno.ENOSYS),

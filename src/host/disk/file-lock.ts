@@ -13,8 +13,8 @@ type Flock = (descriptor: number, operation: number) => number;
 
 export interface LockOptions {
   /**
-   * With the exit thread, a killed process closes its descriptors while its direct writes may still be running. This option ties the
-   * lock to the memory, which Linux releases after those writes.
+   * Ties the lock to the process's memory, which Linux releases only after the direct writes of a killed process have ended. Its descriptors
+   * can close earlier, if another process is inspecting that memory.
    */
   readonly isUntilExit?: boolean;
   /** How long to block while another process holds the lock. */
