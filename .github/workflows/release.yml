@@ -61,8 +61,32 @@ jobs:
           npx -y "$bun" run setup
           npx -y "$bun" scripts/smoke.ts
 
+  power:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: bench/go.mod
+          cache-dependency-path: bench/go.sum
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+          path: dist/release
+      - run: sudo apt-get update && sudo apt-get install -y libfuse3-dev pkg-config xfsprogs
+      - name: Cut the power under the executable in the archive
+        run: |
+          tar -xzf dist/release/midge-*-linux-x64.tar.gz -C dist --strip-components=1
+          go -C bench build -o ../dist/power ./power
+          sudo dist/power -cuts 10 dist/midge
+          sudo dist/power -cuts 10 -nodes 3 -fs xfs dist/midge
+
   publish:
-    needs: [test, smoke]
+    needs: [test, smoke, power]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
