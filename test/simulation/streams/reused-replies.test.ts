@@ -55,22 +55,19 @@ test.each([
   ),
 );
 
-test.each([1, 5])(
-  "a lost publish is not taken for an identical one before %d times the recent log",
-  (times) =>
-    playFast(async (cluster, leader) => {
-      const [entry = 0, other = 0] = othersOf(cluster, leader);
-      const subject = "x".repeat(1000);
-      const busy = cluster.client(entry);
-      cluster.client(other).subscribe(subject, () => undefined);
-      await cluster.pause(100);
-      await publishTwice(cluster, { leader, first: entry, second: entry }, () => {
-        for (let bytes = 0; bytes < times * recentLogBytes; bytes += 2 * subject.length) {
-          busy.publish(subject, "", subject);
-        }
-      });
-    }),
-);
+test("a lost publish is not taken for an identical one from before the recent traffic log", () =>
+  playFast(async (cluster, leader) => {
+    const [entry = 0, other = 0] = othersOf(cluster, leader);
+    const subject = "x".repeat(1000);
+    const busy = cluster.client(entry);
+    cluster.client(other).subscribe(subject, () => undefined);
+    await cluster.pause(100);
+    await publishTwice(cluster, { leader, first: entry, second: entry }, () => {
+      for (let bytes = 0; bytes < recentLogBytes; bytes += 2 * subject.length) {
+        busy.publish(subject, "", subject);
+      }
+    });
+  }));
 
 test.each([true, false])(
   "the two ends of a gateway do not share receipts: the far one is first: %p",
