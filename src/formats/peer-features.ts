@@ -36,6 +36,8 @@ export const featureLevels = {
   stateDigests: 12,
   /** Decodes the senders in a report of receipts, and the repeated publishes that have `uniqueAfter`. */
   receiptSenders: 12,
+  /** Applies meta entries of kind `reclaimed`. */
+  reclaims: 12,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -310,6 +310,7 @@ export class EngineCluster {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
     this.#timedServices.use(this.#claimIdentity());
+    this.#timedServices.use(this.#replicas.unassigned.reclaims.listen());
     this.dispatch.start();
     this.#batches.listen(this.#service.replicator.peer);
     this.#service.start();
@@ -357,6 +358,7 @@ export class EngineCluster {
 
   #maintain(): void {
     this.#replicas.maintain();
+    this.#replicas.unassigned.reclaims.repeatGrants();
     this.#stored.sweep();
     this.#noteCatchUp();
     for (const replica of this.#replicas.replicated()) {

@@ -76,6 +76,13 @@ export type MetaEntry =
     }
   /** The replica's data has been erased. */
   | { readonly kind: "erased"; readonly replica: ReplicaId }
+  /** The stream's only replica is empty, and a server that has its messages takes over without copying anything. */
+  | {
+      readonly kind: "reclaimed";
+      readonly group: string;
+      readonly replica: ReplicaId;
+      readonly by: ReplicaId;
+    }
   /** The replica may have lost its votes, so a new replica on the same server replaces it. */
   | {
       readonly kind: "replaced";
@@ -125,6 +132,7 @@ const entryCodec = variants<MetaEntry>({
   serverLeaving: [9, { peer: text() }],
   serverLeft: [10, { peer: text() }],
   settled: [11, { group: text(), placement: number }],
+  reclaimed: [12, { group: text(), replica: text(), by: text() }],
 });
 
 export function encodeMetaEntry(entry: MetaEntry): Uint8Array {

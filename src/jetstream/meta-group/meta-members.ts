@@ -61,6 +61,7 @@ export function mayReport(from: PeerId, entry: MetaEntry): boolean {
     case "server":
       return entry.server.peer === from;
     case "erased":
+    case "reclaimed":
     case "replaced":
       return peerOf(entry.replica) === from;
     case "release":

@@ -105,6 +105,9 @@ export class MetaState {
       case "erased":
         this.erasing.delete(entry.replica);
         break;
+      case "reclaimed":
+        this.#reclaimed(entry.group, entry.replica, entry.by);
+        break;
       case "replaced":
         this.#replaced(entry.group, entry.replica, entry.by);
         break;
@@ -258,6 +261,14 @@ export class MetaState {
     if (known?.placement === placement && known.leaving.includes(replica)) {
       const leaving = known.leaving.filter((one) => one !== replica);
       this.#put(group, { ...known, leaving });
+      this.#erase(group, replica);
+    }
+  }
+
+  #reclaimed(group: string, replica: ReplicaId, by: ReplicaId): void {
+    const known = this.streams.get(group);
+    if (known?.leaving.length === 0 && isSameSet(known.replicas, [replica])) {
+      this.#put(group, { ...known, replicas: [by], placement: known.placement + 1 });
       this.#erase(group, replica);
     }
   }

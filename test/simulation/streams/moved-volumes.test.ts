@@ -2,12 +2,13 @@
 
 import { expect, test } from "bun:test";
 import { DiagnosedCluster, three, type Volume } from "./diagnosed-cluster.ts";
+import { seeds } from "../../support/seeds.ts";
 
 const streams = ["U0", "U1", "U2", "R", "M"];
 
 /** Each server has an unreplicated stream. Each stream has two messages, and a consumer that has received the first. */
-async function filled(): Promise<DiagnosedCluster> {
-  const world = await DiagnosedCluster.formed();
+async function filled(seed = 1): Promise<DiagnosedCluster> {
+  const world = await DiagnosedCluster.formed("", seed);
   const client = world.client(0, "a");
   client.subscribe("pulled", () => undefined);
   for (const [index, name] of streams.entries()) {
@@ -146,3 +147,57 @@ test("a volume that returns to a cluster of empty stores is told apart from it",
     );
   }
 });
+
+test.each([0, 8000])(
+  "a volume that turns up on another server %d ms after its replacement gets its stream back",
+  async (millis) => {
+    const world = await filled();
+    const volume = world.detach(0);
+    world.start(0);
+    await world.run(millis);
+    startOn(world, 1, volume);
+    await expectKept(world, ["U0", "U2", "R", "M"]);
+  },
+);
+
+test("a replacement that has stored a message keeps the stream, and the former volume keeps its files", async () => {
+  const world = await filled();
+  const volume = world.detach(0);
+  world.start(0);
+  await world.run(8000);
+  expect(await world.request(0, "U0")).toMatchObject({ seq: 1 });
+  startOn(world, 1, volume);
+  await world.run(10_000);
+  expect(await world.request(1, "U0")).toMatchObject({ seq: 2 });
+  expect(await world.adviceFor(1, /^wrong_store .*U0.* replaced while it was away/)).toContain(
+    "back it up",
+  );
+  expect([...world.detach(1).keys()].join("\n")).toMatch(/aside.*U0\/messages/);
+});
+
+test.each(seeds(2))(
+  "volumes that are missing once and return in any order keep everything (seed %d)",
+  async (seed) => {
+    const world = await filled(seed);
+    const { random } = world.simulation;
+    const shuffled = (indexes: readonly number[]): number[] =>
+      indexes
+        .map((index) => ({ index, rank: random.below(1000) }))
+        .sort((one, other) => one.rank - other.rank)
+        .map(({ index }) => index);
+    const pause = (): Promise<void> =>
+      world.run(random.pick([0, random.below(2000), random.below(8000)]));
+    const affected = shuffled(three).slice(random.below(3));
+    const volumes = affected.map((index) => world.detach(index));
+    for (const index of affected.filter(() => random.below(3) > 0)) {
+      world.start(index);
+      await pause();
+    }
+    for (const index of shuffled(affected)) {
+      startOn(world, index, volumes.splice(random.below(volumes.length), 1)[0]);
+      await pause();
+    }
+    await world.run(5000);
+    await expectKept(world);
+  },
+);

@@ -30,7 +30,10 @@ import { PullCheckpoint } from "./pull-checkpoint.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps
-  extends Pick<ClusterBasis, "storage" | "directory" | "sealer" | "account" | "holding"> {
+  extends Pick<
+    ClusterBasis,
+    "storage" | "directory" | "sealer" | "account" | "holding" | "systemClient"
+  > {
   readonly accountDeps: AccountDeps;
   readonly service: () => ClusterService;
   readonly markers: ReplicaMarkers;

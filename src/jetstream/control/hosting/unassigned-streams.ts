@@ -18,6 +18,7 @@ import {
   type ReplicaRegistry,
   type Standalone,
 } from "./replica-registry.ts";
+import { isUnused, StreamReclaims } from "./stream-reclaims.ts";
 
 /** Without a meta leader to confirm that it still exists, a recovered stream starts after this long, unless its configuration is in doubt. */
 const confirmationWaitMillis = 5000;
@@ -30,6 +31,7 @@ const groupSuffixLength = 8;
 export class UnassignedStreams {
   /** Streams that are not served because another stream has their name. */
   readonly failures: AssetFailure[] = [];
+  readonly reclaims: StreamReclaims;
   readonly #registry: ReplicaRegistry;
   readonly #deps: LocalReplicasDeps;
   readonly #startMillis: number;
@@ -40,6 +42,7 @@ export class UnassignedStreams {
 
   constructor(registry: ReplicaRegistry) {
     this.#registry = registry;
+    this.reclaims = new StreamReclaims(registry);
     this.#deps = registry.deps;
     this.#startMillis = registry.deps.storage.clock.monotonicMillis();
   }
@@ -167,20 +170,23 @@ export class UnassignedStreams {
   }
 
   /** The cluster has a stream of this name. It is the same stream if this server has only lost its replica id. */
-  #resolveClash(
-    replica: Replica,
-    state: Standalone | Recovered,
-    { stream, replicas }: PlacedStream,
-  ): void {
+  #resolveClash(replica: Replica, state: Standalone | Recovered, placed: PlacedStream): void {
+    const { stream, replicas } = placed;
     const { replicator } = this.#deps.service();
     const isSame = descriptionOf(stream)?.createdNanos === state.local.access.createdNanos;
     const [first = replica.id] = replicas;
     if (isSame && replicas.length === 1 && peerOf(first) === replicator.peer) {
       this.#writeMarker(replica, state, first);
-    } else if (
-      (!isSame || replicator.isActive(peerOf(first))) &&
-      ++replica.nameClashes >= maxNameClashes
-    ) {
+      return;
+    }
+    if (isSame && !replicator.isActive(peerOf(first))) {
+      return;
+    }
+    const mayReclaim = isSame && replicas.length === 1 && !isUnused(state.local);
+    if (mayReclaim && this.reclaims.request(replica, placed)) {
+      return;
+    }
+    if (++replica.nameClashes >= maxNameClashes) {
       void this.#setAside(replica, state.local, isSame);
     }
   }
@@ -191,8 +197,7 @@ export class UnassignedStreams {
     const { log, stores } = accountDeps;
     const { id, account, location } = replica;
     const directory = `${this.#deps.directory}/aside/${id}`;
-    const isUnusedCopy =
-      isSame && local.stream !== null && local.access.store.state.lastSequence === 0;
+    const isUnusedCopy = isSame && isUnused(local);
     replica.state = { kind: "erasing" };
     await account.host.close(local, "shutdown");
     let reason = isSame
