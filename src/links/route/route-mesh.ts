@@ -84,6 +84,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   #dialledMissing: ReadonlySet<string> = new Set();
   readonly #missingTimer = new Timer();
   readonly #stalledTimer = new Timer();
+  /** Routes that are gossiped only when they are confirmed. */
+  readonly #ungossiped: WeakSet<RouteSession> = new WeakSet();
   #isStopped = false;
 
   constructor(deps: MeshDeps) {
@@ -419,6 +421,9 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const { dials } = this.#deps;
     const server = this.#servers.get(info.serverId);
     dialTarget?.target.established(dialTarget.account);
+    if (this.#ungossiped.delete(route)) {
+      this.#gossipToOthers(route, info);
+    }
     if (route.poolSlot?.index === 0) {
       // Gossip on an earlier connection may have been lost, for example because the peer closed that one as a duplicate.
       for (const cluster of this.#deps.knownClusters()) {
@@ -499,6 +504,11 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   /** Announces the server of a new connection to the other servers. */
   #gossipToOthers(added: RouteSession, info: LinkInfo): void {
     if (!isGossiped(added, info)) {
+      return;
+    }
+    if (!added.isProven && added.dialTarget?.target.isRefusing === true) {
+      // Two servers that it refuses would make each other dial it again without any delay.
+      this.#ungossiped.add(added);
       return;
     }
     const account = added.poolSlot?.account?.name ?? "";

@@ -82,8 +82,6 @@ export class RouteTarget implements Disposable {
   outcome: TargetOutcome = "none";
   /** A server, possibly this one, has answered here. */
   hasAnswered = false;
-  /** Another server has answered here, but no route to it has been confirmed, for example because one side refuses the other. */
-  awaitsRoute = false;
   /** The address is this server's own listener, so it is never dialled again. */
   isOwnListener = false;
   /** Different servers answer at this address. */
@@ -98,6 +96,8 @@ export class RouteTarget implements Disposable {
   #isIndirect = false;
   /** Consecutive connections that found no new server. */
   #redundantDials = 0;
+  /** The answers of another server here since a route to it was last confirmed. */
+  #unconfirmedAnswers = 0;
   #wasConnected = false;
   #isIncompatible = false;
   #aliveMillis: number;
@@ -112,6 +112,16 @@ export class RouteTarget implements Disposable {
   get isExploring(): boolean {
     const probes = this.isBalanced ? balancerProbes : indirectProbes;
     return (this.isBalanced || this.#isIndirect) && this.#redundantDials < probes;
+  }
+
+  /** Another server has answered here, but no route to it has been confirmed. */
+  get awaitsRoute(): boolean {
+    return this.#unconfirmedAnswers > 0;
+  }
+
+  /** An earlier connection has already ended without being confirmed. */
+  get isRefusing(): boolean {
+    return this.#unconfirmedAnswers > 1;
   }
 
   get isExpired(): boolean {
@@ -169,7 +179,7 @@ export class RouteTarget implements Disposable {
       this.#seenIds.add(serverId);
     }
     this.outcome = "server";
-    this.awaitsRoute = !mesh.isConfirmed(serverId);
+    this.#unconfirmedAnswers = mesh.isConfirmed(serverId) ? 0 : this.#unconfirmedAnswers + 1;
     this.hasAnswered = true;
     this.serverId = serverId;
     this.serverName = serverName;
@@ -211,7 +221,9 @@ export class RouteTarget implements Disposable {
 
   /** Starts the diallers for missing connections and stops all others. */
   update(): void {
-    this.awaitsRoute &&= !this.#deps.mesh().isConfirmed(this.serverId);
+    if (this.#deps.mesh().isConfirmed(this.serverId)) {
+      this.#unconfirmedAnswers = 0;
+    }
     const { accounts, isDialledHere } = this.#needs();
     for (const [account, dialler] of this.#diallers) {
       if (!accounts.includes(account)) {

@@ -1,8 +1,8 @@
 // Starts the servers of a cluster on each other's volumes, or once without their volumes. Every stream and consumer keeps its state.
 
 import { expect, test } from "bun:test";
-import { DiagnosedCluster, three, type Volume } from "./diagnosed-cluster.ts";
 import { seeds } from "../../support/seeds.ts";
+import { DiagnosedCluster, three, type Volume } from "./diagnosed-cluster.ts";
 
 const streams = ["U0", "U1", "U2", "R", "M"];
 
@@ -54,6 +54,7 @@ function startOn(world: DiagnosedCluster, index: number, volume: Volume = new Ma
 test.each([
   [[1, 0], 0],
   [[1, 0], 10_000],
+  [[1, 0, 2], 10_000],
   [[1, 2, 0], 0],
   [[1, 2, 0], 10_000],
   [[2, 0, 1], 10_000],

@@ -38,10 +38,7 @@ test.each<[string, object]>([
   ["010801670141015301017201090107", { kind: "brought", stream }],
   ["01090161", { kind: "serverLeaving", peer: "a" }],
   ["010a0161", { kind: "serverLeft", peer: "a" }],
-  [
-    "010c016701610162",
-    { kind: "reclaimed", group: "g", replica: "a", by: "b" },
-  ],
+  ["010c016701610162", { kind: "reclaimed", group: "g", replica: "a", by: "b" }],
   ["010b016703", { kind: "settled", group: "g", placement: 3 }],
 ])("the entry %s keeps its meaning", (hex, expected) => {
   const entry = readMetaEntry(Uint8Array.fromHex(hex));
