@@ -9,6 +9,7 @@ import type { ClientConnection, Request } from "./client-connection.ts";
 export const apiErrorCode = {
   unavailable: 10_008,
   noConsumer: 10_014,
+  tooManyStreams: 10_027,
   noMessage: 10_037,
   notEnabled: 10_039,
   noStream: 10_059,

@@ -1,7 +1,14 @@
-// Defines the metadata keys that mark a stream which `midge migrate` is still filling.
+// Defines the metadata keys that mark a stream which `midge migrate` is still filling, and with which it passes the origin's state.
+
+import { parseGoTime } from "../formats/go-time.ts";
+import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 
 export const migrationCopyKey = "midge.migrate.copy";
 export const migrationSchedulesKey = "midge.migrate.schedules";
+export const migrationSourcesKey = "midge.migrate.sources";
+export const migrationExpiryKey = "midge.migrate.keeps_expired";
+/** With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`. */
+export const migrationHeader = "Midge-Migration";
 
 export function isMigrationCopy(metadata: Readonly<Record<string, string>> | null): boolean {
   return metadata?.[migrationCopyKey] !== undefined;
@@ -10,4 +17,23 @@ export function isMigrationCopy(metadata: Readonly<Record<string, string>> | nul
 /** A mirror cannot allow schedules. Such a copy indexes them without firing them, so that they run when it opens. */
 export function collectsSchedules(metadata: Readonly<Record<string, string>> | null): boolean {
   return metadata?.[migrationSchedulesKey] !== undefined;
+}
+
+/** A mirror cannot place delete markers. Such a copy keeps the messages whose TTL has ended, so that they get theirs when it opens. */
+export function keepsExpired(metadata: Readonly<Record<string, string>> | null): boolean {
+  return metadata?.[migrationExpiryKey] !== undefined && isMigrationCopy(metadata);
+}
+
+/** The creation time of the origin's stream, by which mirrors and sources recognize the copy as the same stream. Null for other streams. */
+export function inheritedCreationNanos(
+  metadata: Readonly<Record<string, string>> | null,
+): bigint | null {
+  const text = metadata?.[migrationCopyKey];
+  const marker = text === undefined ? null : parseJsonObject(text);
+  const nanos = marker?.ok ? parseGoTime(new Fields(marker.value).string("origin", "")) : null;
+  return isCreationTime(nanos) ? nanos : null;
+}
+
+export function isCreationTime(nanos: bigint | null): nanos is bigint {
+  return nanos !== null && nanos > 0n && nanos < 2n ** 63n;
 }

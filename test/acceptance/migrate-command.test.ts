@@ -1,16 +1,22 @@
 // Tests the `migrate` command between Midge servers. `test/compare/migrate.ts` runs it against nats-server.
 
-import { afterAll, beforeAll, beforeEach, expect, spyOn, test } from "bun:test";
-import { ClientConnection, type Request } from "../../src/client/client-connection.ts";
+import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { migrationCopyKey } from "../../src/protocol/migration-copy.ts";
 import {
   type Deployment,
+  deleteStreams,
   isOpen,
   migrate,
   publishMany,
   requireMigrate,
   startDeployment,
 } from "../support/migrate/deployment.ts";
+import {
+  atChange,
+  type BeforeRequest,
+  intercept,
+  withOlderTarget,
+} from "../support/migrate/interception.ts";
 import { moveLive } from "../support/migrate/live-move.ts";
 import {
   addConsumer,
@@ -18,6 +24,7 @@ import {
   consume,
   contentsOf,
   moveVariedAccount,
+  retry,
 } from "../support/migrate/varied-account.ts";
 
 let from: Deployment;
@@ -29,12 +36,8 @@ beforeAll(async () => {
 afterAll(() => Promise.all([from, to].map((side) => side[Symbol.asyncDispose]())));
 beforeEach(clear);
 
-async function clear(): Promise<void> {
-  for (const { session } of [from, to]) {
-    for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
-      await session.require(`STREAM.DELETE.${name}`);
-    }
-  }
+function clear(): Promise<void> {
+  return deleteStreams([from, to]);
 }
 
 async function addJobs(): Promise<void> {
@@ -45,27 +48,9 @@ async function addJobs(): Promise<void> {
   await from.session.require("STREAM.MSG.DELETE.S", { seq: 5 });
 }
 
-/** Calls `before` for each request of the command. If it returns true, the command loses its connections, as if it were killed. */
-async function intercepted(
-  words: string,
-  before: (request: Request) => boolean | Promise<boolean>,
-): Promise<string> {
-  const { request } = ClientConnection.prototype;
-  let isKilled = false;
-  using _spy = spyOn(ClientConnection.prototype, "request").mockImplementation(async function (
-    this: ClientConnection,
-    wanted,
-  ) {
-    isKilled ||= await before(wanted);
-    return isKilled ? { ok: false, refusal: "killed" } : request.call(this, wanted);
-  });
+async function intercepted(words: string, before: BeforeRequest): Promise<string> {
+  using _spy = intercept(before);
   return await migrate(from, to, words);
-}
-
-function atChange(step: number): (request: Request) => boolean {
-  let changes = 0;
-  return ({ subject }) =>
-    /\.(?:CREATE|UPDATE|DELETE|RESTORE|PURGE|PAUSE|RESET)\./.test(subject) && ++changes === step;
 }
 
 async function isGuarded({ session }: Deployment): Promise<boolean> {
@@ -168,7 +153,9 @@ test("the settings of Midge's extensions move too", async () => {
     { "midge.reads": "linearizable" },
     { "midge.write_caching": "true" },
   ]);
-  expect(await consume(to, "S", "worker", "--")).toEqual([2]);
+  expect(await consume(to, "S", "worker", "-")).toEqual([]);
+  await retry(to, "S", "worker", 2);
+  expect(await consume(to, "S", "worker", "+++")).toEqual([2, 3]);
 });
 
 test("the dry run explains what cannot move, and then nothing is changed", async () => {
@@ -179,9 +166,7 @@ test("the dry run explains what cannot move, and then nothing is changed", async
   await addStream(to, "TAKEN", { subjects: ["OVERLAP.a"] });
   const before = [await contentsOf(from.session), await contentsOf(to.session)];
   const plan = await migrate(from, to, "plan");
-  expect(plan).toMatch(
-    /^S \(3 messages, .* will move\n {2}consumer worker: finished jobs may come again/m,
-  );
+  expect(plan).toMatch(/^S \(3 messages, .* will move\n {2}.* IDs of up to 2 removed messages/m);
   expect(plan).toContain("TAKEN cannot move: the target has a stream of this name");
   expect(plan).toContain("OVERLAP cannot move: its subjects overlap those of TAKEN");
   expect(plan).toContain("ORPHAN cannot move: it reads the stream ABSENT");
@@ -289,14 +274,14 @@ test("a command stops when another has claimed the account without noticing it",
 test("a copy does not open if the origin has used its sequences again", async () => {
   await addJobs();
   await requireMigrate(from, to, "copy");
+  const { created, config } = await from.session.require("STREAM.INFO.S");
   await from.session.require("STREAM.DELETE.S");
-  await addJobs();
   // A stream that loses messages in a crash keeps its creation time.
-  const { created } = await from.session.require("STREAM.INFO.S");
-  const { config } = await to.session.require("STREAM.INFO.S");
-  const marker = { ...JSON.parse(config.metadata[migrationCopyKey]), origin: created };
-  config.metadata[migrationCopyKey] = JSON.stringify(marker);
-  await to.session.require("STREAM.UPDATE.S", config);
+  await addStream(from, "S", {
+    metadata: { [migrationCopyKey]: JSON.stringify({ origin: created }) },
+  });
+  await from.session.require("STREAM.UPDATE.S", config);
+  await addJobs();
   expect(await migrate(from, to, "cutover")).toContain("message 4 differs at the target");
   expect([await isOpen(from, "S.a"), await isOpen(to, "S.a")]).toEqual([true, false]);
 });
@@ -366,6 +351,7 @@ test("undo names the streams that it leaves at the target", async () => {
 });
 
 test("schedules do not move to a release of Midge that ignores the marker of a copy", async () => {
+  using _older = withOlderTarget();
   await addStream(from, "S", { allow_msg_schedules: true });
   const output = await intercepted("cutover", async ({ subject }) => {
     if (subject.includes(".RESET.")) {
@@ -400,4 +386,103 @@ test("a stream that has moved is replaced or reopened only on request", async ()
   expect(await migrate(from, to, "reopen")).toContain("may be open at the target");
   await requireMigrate(from, to, "reopen --force");
   expect(await contentsOf(from.session)).toEqual(before);
+});
+
+test("an interrupt before any change leaves exactly one side open, with all messages", async () => {
+  const outcomes = new Set<string>();
+  for (let step = 1; !outcomes.has("moved"); step++) {
+    await clear();
+    await addJobs();
+    const before = await contentsOf(from.session);
+    const signal = Promise.withResolvers<void>();
+    const isDue = atChange(step);
+    using _spy = intercept((request) => isDue(request) && signal.resolve());
+    const output = await migrate(from, to, "cutover", { interrupted: () => signal.promise });
+    expect(output).toContain("interrupted: stopping");
+    const hasMoved = output.endsWith("exit 0");
+    expect([await isOpen(from, "S.a"), await isOpen(to, "S.a")]).toEqual([!hasMoved, hasMoved]);
+    expect((await contentsOf((hasMoved ? to : from).session)).S).toEqual(before.S);
+    outcomes.add(/before any stream was closed|open again|moved/.exec(output)?.[0] ?? output);
+  }
+  expect([...outcomes]).toEqual(["before any stream was closed", "open again", "moved"]);
+});
+
+test.each([".RESTORE.", "_MIGRATE.closed.S", ".RESET."])(
+  "a cutover continues after losing a connection at %s",
+  async (part) => {
+    await addJobs();
+    const before = await contentsOf(from.session);
+    let seen = 0;
+    const output = await intercepted("cutover", ({ subject }, client) => {
+      if (subject.includes(part) && ++seen === 1) {
+        client.close();
+      }
+    });
+    expect(output).toMatch(/reconnecting after a lost connection.*exit 0$/s);
+    expect(await contentsOf(to.session)).toEqual(before);
+    expect(await isOpen(from, "S.a")).toBe(false);
+  },
+);
+
+test("the plan finds what the target's server and account would reject, and leaves nothing behind", async () => {
+  await using small = await startDeployment(
+    1,
+    undefined,
+    "{ max_ack_pending: 10 }",
+    "max_file_store: 25MB",
+  );
+  for (const name of ["A", "B", "C"]) {
+    await addStream(from, name, { max_bytes: 10_000_000 });
+  }
+  await addJobs();
+  const plan = await migrate(from, small, "plan");
+  expect(plan).toMatch(/C cannot move: .* beside those of the other streams: insufficient storage/);
+  expect(plan).toContain("S cannot move: the target rejects its consumer worker");
+  expect(await contentsOf(small.session)).toEqual({});
+  // Another client takes the space during the pause.
+  using _spy = intercept(
+    ({ subject }) =>
+      subject === "_MIGRATE.closed.A" && addStream(small, "X", { max_bytes: 10_000_000 }),
+  );
+  expect(await migrate(from, small, "cutover --stream A --stream B")).toMatch(
+    /insufficient storage.*open again/,
+  );
+  expect([await isOpen(from, "A.a"), await isOpen(from, "B.a")]).toEqual([true, true]);
+});
+
+test("a full stream catches up in an account that requires max_bytes", async () => {
+  await using limited = await startDeployment(
+    1,
+    undefined,
+    "{ max_bytes_required: true, store_max_stream_bytes: 10000 }",
+  );
+  await addStream(from, "S", { max_bytes: 10_000 });
+  for (const action of ["copy", "copy", "cutover"]) {
+    await publishMany(from, action === "copy" ? 100 : 10, () => "S.a");
+    await requireMigrate(from, limited, action);
+  }
+  expect((await contentsOf(limited.session)).S.messages).toEqual(
+    (await contentsOf(from.session)).S.messages,
+  );
+});
+
+test("a stream that cannot open after others have is reopened by undo --partial", async () => {
+  await addStream(from, "S");
+  await addStream(from, "T");
+  const output = await intercepted("cutover", async ({ subject, payload }) => {
+    if (
+      subject.endsWith(".UPDATE.T") &&
+      new TextDecoder().decode(payload).includes('"subjects":["T.>"]')
+    ) {
+      await addStream(to, "RIVAL", { subjects: ["T.>"] });
+    }
+  });
+  expect(output).toContain("subjects overlap");
+  expect(await migrate(from, to, "undo")).toContain("--partial");
+  await requireMigrate(from, to, "undo --partial");
+  expect([await isOpen(from, "S.a"), await isOpen(to, "S.a"), await isOpen(from, "T.a")]).toEqual([
+    false,
+    true,
+    true,
+  ]);
 });

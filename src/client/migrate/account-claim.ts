@@ -17,11 +17,10 @@ export async function claimAccounts(sides: readonly [Side, ...Side[]]): Promise<
   const id = sides[0].deps.random.bytes(8);
   const claimed: Side[] = [];
   for (const side of sides) {
-    // A stream that captures the subject would store these messages. The plan refuses such an account.
-    if ((await side.streamNames(subject)).length > 0) {
+    if (await isCaptured(side)) {
       continue;
     }
-    if ((await side.send({ subject, payload: empty, timeoutMillis })).ok) {
+    if (await isClaimed(side)) {
       throw migrationError(`another migrate command is working on the ${side.role}'s account`);
     }
     claimed.push(side);
@@ -41,4 +40,15 @@ export async function claimAccounts(sides: readonly [Side, ...Side[]]): Promise<
     });
     await client.publish({ subject, payload: id });
   }
+}
+
+/** Whether a command is working on the account. The caller must have no claim of its own. */
+export async function isClaimed(side: Side): Promise<boolean> {
+  const request = { subject, payload: new Uint8Array(0), timeoutMillis };
+  return !(await isCaptured(side)) && (await side.send(request)).ok;
+}
+
+/** A stream that captures the subject would store the claims. The plan refuses such an account. */
+async function isCaptured(side: Side): Promise<boolean> {
+  return (await side.streamNames(subject)).length > 0;
 }

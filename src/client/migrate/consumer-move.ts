@@ -1,12 +1,13 @@
-// Moves the consumers of one stream. Each continues at its oldest unacknowledged message, because no API reports which later
-// messages are acknowledged.
+// Moves the consumers of one stream. If the origin reveals a consumer's whole state and the target accepts it, that state moves.
+// Otherwise the consumer continues at its oldest unacknowledged message.
 
 import { parseGoTime } from "../../formats/go-time.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { fieldsIn } from "../account-survey.ts";
 import { apiErrorCode } from "../api-request.ts";
+import { readConsumerRecords, revealsConsumers } from "./consumer-records.ts";
 import type { Sides } from "./copy-check.ts";
-import { eachConcurrently, type Side } from "./side.ts";
+import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
 import { ownMetadata } from "./stream-configs.ts";
 
 const maxConcurrentConsumers = 16;
@@ -14,15 +15,19 @@ const maxConcurrentConsumers = 16;
 const pausedUntil = "2200-01-01T00:00:00Z";
 /** Workers get this long to acknowledge the messages that they have. */
 const maxDrainMillis = 500;
+/** The space that a request needs besides a consumer's record. */
+const requestBytes = 100;
 
 export interface Consumer {
   readonly name: string;
   readonly config: JsonObject;
   readonly unacknowledged: number;
   readonly info: Fields;
+  /** Its record in a backup. Absent if `info` has the whole state, or if the record cannot move. */
+  readonly record?: JsonObject;
 }
 
-/** Omits the ephemeral consumers without acknowledgements, such as those of watches, which their clients recreate. */
+/** Omits ordered consumers, such as those of watches, which their clients recreate. */
 export async function movingConsumers(side: Side, stream: string): Promise<readonly Consumer[]> {
   return (await side.consumers(stream))
     .map((info) => ({
@@ -31,10 +36,47 @@ export async function movingConsumers(side: Side, stream: string): Promise<reado
       unacknowledged: info.number("num_ack_pending", 0),
       info,
     }))
-    .filter(
-      ({ config }) =>
-        config["durable_name"] || config["ack_policy"] !== "none" || isLongLived(config),
-    );
+    .filter(({ config }) => !isOrdered(config));
+}
+
+function isOrdered(config: JsonObject): boolean {
+  const isTransient =
+    config["mem_storage"] || config["flow_control"] || config["max_deliver"] === 1;
+  return (
+    !config["durable_name"] &&
+    config["ack_policy"] === "none" &&
+    Boolean(isTransient) &&
+    !isLongLived(config)
+  );
+}
+
+/** Like `movingConsumers`, with the records that can move. */
+export async function consumersWithState(
+  { origin, target }: Sides,
+  stream: StreamInfo,
+): Promise<readonly Consumer[]> {
+  const consumers = await movingConsumers(origin, stream.name);
+  if (!(target.keepsState && revealsConsumers(origin, stream))) {
+    return consumers;
+  }
+  const detailed = consumers.filter(
+    (one) => !isSettled(one) || one.info.number("num_redelivered", 0) > 0,
+  );
+  const records = await readConsumerRecords(
+    origin,
+    stream.name,
+    new Set(detailed.map(({ name }) => name)),
+  );
+  return consumers.map((consumer) => {
+    const record = records.get(consumer.name);
+    const fits = record && JSON.stringify(record).length + requestBytes <= target.client.maxPayload;
+    return fits ? { ...consumer, record } : consumer;
+  });
+}
+
+/** With order per key or dead letters, a message may be unfinished although no acknowledgement is awaited. */
+export function isSettled({ config, unacknowledged }: Consumer): boolean {
+  return unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
 }
 
 /** Client libraries give their ordered consumers five minutes at most. */
@@ -43,27 +85,24 @@ function isLongLived({ inactive_threshold: nanos }: JsonObject): boolean {
 }
 
 /** A consumer that was created before its start time delivers every message since its creation. */
-function predatesStartTime({ config, info }: Consumer): boolean {
+export function predatesStartTime({ config, info }: Consumer): boolean {
   const start = parseGoTime(new Fields(config).string("opt_start_time", ""));
   return start !== null && start > (parseGoTime(info.string("created", "")) ?? 0n);
 }
 
 export class ConsumerMove {
-  readonly #origin: Side;
   readonly #target: Side;
   readonly #stream: string;
   /** The configuration, as JSON, of each consumer that this run has created at the target. */
   readonly #created: Map<string, string> = new Map();
 
-  constructor({ origin, target }: Sides, stream: string) {
-    this.#origin = origin;
+  constructor(target: Side, stream: string) {
     this.#target = target;
     this.#stream = stream;
   }
 
-  /** Gives the copy the origin's consumers, paused, and no others. Returns their state at the origin. */
-  async create(): Promise<readonly Consumer[]> {
-    const consumers = await movingConsumers(this.#origin, this.#stream);
+  /** Gives the copy these consumers, paused, and no others. */
+  async create(consumers: readonly Consumer[]): Promise<void> {
     const wanted = new Map(consumers.map((one) => [one.name, JSON.stringify(pausedConfig(one))]));
     const existing = (await this.#target.consumers(this.#stream)).map((info) =>
       info.string("name", ""),
@@ -79,38 +118,96 @@ export class ConsumerMove {
       consumers.filter(({ name }) => !current.has(name)),
       (one) => this.#create(one.name, pausedConfig(one)),
     );
-    return consumers;
   }
 
-  /** The copy must be complete. `last` is its last sequence. */
-  position(consumers: readonly Consumer[], last: number): Promise<void> {
+  /** The copy must be complete, and end where `stream` does. */
+  position(consumers: readonly Consumer[], stream: StreamInfo): Promise<void> {
+    // A work queue has only unfinished jobs, so its consumers can start at the beginning.
+    const isQueue = stream.config["retention"] === "workqueue";
     return each(consumers, async (consumer) => {
-      const { name, config, info, unacknowledged } = consumer;
-      // With order per key or dead letters, a message may be unfinished although no acknowledgement is awaited.
-      const isSettled =
-        unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
-      const done =
-        fieldsIn(info, isSettled ? "delivered" : "ack_floor").number("stream_seq", 0) ||
-        (await this.#sequenceBeforeStart(consumer, last));
-      const seq = Math.max(Math.min(done, last) + 1, new Fields(config).number("opt_start_seq", 0));
-      const request = `CONSUMER.RESET.${this.#stream}.${name}`;
-      const reply = await this.#target.attempt(request, { seq });
-      const isBeforeStart = !reply.ok && reply.refusal.description.endsWith("below start time");
-      if (reply.ok || (isBeforeStart && !(await this.#skipsMessages(consumer)))) {
-        return;
+      if (consumer.record !== undefined) {
+        await this.#import(
+          consumer,
+          endingAt(consumer.record, Math.max(stream.last, startOf(consumer) - 1)),
+        );
+      } else if (this.#target.keepsState) {
+        const restarts = isQueue && !isSettled(consumer);
+        await this.#importPosition(
+          consumer,
+          restarts ? 1 : await this.#nextSequence(consumer, stream.last),
+        );
+      } else if (!isQueue) {
+        await this.#reset(consumer, await this.#nextSequence(consumer, stream.last));
       }
-      if (!(isBeforeStart || reply.refusal.description.endsWith("not allowed"))) {
-        throw this.#target.failure(request, reply.refusal);
-      }
-      // The target cannot reset a consumer with this deliver policy to that sequence.
-      const isAtEnd =
-        config["deliver_policy"] === "new" && isSettled && info.number("num_pending", 0) === 0;
-      const start = isAtEnd
-        ? {}
-        : { deliver_policy: "by_start_sequence", opt_start_seq: seq, opt_start_time: undefined };
-      await this.#delete(name);
-      await this.#create(name, { ...pausedConfig(consumer), ...start });
     });
+  }
+
+  /** The sequence of the oldest message that may be unfinished. */
+  async #nextSequence(consumer: Consumer, last: number): Promise<number> {
+    const done =
+      finishedOf(consumer).number("stream_seq", 0) ||
+      (await this.#sequenceBeforeStart(consumer, last));
+    return Math.max(Math.min(done, last) + 1, startOf(consumer));
+  }
+
+  async #importPosition(consumer: Consumer, next: number): Promise<void> {
+    const { name, config } = consumer;
+    let done = next - 1;
+    if (
+      config["deliver_policy"] === "by_start_time" &&
+      done === 0 &&
+      !predatesStartTime(consumer)
+    ) {
+      // The origin does not report where the start time is, but the target's new consumer does.
+      const created = await this.#target.api(`CONSUMER.INFO.${this.#stream}.${name}`);
+      done = fieldsIn(created, "delivered").number("stream_seq", 0);
+    }
+    const position = {
+      consumer_seq: finishedOf(consumer).number("consumer_seq", 0),
+      stream_seq: done,
+    };
+    await this.#import(consumer, {
+      config: {},
+      state: { delivered: position, ack_floor: position },
+    });
+  }
+
+  async #import(consumer: Consumer, record: JsonObject): Promise<void> {
+    const { name, info } = consumer;
+    const request = `CONSUMER.RESET.${this.#stream}.${name}`;
+    const body = { ...record, midge_created: info.string("created", "") };
+    let reply = await this.#target.api(request, body, apiErrorCode.noConsumer);
+    if (!reply.has("type")) {
+      // A change of leader has interrupted the replacement of the consumer.
+      await this.#create(name, pausedConfig(consumer));
+      reply = await this.#target.api(request, body);
+    }
+    if (!reply.boolean("midge_imported", false)) {
+      throw migrationError(`a server of the target has ignored the state of consumer ${name}`);
+    }
+  }
+
+  async #reset(consumer: Consumer, seq: number): Promise<void> {
+    const { name, config, info } = consumer;
+    const request = `CONSUMER.RESET.${this.#stream}.${name}`;
+    const reply = await this.#target.attempt(request, { seq });
+    const isBeforeStart = !reply.ok && reply.refusal.description.endsWith("below start time");
+    if (reply.ok || (isBeforeStart && !(await this.#skipsMessages(consumer)))) {
+      return;
+    }
+    if (!(isBeforeStart || reply.refusal.description.endsWith("not allowed"))) {
+      throw this.#target.failure(request, reply.refusal);
+    }
+    // The target cannot reset a consumer with this deliver policy to that sequence.
+    const isAtEnd =
+      config["deliver_policy"] === "new" &&
+      isSettled(consumer) &&
+      info.number("num_pending", 0) === 0;
+    const start = isAtEnd
+      ? {}
+      : { deliver_policy: "by_start_sequence", opt_start_seq: seq, opt_start_time: undefined };
+    await this.#delete(name);
+    await this.#create(name, { ...pausedConfig(consumer), ...start });
   }
 
   /** Whether the target's consumer, which begins at its start time, may lack messages that the origin's has not finished. */
@@ -186,6 +283,31 @@ export class ConsumerMove {
   }
 }
 
+function startOf({ config }: Consumer): number {
+  return new Fields(config).number("opt_start_seq", 0);
+}
+
+/** The sequences up to which every message is finished. */
+function finishedOf(consumer: Consumer): Fields {
+  return fieldsIn(consumer.info, isSettled(consumer) ? "delivered" : "ack_floor");
+}
+
+/** The origin's stream may have grown beyond the copy, which gives the sequences after `last` to other messages. */
+function endingAt(record: JsonObject, last: number): JsonObject {
+  const fields = new Fields(record);
+  const limited = (key: string): JsonObject | undefined => {
+    const state = fieldsIn(fields, key);
+    const pair = (name: string): JsonObject => ({
+      ...state.object(name),
+      stream_seq: Math.min(last, fieldsIn(state, name).number("stream_seq", 0)),
+    });
+    return fields.has(key)
+      ? { ...fields.object(key), delivered: pair("delivered"), ack_floor: pair("ack_floor") }
+      : undefined;
+  };
+  return { ...record, state: limited("state"), midge_state: limited("midge_state") };
+}
+
 /** The pauses that the consumers' owners have set, by consumer. */
 export function pausesOf(consumers: readonly Consumer[]): JsonObject {
   const paused = consumers.filter(
@@ -242,7 +364,7 @@ async function pause(side: Side, stream: string, name: string, until: unknown): 
   );
 }
 
-function pausedConfig({ name, config }: Consumer): JsonObject {
+export function pausedConfig({ name, config }: Consumer): JsonObject {
   const { pause_until: _, metadata: __, ...settings } = config;
   return { ...settings, name, metadata: ownMetadata(config), pause_until: pausedUntil };
 }

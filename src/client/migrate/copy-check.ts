@@ -58,7 +58,7 @@ export async function compareRange(
         const copy = await copyOf(message.sequence);
         if (copy === undefined) {
           await requireRemoved(origin, stream, message.sequence);
-        } else if (!isSame(withoutSourceIdentity(message), copy)) {
+        } else if (!isSame(message, copy)) {
           throw difference(message.sequence, "differs");
         }
       }
@@ -87,8 +87,6 @@ export async function applyRemovals(
 ): Promise<void> {
   const { origin, target } = sides;
   const { name } = stream;
-  const isListable = (info: StreamInfo): boolean =>
-    info.last - info.first - info.messages < Math.min(maxListedGaps, info.messages * gapsPerRead);
   const [kept, copied] =
     isListable(stream) && isListable(copy)
       ? await Promise.all([sequencesOf(origin, name), sequencesOf(target, name)])
@@ -108,12 +106,51 @@ export async function applyRemovals(
   await remove(target, name, removed);
 }
 
-/** Returns a test for the presence of a sequence, or null if the server's list is incomplete. */
-async function sequencesOf(
-  side: Side,
-  name: string,
-): Promise<((sequence: number) => boolean) | null> {
-  const { first, last, messages, reply } = await side.stream(name, { deleted_details: true });
+function isListable({ first, last, messages }: StreamInfo): boolean {
+  return last - first - messages < Math.min(maxListedGaps, messages * gapsPerRead);
+}
+
+/**
+ * Chooses where the copy of a stream that keeps growing ends, and returns the origin's state at that moment. No later removal may be
+ * applied, because its cause, such as the firing of a schedule, would be missing from the copy.
+ */
+export async function chooseEnd(
+  { origin, target }: Sides,
+  recent: StreamInfo,
+): Promise<StreamInfo> {
+  const { name } = recent;
+  const copy = await target.stream(name);
+  if (!(isListable(recent) && isListable(copy))) {
+    // The copy derives the remaining removals from the new messages and its limits.
+    return recent;
+  }
+  const [end, copied] = await Promise.all([
+    origin.stream(name, { deleted_details: true }),
+    sequencesOf(target, name),
+  ]);
+  const kept = presenceIn(end);
+  const removed: number[] = [];
+  for (
+    let sequence = Math.max(copy.first, end.first);
+    kept && copied && sequence <= copy.last;
+    sequence++
+  ) {
+    if (copied(sequence) && !kept(sequence)) {
+      removed.push(sequence);
+    }
+  }
+  await remove(target, name, removed);
+  return end;
+}
+
+/** A test for the presence of a sequence, or null if the server's list is incomplete. */
+type Presence = ((sequence: number) => boolean) | null;
+
+async function sequencesOf(side: Side, name: string): Promise<Presence> {
+  return presenceIn(await side.stream(name, { deleted_details: true }));
+}
+
+function presenceIn({ first, last, messages, reply }: StreamInfo): Presence {
   const deleted = new Set(fieldsIn(reply, "state").array("deleted"));
   return last - first + 1 - deleted.size === messages
     ? (sequence): boolean => sequence >= first && sequence <= last && !deleted.has(sequence)
@@ -158,6 +195,7 @@ function isSame(one: Message, other: Message): boolean {
   );
 }
 
-function keptHeaders({ headers }: Message): string {
+function keptHeaders(message: Message): string {
+  const { headers } = withoutSourceIdentity(message);
   return JSON.stringify(headerEntries(headers).filter(([key]) => !droppedHeader.test(key)));
 }

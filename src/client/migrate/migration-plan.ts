@@ -1,9 +1,17 @@
-// Examines both sides without changing them: how far each stream has moved, what prevents its move, and what will differ afterwards.
+// Examines both sides, and leaves them unchanged: how far each stream has moved, what prevents its move, and what will differ afterwards.
 
-import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import { messageOrRethrow } from "../../base/server-error.ts";
+import { parseGoTime } from "../../formats/go-time.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { fieldsIn } from "../account-survey.ts";
-import { type Consumer, canPause, movingConsumers } from "./consumer-move.ts";
+import { type Consumer, canPause, consumersWithState, movingConsumers } from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
+import {
+  consumerDifferences,
+  type Difference,
+  duplicatesError,
+  streamDifferences,
+} from "./differences.ts";
 import { isReopened } from "./origin-fence.ts";
 import {
   eachConcurrently,
@@ -12,11 +20,15 @@ import {
   type StreamInfo,
   timeNanosOf,
 } from "./side.ts";
+import { countRereads, harmlessSources, type NewestSourced } from "./source-move.ts";
 import {
   closedMarkerOf,
   closedSubject,
   copyMarkerOf,
+  inputsOf,
   isMirror,
+  isRestoredWhole,
+  localInputNames,
   originalConfig,
   ownMetadata,
   replicasOf,
@@ -24,7 +36,9 @@ import {
   subjectPrefix,
   temporaryPrefix,
 } from "./stream-configs.ts";
-import { guardName, guardReplicas, hasGuard } from "./subject-guard.ts";
+import { readMessages } from "./stream-reader.ts";
+import { requireRestorable } from "./stream-restore.ts";
+import { guardName, guardReplicas, hasGuard, rivalStreams } from "./subject-guard.ts";
 
 export const maxConcurrentStreams = 16;
 
@@ -35,6 +49,8 @@ export interface Selection {
   /** Whether to delete the closed streams that an earlier migration has left at the target. */
   readonly replaces: boolean;
   readonly createsGuards: boolean;
+  /** Whether a stream may move although a source would then store messages again. */
+  readonly allowsDuplicates: boolean;
 }
 
 /** The origin accepts writes in the first two stages, and the target in "moved". "elsewhere" has moved, but not to this target. */
@@ -48,15 +64,20 @@ export interface StreamPair {
 }
 
 export interface PlannedStream extends StreamPair {
-  readonly consumers: number;
+  readonly consumers: readonly Consumer[];
   /** The reasons why the stream cannot move. */
   readonly errors: readonly string[];
   readonly notes: readonly string[];
+  readonly differences: readonly Difference[];
+  /** The keys of the external sources that the closed origin keeps reading. */
+  readonly harmlessSources: ReadonlySet<string>;
+  readonly newestSourced: NewestSourced;
   readonly needsMaxBytes: boolean;
   readonly temporaryReplicas: number;
 }
 
 export interface Plan {
+  readonly allowsDuplicates: boolean;
   readonly createsGuards: boolean;
   readonly streams: readonly PlannedStream[];
   /** What concerns the whole migration. */
@@ -132,34 +153,26 @@ function hasDiverged(stream: StreamInfo, retired: StreamInfo): boolean {
   );
 }
 
+/** Whether the stream accepts writes on neither side. */
+export function isClosed({ stage }: StreamPair): boolean {
+  return stage === "closed" || stage === "committed";
+}
+
+export function hasErrors({ errors, streams }: Plan): boolean {
+  return errors.length > 0 || streams.some((stream) => stream.errors.length > 0);
+}
+
 export async function planMigration(sides: Sides, selection: Selection): Promise<Plan> {
   const { origin, target } = sides;
+  await target.detectFeatures();
   const account = await target.api("INFO");
   const pairs = await streamPairs(sides, selection);
+  if (!pairs.some(isClosed)) {
+    origin.deps.interruption.allow();
+  }
   const streams: PlannedStream[] = [];
   await eachConcurrently(pairs.entries(), maxConcurrentStreams, async ([at, pair]) => {
-    const config = originalConfig(pair.stream.config);
-    const consumers = await movingConsumers(origin, pair.stream.name);
-    const needsMaxBytes = fieldsIn(tierOf(account, config), "limits").boolean(
-      "max_bytes_required",
-      false,
-    );
-    const isDecided = pair.stage === "committed" || pair.stage === "moved";
-    const errors = isDecided
-      ? []
-      : [
-          ...settingErrors(config, consumers, pairs),
-          ...(await targetErrors(target, config, needsMaxBytes)),
-        ];
-    streams[at] = {
-      ...pair,
-      consumers: consumers.length,
-      errors: [...stageErrors(pair, selection), ...errors],
-      notes: isDecided ? [] : [...streamNotes(config), ...consumerNotes(config, consumers)],
-      needsMaxBytes,
-      temporaryReplicas:
-        account.has("tiers") && !fieldsIn(account, "tiers").has("R1") ? replicasOf(config) : 1,
-    };
+    streams[at] = await planStream({ ...sides, account, pairs, selection }, pair);
   });
   const errors = those([
     [
@@ -177,23 +190,20 @@ export async function planMigration(sides: Sides, selection: Selection): Promise
   ]);
   const notes = those([
     [
-      true,
-      "the target may store a message again that was published before the cutover and is retried after it, if the target is nats-server or the message was removed",
+      !target.keepsState,
+      "the target cannot keep creation times: a source in another account or domain may store a moved stream's messages again, and only Midge 1.5 or later reports those that are connected",
     ],
     [
       !canPause(origin),
       "the origin cannot pause consumers: stop the workers before the cutover, or the jobs that they finish after it come again",
     ],
-    [
-      target.client.maxPayload < origin.client.maxPayload,
-      "the target has a lower max_payload: a larger message stops the copy",
-    ],
   ]);
-  const { createsGuards } = selection;
+  const { createsGuards, allowsDuplicates } = selection;
   const guarded = createsGuards ? pairs.filter(({ stage }) => stage !== "moved") : [];
   const replicas = guardReplicas(guarded.map(({ stream }) => originalConfig(stream.config)));
   return {
     createsGuards,
+    allowsDuplicates,
     streams,
     errors: [
       ...errors,
@@ -203,6 +213,115 @@ export async function planMigration(sides: Sides, selection: Selection): Promise
     ],
     notes,
   };
+}
+
+interface PlanContext extends Sides {
+  /** The target's account info. */
+  readonly account: Fields;
+  readonly pairs: readonly StreamPair[];
+  readonly selection: Selection;
+}
+
+async function planStream(context: PlanContext, pair: StreamPair): Promise<PlannedStream> {
+  const { origin, target, account, pairs, selection } = context;
+  const { stream, stage } = pair;
+  const config = originalConfig(stream.config);
+  const limits = fieldsIn(tierOf(account, config), "limits");
+  const isDecided = stage === "committed" || stage === "moved";
+  const consumers = isDecided
+    ? await movingConsumers(origin, stream.name)
+    : await consumersWithState(context, stream);
+  const planned: PlannedStream = {
+    ...pair,
+    consumers,
+    errors: stageErrors(pair, selection),
+    notes: [],
+    differences: [],
+    harmlessSources: new Set(),
+    newestSourced: new Map(),
+    needsMaxBytes: limits.boolean("max_bytes_required", false),
+    temporaryReplicas:
+      account.has("tiers") && !fieldsIn(account, "tiers").has("R1") ? replicasOf(config) : 1,
+  };
+  if (isDecided) {
+    return planned;
+  }
+  const errors = [
+    ...planned.errors,
+    ...settingErrors(config, consumers, pairs),
+    ...(await targetErrors(target, config, limits, consumers.length)),
+    ...(await contentErrors(context, pair)),
+  ];
+  if (errors.length > 0) {
+    return { ...planned, errors };
+  }
+  const sorted = consumers.toSorted((one, other) => one.name.localeCompare(other.name));
+  const differences = [
+    ...(await streamDifferences(context, stream, planned.newestSourced)),
+    ...sorted.flatMap((consumer) => consumerDifferences(target, config, consumer)),
+  ];
+  const external = sourcesOf(config).filter((source) => source["external"]);
+  // nats-server recovers its position in a removed source only from the messages that it still has.
+  const needsSources =
+    origin.isNatsServer &&
+    external.length > 0 &&
+    (await countRereads(origin, stream.name, planned.newestSourced)) > 0;
+  const harmless = needsSources ? await harmlessSources(origin, config) : new Set<string>();
+  const forgetsPosition = needsSources && harmless.size < external.length;
+  return {
+    ...planned,
+    errors: selection.allowsDuplicates
+      ? []
+      : differences.flatMap((one) => duplicatesError(one) ?? []),
+    notes: [
+      ...streamNotes(context, config, forgetsPosition),
+      ...extensionNotes(target, config, sorted),
+    ],
+    differences,
+    harmlessSources: harmless,
+  };
+}
+
+export function isStandalone({ client, prefix }: Side): boolean {
+  return !client.serverInfo["cluster"] && prefix === "$JS.API";
+}
+
+async function contentErrors(
+  { origin, target }: Sides,
+  { stream, copy }: StreamPair,
+): Promise<readonly string[]> {
+  const { name, config, bytes, last } = stream;
+  const marker = copy && copyMarkerOf(copy.config);
+  if (
+    copy &&
+    marker &&
+    target.keepsState &&
+    parseGoTime(marker.origin) !== parseGoTime(copy.reply.string("created", ""))
+  ) {
+    return ["its copy lacks the origin's creation time: undo its migration, and copy it again"];
+  }
+  if (
+    isMirror(config) &&
+    !target.keepsState &&
+    (await origin.extension(`STREAM.INFO.${name}`))["origins"]
+  ) {
+    return [
+      "it mirrors a stream that was recreated, and the target cannot continue with other sequences than that stream's",
+    ];
+  }
+  if (Math.min(origin.client.maxPayload, bytes) <= target.client.maxPayload) {
+    return [];
+  }
+  for await (const page of readMessages(origin, stream, (marker?.verified ?? 0) + 1, last)) {
+    try {
+      for (const message of page) {
+        requireRestorable(target, message);
+      }
+    } catch (failure) {
+      return [messageOrRethrow(failure)];
+    }
+  }
+  return [];
 }
 
 function those(rules: readonly (readonly [applies: unknown, text: string])[]): readonly string[] {
@@ -244,20 +363,23 @@ function stageErrors(
   ]).slice(0, 1);
 }
 
-function inputsOf(config: JsonObject): readonly JsonObject[] {
-  return [config["mirror"], ...sourcesOf(config)].filter(isJsonObject);
-}
-
 function settingErrors(
   config: JsonObject,
   consumers: readonly Consumer[],
   pairs: readonly StreamPair[],
 ): readonly string[] {
   const inputs = inputsOf(config);
-  const local = inputs.filter((input) => !input["external"]).map((input) => String(input["name"]));
-  const inputErrors = local.flatMap((name) => {
-    const retention = pairs.find(({ stream }) => stream.name === name)?.stream.config["retention"];
+  const maxSize = Number(config["max_msg_size"]);
+  const inputErrors = localInputNames(config).flatMap((name) => {
+    const input = originalConfig(
+      pairs.find(({ stream }) => stream.name === name)?.stream.config ?? {},
+    );
+    const { retention } = input;
     return those([
+      [
+        maxSize > 0 && maxSize < Number(input["max_msg_size"]),
+        `its max_msg_size is below that of ${name}, which the target would reject`,
+      ],
       [retention === undefined, `it reads the stream ${name}, which is not part of this migration`],
       [
         retention !== undefined && retention !== "limits",
@@ -299,31 +421,32 @@ function settingErrors(
 async function targetErrors(
   target: Side,
   config: JsonObject,
-  needsMaxBytes: boolean,
+  limits: Fields,
+  consumers: number,
 ): Promise<readonly string[]> {
-  const overlapping = new Set<string>();
-  for (const subject of new Fields(config).strings("subjects")) {
-    for (const name of await target.streamNames(subject)) {
-      overlapping.add(name);
-    }
-  }
-  overlapping.delete(guardName);
-  overlapping.delete(String(config["name"]));
-  const isStandalone = !target.client.serverInfo["cluster"] && target.prefix === "$JS.API";
+  const overlapping = await rivalStreams(target, config);
+  const maxConsumers = limits.number("max_consumers", -1);
   return those([
     [
-      overlapping.size > 0,
-      `its subjects overlap those of ${[...overlapping].join(", ")} at the target`,
+      overlapping.length > 0,
+      `its subjects overlap those of ${overlapping.join(", ")} at the target`,
     ],
     [
-      replicasOf(config) > 1 && isStandalone,
+      replicasOf(config) > 1 && isStandalone(target),
       `it has ${replicasOf(config)} replicas, and the target is not a cluster`,
     ],
     [
       target.isNatsServer && config["allow_msg_schedules"] && config["storage"] === "file",
       "nats-server would not run the schedules of a copy in file storage: back it up and restore it instead",
     ],
-    [needsMaxBytes && config["max_bytes"] === -1, "the target's account requires max_bytes"],
+    [
+      maxConsumers > 0 && consumers > maxConsumers,
+      `it has ${consumers} consumers, and the target's account has a max_consumers of ${maxConsumers}`,
+    ],
+    [
+      limits.boolean("max_bytes_required", false) && config["max_bytes"] === -1,
+      "the target's account requires max_bytes",
+    ],
   ]);
 }
 
@@ -410,62 +533,54 @@ async function permissionErrors({ origin, target }: Sides): Promise<readonly str
   return errors;
 }
 
-function streamNotes(config: JsonObject): readonly string[] {
-  const extensions = Object.keys(ownMetadata(config, "midge."));
+function streamNotes(
+  { origin, target }: Sides,
+  config: JsonObject,
+  forgetsPosition: boolean,
+): readonly string[] {
+  const external = sourcesOf(config).filter((source) => source["external"]);
   return those([
-    [
-      config["allow_msg_counter"],
-      "a counter stream is copied while writes are paused, so its size adds to the pause",
-    ],
-    [isMirror(config), "a mirror is copied after the other streams have opened"],
-    [
-      sourcesOf(config).length > 0,
-      "each source continues after its last message that the stream still has, so removed messages may come again",
-    ],
+    [isRestoredWhole(config), "it is copied during the cutover, so its size adds to the pause"],
     [
       inputsOf(config).some((input) => input["external"]),
       "it reads from another account or domain, which the target must reach too",
     ],
     [
-      config["placement"],
-      `the target needs servers that match the placement ${JSON.stringify(config["placement"])}`,
+      external.length > 0 && !origin.isAtLeast(15),
+      "the origin does not report its positions in external sources, so messages that it has removed may come again",
     ],
     [
-      config["first_seq"],
-      "its sequences are kept, but Midge no longer reports the setting first_seq",
+      forgetsPosition,
+      "closing removes an external source, so the origin may store removed messages of that source again if it is reopened",
     ],
     [
       config["no_ack"],
       "its publishers get no acknowledgements, so they do not notice that the origin has closed",
     ],
     [
-      config["subject_delete_marker_ttl"],
+      config["allow_msg_schedules"] || config["subject_delete_marker_ttl"],
+      "the closed origin keeps adding firings or delete markers: stop it after the cutover, or its remaining readers get ahead of the target",
+    ],
+    [
+      config["subject_delete_marker_ttl"] && !target.keepsState,
       "a message whose TTL ends during the pause may leave no delete marker",
     ],
-    [extensions.length > 0, `nats-server ignores ${extensions.join(", ")}`],
   ]);
 }
 
-function consumerNotes(
-  { retention }: JsonObject,
+function extensionNotes(
+  target: Side,
+  config: JsonObject,
   consumers: readonly Consumer[],
 ): readonly string[] {
-  const repeated =
-    retention === "workqueue"
-      ? "a finished job may come again if it is acknowledged after the cutover, and so does a job that has reached max_deliver"
-      : "finished jobs may come again, from the oldest unacknowledged one on";
-  return consumers
-    .toSorted((one, other) => one.name.localeCompare(other.name))
-    .flatMap(({ name, config, unacknowledged }) => {
-      const policy = String(config["deliver_policy"]);
-      const extensions = Object.keys(ownMetadata(config, "midge."));
-      return those([
-        [config["ack_policy"] !== "none", `${repeated} (${unacknowledged} unacknowledged now)`],
-        [
-          policy === "new" || policy.startsWith("last"),
-          `if the target is nats-server, the deliver policy ${policy} may become by_start_sequence`,
-        ],
-        [extensions.length > 0, `nats-server ignores ${extensions.join(", ")}`],
-      ]).map((text) => `consumer ${name}: ${text}`);
-    });
+  const noteOf = (prefix: string, settings: JsonObject): readonly string[] => {
+    const keys = Object.keys(ownMetadata(settings, "midge."));
+    return those([
+      [target.isNatsServer && keys.length > 0, `${prefix}nats-server ignores ${keys.join(", ")}`],
+    ]);
+  };
+  return [
+    ...noteOf("", config),
+    ...consumers.flatMap((one) => noteOf(`consumer ${one.name}: `, one.config)),
+  ];
 }

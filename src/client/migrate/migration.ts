@@ -7,6 +7,7 @@ import { messageOrRethrow } from "../../base/server-error.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { drainConsumers } from "./consumer-move.ts";
 import {
+  isClosed,
   isRetired,
   maxConcurrentStreams,
   type Plan,
@@ -15,21 +16,32 @@ import {
   selectedNames,
   streamPairs,
 } from "./migration-plan.ts";
-import { closeOrigin, markMoved, reopenOrigin, undecided } from "./origin-fence.ts";
+import { markMoved, reopenOrigin, undecided } from "./origin-fence.ts";
 import { eachConcurrently, migrationError, type Side } from "./side.ts";
 import {
   closedMarkerOf,
   copyMarkerOf,
+  growsWhileClosed,
+  localInputNames,
   originalConfig,
   subjectPrefix,
   temporaryPrefix,
 } from "./stream-configs.ts";
 import { type MoveDeps, StreamMove } from "./stream-move.ts";
-import { createGuard, deleteUnusedGuard, holdSubjects, releaseSubjects } from "./subject-guard.ts";
+import {
+  createGuard,
+  deleteUnusedGuard,
+  holdSubjects,
+  releaseSubjects,
+  rivalStreams,
+} from "./subject-guard.ts";
 
 /** Writes pause for about one round of catching up, so rounds are repeated until one is this short, or no longer shorter. */
 const shortRoundMillis = 500;
 const maxRounds = 10;
+const deleteTimeoutMillis = 2000;
+
+export const closedAdvice = "the origin may be closed: run cutover again, or undo";
 
 interface Named {
   readonly name: string;
@@ -38,19 +50,22 @@ interface Named {
 /** Deletes the temporary streams that an interrupted command has left. */
 export async function deleteTemporaries(target: Side): Promise<void> {
   const payload = new Uint8Array(0);
-  for (const name of await target.streamNames(`${subjectPrefix}.temporary.*`)) {
-    if (name.startsWith(temporaryPrefix)) {
-      // An interrupted restore cannot be deleted, but ends by itself.
-      target.client.post(
-        { subject: `${target.prefix}.STREAM.DELETE.${name}`, payload },
-        target.client.newInbox(),
-      );
-    }
-  }
+  const names = await target.streamNames(`${subjectPrefix}.temporary.*`);
+  // An interrupted restore cannot be deleted, but ends by itself.
+  await eachConcurrently(
+    names.filter((name) => name.startsWith(temporaryPrefix)),
+    maxConcurrentStreams,
+    (name) =>
+      target.send({
+        subject: `${target.prefix}.STREAM.DELETE.${name}`,
+        payload,
+        timeoutMillis: deleteTimeoutMillis,
+      }),
+  );
 }
 
 export async function copyStreams(deps: MoveDeps, plan: Plan): Promise<void> {
-  if (plan.streams.some(({ stage }) => stage === "closed" || stage === "committed")) {
+  if (plan.streams.some(isClosed)) {
     throw migrationError(
       "a cutover was interrupted, and the origin is closed: run cutover again, or undo",
     );
@@ -60,8 +75,48 @@ export async function copyStreams(deps: MoveDeps, plan: Plan): Promise<void> {
 }
 
 export async function cutOver(deps: MoveDeps, plan: Plan): Promise<void> {
-  const { clock } = deps.target.deps;
+  const { clock, interruption } = deps.target.deps;
   using resources = new DisposableStack();
+  const closed = plan.streams.filter(isClosed).map(({ stream }) => stream);
+  const mayReopen = plan.streams.every(({ stage }) => stage !== "committed");
+  if (mayReopen) {
+    interruption.allow();
+  }
+  const moves = await approach(deps, plan, resources).catch(async (failure: unknown) => {
+    throw closed.length === 0
+      ? failure
+      : await afterReopening(deps.origin, mayReopen ? closed : null, failure);
+  });
+  const start = clock.monotonicMillis();
+  const pause = (): string =>
+    closed.length > 0
+      ? "since the interrupted cutover"
+      : `for ${((clock.monotonicMillis() - start) / 1000).toFixed(1)} s`;
+  const writable = moves.filter((move) => !move.isMirror);
+  const mirrors = moves.filter((move) => move.isMirror);
+  if (writable.length > 0) {
+    await switchOver(deps, plan, writable, "stream");
+  }
+  if (mirrors.length > 0) {
+    await switchOver(deps, plan, mirrors, "mirror").catch((failure: unknown) => {
+      throw migrationError(`${messageOrRethrow(failure)}; only the mirrors have yet to move`);
+    });
+  }
+  if (moves.length > 0) {
+    deps.report(
+      `the target accepts writes; the streams${mirrors.length > 0 ? " and mirrors" : ""} were paused ${pause()}`,
+    );
+  }
+  await deleteUnusedGuard(deps.target);
+}
+
+/** Does all that is possible while the origin is open. */
+async function approach(
+  deps: MoveDeps,
+  plan: Plan,
+  resources: DisposableStack,
+): Promise<readonly StreamMove[]> {
+  const { clock } = deps.target.deps;
   const moves = await fill(deps, plan, resources);
   await each(uncommitted(moves), (move) => move.createConsumers());
   if (plan.createsGuards) {
@@ -76,24 +131,7 @@ export async function cutOver(deps: MoveDeps, plan: Plan): Promise<void> {
     }
     former = millis;
   }
-  const writable = moves.filter((move) => !move.isMirror);
-  if (writable.length > 0) {
-    const start = clock.monotonicMillis();
-    await switchOver(deps, writable, "stream");
-    const isResumed = plan.streams.some(({ stage }) => stage === "closed" || stage === "committed");
-    const pause = isResumed
-      ? "since the interrupted cutover"
-      : `for ${((clock.monotonicMillis() - start) / 1000).toFixed(1)} s`;
-    deps.report(`the target accepts writes, which were paused ${pause}`);
-  }
-  if (writable.length < moves.length) {
-    await switchOver(
-      deps,
-      moves.filter((move) => move.isMirror),
-      "mirror",
-    );
-  }
-  await deleteUnusedGuard(deps.target);
+  return moves;
 }
 
 async function fill(
@@ -120,6 +158,7 @@ async function fill(
     await releaseAbsent(deps.target, moves).catch(messageOrRethrow);
     throw failure;
   }
+  await each(uncommitted(moves), (move) => move.unreserve());
   deps.report(`copying ${plural(uncommitted(moves).length, "stream")}`);
   await each(uncommitted(moves), async (move) => {
     await move.catchUp();
@@ -130,16 +169,16 @@ async function fill(
 
 async function switchOver(
   { origin, target, report }: MoveDeps,
+  plan: Plan,
   moves: readonly StreamMove[],
   noun: string,
 ): Promise<void> {
   const closing = uncommitted(moves);
-  const advice = "the origin may be closed: run cutover again, or undo";
   let configs: readonly JsonObject[];
   try {
     report(`closing ${plural(closing.length, noun)} at the origin`);
     for (const wave of republishOrder(closing)) {
-      await each(wave, ({ name }) => closeOrigin(origin, name));
+      await each(wave, (move) => move.close());
     }
     configs = await currentConfigs(origin, moves);
     await holdSubjects(origin, configs);
@@ -148,54 +187,89 @@ async function switchOver(
       closing.map(({ name }) => name),
     );
     report("copying and verifying the rest");
-    await each(closing, (move) => move.finish());
-  } catch (failure) {
-    const isReopened =
-      closing.length === moves.length &&
-      (await reopenAll(origin, closing).then(
-        () => true,
-        () => false,
-      ));
-    throw migrationError(
-      `${messageOrRethrow(failure)}; ${isReopened ? `the origin's ${noun}s are open again` : advice}`,
-    );
-  }
-  try {
+    // A reader's copy must not have messages beyond the end of the copy that it will read.
+    for (const wave of readOrder(plan, closing, growsWhileClosed).toReversed()) {
+      await each(wave, (move) => move.finish(plan.allowsDuplicates));
+    }
+    await each(closing, (move) => move.reserve());
     report("recording the move at the origin");
     await each(closing, (move) => move.commit());
     await each(moves, (move) => move.requireComplete());
+  } catch (failure) {
+    // An earlier command may have begun to open the copies that it committed.
+    throw await afterReopening(origin, closing.length === moves.length ? closing : null, failure);
+  }
+  origin.deps.interruption.defer();
+  try {
     await releaseSubjects(target, configs);
     report(`opening ${plural(moves.length, noun)} at the target`);
-    for (const wave of republishOrder(moves).toReversed()) {
-      await each(wave, (move) => move.open());
+    for (const group of republishOrder(moves).toReversed()) {
+      for (const wave of readOrder(plan, group, () => true)) {
+        await each(wave, (move) => move.open());
+      }
     }
   } catch (failure) {
-    throw migrationError(`${messageOrRethrow(failure)}; ${advice}`);
+    throw migrationError(`${messageOrRethrow(failure)}; ${closedAdvice}`);
   }
 }
 
-/** Deletes the copies and reopens the origin. Changes nothing if one of the streams has opened at the target. */
-export async function undoMigration(deps: MoveDeps, selection: Selection): Promise<void> {
+/** Reopens the streams, unless they are null. Returns the failure, extended by the state of the origin. */
+async function afterReopening(
+  origin: Side,
+  streams: readonly Named[] | null,
+  failure: unknown,
+): Promise<Error> {
+  const { interruption } = origin.deps;
+  const isInterrupted = interruption.isStopping;
+  interruption.defer();
+  const isOpen =
+    streams !== null &&
+    (await reopenAll(origin, streams).then(
+      () => true,
+      () => false,
+    ));
+  const reason = isInterrupted ? "interrupted" : messageOrRethrow(failure);
+  return migrationError(
+    `${reason}; ${isOpen ? "the streams that were closed are open again at the origin" : closedAdvice}`,
+  );
+}
+
+/** Deletes the copies and reopens the origin. If a stream has opened at the target, it changes nothing, unless `isPartial`. */
+export async function undoMigration(
+  deps: MoveDeps,
+  selection: Selection,
+  isPartial: boolean,
+): Promise<void> {
   const { origin, target, report } = deps;
-  const pairs = (await streamPairs(deps, selection)).map((pair) => ({
+  const all = (await streamPairs(deps, selection)).map((pair) => ({
     ...pair,
     name: pair.stream.name,
   }));
-  if (pairs.some(({ stream }) => copyMarkerOf(stream.config) !== null)) {
+  if (all.some(({ stream }) => copyMarkerOf(stream.config) !== null)) {
     throw migrationError("the origin has the copies of a migration: swap --from and --to");
   }
-  const moved = pairs
+  const moved = all
     .filter(({ stage }) => stage === "moved" || stage === "elsewhere")
     .map(({ name }) => name);
-  if (moved.length > 0) {
+  if (moved.length > 0 && !isPartial) {
     throw migrationError(
-      `cannot undo, because these streams have moved and may have newer messages: ${moved.join(", ")}. Finish the cutover and migrate back, or leave them out with --exclude. If the target has lost them, use reopen --force`,
+      `cannot undo, because these streams have moved and may have newer messages: ${moved.join(", ")}. Finish the cutover and migrate back, or undo only the others with --partial. If the target has lost them, use reopen --force`,
     );
+  }
+  const pairs = all.filter(({ name }) => !moved.includes(name));
+  for (const name of moved) {
+    report(`${name}: has moved, and stays closed at the origin`);
   }
   const committed = pairs.filter(({ stage }) => stage === "committed");
   const started = pairs.filter(({ stage }) => stage !== "new");
-  // An interrupted cutover may have released these subjects.
-  await holdSubjects(target, configsOf(committed));
+  // An interrupted cutover may have released these subjects. If another stream has taken them since, that stream guards them.
+  const unguarded: StreamPair[] = [];
+  await each(committed, async (pair) => {
+    if ((await rivalStreams(target, originalConfig(pair.stream.config))).length === 0) {
+      unguarded.push(pair);
+    }
+  });
+  await holdSubjects(target, configsOf(unguarded));
   await each(committed, ({ name }) => markMoved(origin, name, undecided));
   await reopenAll(origin, started);
   await each(started, async ({ name, copy }) => {
@@ -257,7 +331,16 @@ async function reopenAll(origin: Side, streams: readonly Named[]): Promise<void>
     origin,
     streams.map(({ name }) => ({ name })),
   );
-  await each(streams, ({ name }) => reopenOrigin(origin, name));
+  // One stream that cannot open must not keep the others closed.
+  const errors: string[] = [];
+  await each(streams, ({ name }) =>
+    reopenOrigin(origin, name).catch((failure: unknown) => {
+      errors.push(`stream ${name}: ${messageOrRethrow(failure)}`);
+    }),
+  );
+  if (errors.length > 0) {
+    throw migrationError(`${plural(errors.length, "stream")} did not reopen; ${errors[0]}`);
+  }
   await deleteUnusedGuard(origin);
 }
 
@@ -290,6 +373,28 @@ async function currentConfigs(
 /** Another stream may store what a stream republishes, so the republishing streams close first and open last. */
 function republishOrder(moves: readonly StreamMove[]): readonly (readonly StreamMove[])[] {
   return [moves.filter((move) => move.republishes), moves.filter((move) => !move.republishes)];
+}
+
+/** Puts each stream into a later wave than the streams that it reads and for which `matters` holds. A cycle forms the last wave. */
+function readOrder(
+  plan: Plan,
+  moves: readonly StreamMove[],
+  matters: (input: JsonObject) => boolean,
+): readonly (readonly StreamMove[])[] {
+  const left = new Map(configsOf(plan.streams).map((config) => [String(config["name"]), config]));
+  const isAwaited = (name: string): boolean => left.has(name) && matters(left.get(name) ?? {});
+  const waves: (readonly StreamMove[])[] = [];
+  while (left.size > 0) {
+    const ready = [...left].flatMap(([name, config]) =>
+      localInputNames(config).some(isAwaited) ? [] : name,
+    );
+    const names = new Set(ready.length > 0 ? ready : left.keys());
+    waves.push(moves.filter(({ name }) => names.has(name)));
+    for (const name of names) {
+      left.delete(name);
+    }
+  }
+  return waves;
 }
 
 function uncommitted(moves: readonly StreamMove[]): readonly StreamMove[] {

@@ -11,6 +11,7 @@ import { feedConsumer, feedPrefix, subjectPrefix, temporaryPrefix } from "./stre
 import type { Message } from "./stream-reader.ts";
 import { blankMessage, restoreStream } from "./stream-restore.ts";
 
+const maxBatchBytes: number = 4 * 1024 * 1024;
 const heartbeatMillis = 250;
 const maxAttachMillis = 150_000;
 /** A batch is sent again if the mirror stores none of it for this long. */
@@ -19,6 +20,12 @@ const stalledMillis = 3000;
 /** Occupies the sequence of a deleted message, because a mirror only skips sequences between two deliveries. Verification removes it. */
 export function placeholder(sequence: number, timeNanos: bigint): Message {
   return { ...blankMessage, sequence, timeNanos, subject: `${subjectPrefix}.gap` };
+}
+
+/** An account that requires `max_bytes` may also limit it, so a batch is then smaller than its stream. */
+export function batchBytesOf(config: JsonObject, needsMaxBytes: boolean): number {
+  const half = Math.ceil(Number(JSON.stringify(config["max_bytes"])) / 2);
+  return needsMaxBytes ? Math.min(maxBatchBytes, half) : maxBatchBytes;
 }
 
 export function temporaryStream(target: Side): { name: string; subjects: string[] } {

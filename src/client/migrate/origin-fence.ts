@@ -5,6 +5,7 @@ import { headerBlock } from "../../protocol/headers.ts";
 import { apiErrorCode } from "../api-request.ts";
 import { movingConsumers, pauseConsumers, pausesOf, resumeConsumers } from "./consumer-move.ts";
 import { migrationError, type Side } from "./side.ts";
+import { sourceKey, sourceStatuses } from "./source-move.ts";
 import {
   type ClosedMarker,
   closedConfig,
@@ -12,6 +13,7 @@ import {
   closedSubject,
   isMirror,
   originalConfig,
+  sourcesOf,
 } from "./stream-configs.ts";
 
 const maxFlushMillis = 15_000;
@@ -25,12 +27,28 @@ type Decision = Pick<ClosedMarker, "movedTo" | "last">;
 
 export const undecided: Decision = { movedTo: "", last: 0 };
 
-/** When this resolves, the stream has stored every message that it will ever acknowledge. */
-export async function closeOrigin(origin: Side, name: string): Promise<void> {
+/**
+ * When this resolves, the stream has stored every message that it will ever acknowledge. It keeps reading its local sources and the
+ * external ones with a key in `harmlessSources`, because nats-server forgets its position in a source that is removed.
+ */
+export async function closeOrigin(
+  origin: Side,
+  name: string,
+  harmlessSources: ReadonlySet<string>,
+): Promise<void> {
   const consumers = await movingConsumers(origin, name);
-  const { config } = await origin.stream(name);
+  const stream = await origin.stream(name);
+  const { config } = stream;
   if (closedMarkerOf(config) === null) {
-    await writeMarker(origin, config, pausesOf(consumers), undecided);
+    const stays = (source: JsonObject): boolean =>
+      !source["external"] || harmlessSources.has(sourceKey(origin, source));
+    const marker = {
+      ...undecided,
+      pauses: pausesOf(consumers),
+      removedSources: sourceStatuses(stream).filter((status) => !stays(status)),
+      sourcedUpTo: stream.last,
+    };
+    await writeMarker(origin, config, marker, sourcesOf(config).filter(stays));
   }
   await pauseConsumers(origin, name, consumers);
   if (!(isMirror(config) || config["sealed"] || config["no_ack"])) {
@@ -47,7 +65,16 @@ export async function markMoved(origin: Side, name: string, decision: Decision):
       "another client has updated the stream at the origin, which opened it again",
     );
   }
-  await writeMarker(origin, config, marker.pauses, decision);
+  await writeMarker(origin, config, { ...marker, ...decision }, sourcesOf(config));
+}
+
+/** A stream that has moved would otherwise keep growing at the origin. `config` is its closed configuration. */
+export async function detachExternalSources(origin: Side, config: JsonObject): Promise<void> {
+  const marker = closedMarkerOf(config);
+  const local = sourcesOf(config).filter((source) => !source["external"]);
+  if (marker !== null && local.length < sourcesOf(config).length) {
+    await writeMarker(origin, config, marker, local);
+  }
 }
 
 /** Whether an update has restored the subjects of a stream that still has its marker. */
@@ -72,11 +99,11 @@ export async function reopenOrigin(origin: Side, name: string): Promise<void> {
 function writeMarker(
   origin: Side,
   config: JsonObject,
-  pauses: JsonObject,
-  decision: Decision,
+  marker: Omit<ClosedMarker, "settings">,
+  sources: readonly JsonObject[],
 ): Promise<void> {
   return origin.update(
-    closedConfig(originalConfig(config), { pauses, ...decision }, !origin.isAtLeast(11)),
+    closedConfig(originalConfig(config), marker, sources, !origin.isAtLeast(11)),
   );
 }
 

@@ -12,6 +12,8 @@ import {
   parseRelayedObject,
 } from "../../formats/json-fields.ts";
 import type { Host } from "../../ports/host.ts";
+import { headerBlock } from "../../protocol/headers.ts";
+import { migrationHeader } from "../../protocol/migration-copy.ts";
 import { fieldsIn } from "../account-survey.ts";
 import { type ApiFailure, apiErrorCode, requestApi } from "../api-request.ts";
 import {
@@ -21,6 +23,7 @@ import {
   type Request,
   timeoutError,
 } from "../client-connection.ts";
+import type { Interruption } from "./interruption.ts";
 
 /** The timeout of the first attempt. Each further attempt waits this much longer. */
 const timeoutMillis = 2000;
@@ -29,7 +32,16 @@ const maxRetryMillis = 30_000;
 /** Keeps the replies in transit below a server's default `max_pending`. */
 const maxBytesInTransit: number = 32 * 1024 * 1024;
 
-export type SideDeps = Pick<Host, "timers" | "clock" | "random">;
+const interrupted = "interrupted";
+/** These requests remove temporary assets, also after an interrupt. */
+const cleanupRequest = /\.(?:STREAM|CONSUMER)\.DELETE\./;
+
+export interface SideDeps extends Pick<Host, "timers" | "clock" | "random"> {
+  readonly interruption: Interruption;
+  /** The token that stands for a name in subjects and headers. */
+  hashOf(name: string): string;
+}
+
 export type ApiReply = Result<JsonObject, ApiFailure>;
 
 export interface StreamInfo {
@@ -81,6 +93,8 @@ export class Side {
   readonly role: "origin" | "target";
   readonly client: ClientConnection;
   readonly prefix: string;
+  /** Whether a copy on this side keeps creation times, source positions and the state of consumers. Set by `detectFeatures`. */
+  keepsState = false;
   /** Requests that wait for a free slot. The callers' concurrency bounds their number. */
   readonly #waiting: (() => void)[] = [];
   #freeSlots: number;
@@ -115,6 +129,24 @@ export class Side {
     return major > 2 || (major === 2 && own >= minor);
   }
 
+  /** A cluster that has just started does not know the releases of its servers yet. */
+  async detectFeatures(): Promise<void> {
+    await this.waitFor(maxRetryMillis, async () => {
+      const { keeps_state: keepsState } = await this.extension("INFO");
+      this.keepsState = keepsState === true;
+      return keepsState !== null;
+    });
+  }
+
+  /** The fields that Midge adds for a migration to the reply to this request. Empty for other servers. */
+  async extension(name: string): Promise<JsonObject> {
+    const reply = await this.attempt(name, null, headerBlock([[migrationHeader, "true"]]));
+    if (!reply.ok) {
+      throw this.failure(name, reply.refusal);
+    }
+    return new Fields(reply.value).object("midge_migration") ?? {};
+  }
+
   sleep(millis: number): Promise<void> {
     return new Promise((resolve) => this.deps.timers.after(millis, resolve));
   }
@@ -124,7 +156,10 @@ export class Side {
     const start = this.deps.clock.monotonicMillis();
     while (!(await condition())) {
       const elapsed = this.deps.clock.monotonicMillis() - start;
-      if (elapsed > maxMillis) {
+      if (this.deps.interruption.isStopping) {
+        throw migrationError(interrupted);
+      }
+      if (elapsed > maxMillis || this.client.isClosed) {
         return false;
       }
       await this.sleep(Math.min(retryMillis, 5 + Math.floor(elapsed / 4)));
@@ -142,9 +177,12 @@ export class Side {
     if (--this.#freeSlots < 0) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
+    const isInterrupted =
+      this.deps.interruption.isStopping && !cleanupRequest.test(request.subject);
+    const reason = isInterrupted ? interrupted : this.#stopReason;
     const reply: ApiReply =
-      this.#stopReason !== null
-        ? refused({ code: null, description: this.#stopReason })
+      reason !== null
+        ? refused({ code: null, description: reason })
         : await requestApi(this.client, request, (text) =>
             text.includes('"config":') && !text.includes('"deleted":[')
               ? parseRelayedObject(text)
@@ -156,12 +194,21 @@ export class Side {
   }
 
   /** The request must be idempotent. */
-  async attempt(name: string, body: JsonObject | null = null): Promise<ApiReply> {
+  async attempt(
+    name: string,
+    body: JsonObject | null = null,
+    headers: Uint8Array = new Uint8Array(0),
+  ): Promise<ApiReply> {
     const subject = `${this.prefix}.${name}`;
     const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
     const end = this.deps.clock.monotonicMillis() + maxRetryMillis;
     for (let timeouts = 1; ; ) {
-      const reply = await this.send({ subject, payload, timeoutMillis: timeouts * timeoutMillis });
+      const reply = await this.send({
+        subject,
+        payload,
+        headers,
+        timeoutMillis: timeouts * timeoutMillis,
+      });
       if (reply.ok || this.deps.clock.monotonicMillis() > end) {
         return reply;
       }

@@ -7,7 +7,12 @@ import {
   type JsonObject,
   parseRelayedObject,
 } from "../../formats/json-fields.ts";
-import { migrationCopyKey, migrationSchedulesKey } from "../../protocol/migration-copy.ts";
+import {
+  migrationCopyKey,
+  migrationExpiryKey,
+  migrationSchedulesKey,
+  migrationSourcesKey,
+} from "../../protocol/migration-copy.ts";
 import { fieldsIn } from "../account-survey.ts";
 
 export const subjectPrefix = "_MIGRATE";
@@ -37,6 +42,18 @@ export interface ClosedMarker {
   readonly movedTo: string;
   /** The last sequence of that copy when it was verified. */
   readonly last: number;
+  /** The status of each source that closing has removed, and the stream's last sequence at that time. */
+  readonly removedSources: readonly JsonObject[];
+  readonly sourcedUpTo: number;
+}
+
+export interface CopyOptions {
+  /** Keeps `max_bytes`, and with it the stream's reservation. */
+  readonly isReserved: boolean;
+  readonly keepsFirstSequence: boolean;
+  /** Whether messages outlast their TTL until the copy opens. */
+  readonly keepsExpired: boolean;
+  readonly sourcePositions: JsonObject | null;
 }
 
 export function copyMarkerOf(config: JsonObject): CopyMarker | null {
@@ -58,6 +75,8 @@ export function closedMarkerOf(config: JsonObject): ClosedMarker | null {
       pauses: fields.object("pauses") ?? {},
       movedTo: fields.string("movedTo", ""),
       last: fields.number("last", 0),
+      removedSources: fields.array("removedSources").filter(isJsonObject),
+      sourcedUpTo: fields.number("sourcedUpTo", 0),
     }
   );
 }
@@ -88,6 +107,24 @@ export function sourcesOf(config: JsonObject): readonly JsonObject[] {
   return new Fields(config).array("sources").filter(isJsonObject);
 }
 
+/** The mirror or the sources. */
+export function inputsOf(config: JsonObject): readonly JsonObject[] {
+  return [config["mirror"], ...sourcesOf(config)].filter(isJsonObject);
+}
+
+/** The names of the streams of the same account that this one reads. */
+export function localInputNames(config: JsonObject): readonly string[] {
+  return inputsOf(config).flatMap((input) => (input["external"] ? [] : String(input["name"])));
+}
+
+/** Whether the server itself may append to the stream: firings of schedules, delete markers, or the messages of other streams. */
+export function growsWhileClosed(config: JsonObject): boolean {
+  return (
+    Boolean(config["allow_msg_schedules"] || config["subject_delete_marker_ttl"]) ||
+    inputsOf(config).length > 0
+  );
+}
+
 /** Neither a counter stream nor a mirror can be promoted from a mirror, so they are restored in one piece. */
 export function isRestoredWhole(config: JsonObject): boolean {
   return config["allow_msg_counter"] === true || isMirror(config);
@@ -101,10 +138,11 @@ export function closedSubject(config: JsonObject): string {
   return `${subjectPrefix}.closed.${config["name"]}`;
 }
 
-/** Sources within the account stay, because they close too. A mirror has no subjects, and only gets the marker. */
+/** Only `sources` stay. A mirror has no subjects, and only gets the marker. */
 export function closedConfig(
   original: JsonObject,
   marker: Omit<ClosedMarker, "settings">,
+  sources: readonly JsonObject[],
   dropsRepublish: boolean,
 ): JsonObject {
   const replaced = isMirror(original)
@@ -115,7 +153,9 @@ export function closedConfig(
         ...(Number(original["max_msg_size"]) > 0 && {
           max_msg_size: Math.max(128, Number(original["max_msg_size"])),
         }),
-        sources: sourcesOf(original).filter((source) => !source["external"]),
+        sources,
+        // Without sources, the server would replace 0 with its default.
+        duplicate_window: original["duplicate_window"] ?? 0,
         ...(dropsRepublish && { republish: null }),
       };
   const settings = Object.fromEntries(
@@ -139,7 +179,7 @@ export function feedPrefix(id: string): string {
 export function copyConfig(
   original: JsonObject,
   marker: CopyMarker,
-  needsMaxBytes: boolean,
+  { isReserved, keepsFirstSequence, keepsExpired, sourcePositions }: CopyOptions,
 ): JsonObject {
   const { retention, max_msgs_per_subject: perSubject } = original;
   const common = {
@@ -152,6 +192,8 @@ export function copyConfig(
       ...ownMetadata(original, "midge.tier."),
       [migrationCopyKey]: JSON.stringify(marker),
       [migrationSchedulesKey]: original["allow_msg_schedules"] ? "true" : undefined,
+      [migrationExpiryKey]: keepsExpired ? "true" : undefined,
+      [migrationSourcesKey]: sourcePositions ? JSON.stringify(sourcePositions) : undefined,
     },
     retention: retention === "interest" ? "limits" : retention,
     max_consumers: -1,
@@ -166,7 +208,8 @@ export function copyConfig(
     subject_transform: undefined,
     max_age: 0,
     max_msgs: -1,
-    max_bytes: needsMaxBytes ? original["max_bytes"] : -1,
+    first_seq: keepsFirstSequence ? original["first_seq"] : undefined,
+    max_bytes: isReserved ? original["max_bytes"] : -1,
     max_msgs_per_subject:
       perSubject === 1 || (retention === "limits" && original["deny_delete"]) ? perSubject : -1,
     discard_new_per_subject: undefined,
@@ -180,8 +223,8 @@ export function copyConfig(
   return {
     ...unlimited,
     subjects: undefined,
-    first_seq: undefined,
-    discard: "new",
+    // A full copy must be able to evict the placeholder before its first message.
+    discard: isReserved ? original["discard"] : "new",
     allow_atomic: undefined,
     allow_batched: undefined,
     allow_msg_schedules: undefined,

@@ -3,20 +3,30 @@
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
-import type { JsonObject } from "../../formats/json-fields.ts";
-import { ConsumerMove, resumeConsumers } from "./consumer-move.ts";
-import { applyRemovals, compareRange, type Sides, trimCopy } from "./copy-check.ts";
+import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { fieldsIn } from "../account-survey.ts";
+import {
+  ConsumerMove,
+  consumersWithState,
+  movingConsumers,
+  resumeConsumers,
+} from "./consumer-move.ts";
+import { applyRemovals, chooseEnd, compareRange, type Sides, trimCopy } from "./copy-check.ts";
+import { duplicatesError, keepsFirstSequence, rereadDifferences } from "./differences.ts";
 import type { PlannedStream } from "./migration-plan.ts";
-import { MirrorFeed, placeholder, temporaryStream } from "./mirror-feed.ts";
-import { markMoved } from "./origin-fence.ts";
+import { batchBytesOf, MirrorFeed, placeholder, temporaryStream } from "./mirror-feed.ts";
+import { closeOrigin, detachExternalSources, markMoved } from "./origin-fence.ts";
 import { migrationError, type StreamInfo, timeNanosOf } from "./side.ts";
+import { keepsPositions, positionsOf } from "./source-move.ts";
 import {
   type CopyMarker,
   closedMarkerOf,
   copyConfig,
   copyMarkerOf,
+  growsWhileClosed,
   isMirror,
   isRestoredWhole,
+  localInputNames,
   originalConfig,
   sourcesOf,
 } from "./stream-configs.ts";
@@ -29,12 +39,11 @@ import {
 } from "./stream-reader.ts";
 import { requireRestorable, restoreStream, withoutSourceIdentity } from "./stream-restore.ts";
 
-const maxBatchBytes: number = 4 * 1024 * 1024;
 /** More than a server stores with each message besides its subject, headers and payload. */
 const overheadBytes = 64;
 /** Copying fails after this many consecutive attempts that store nothing. */
 const maxFailedAttempts = 4;
-/** Schedules, delete markers and sources can append to a closed stream, which then needs another round. */
+/** A counter stream is copied again if its sources have appended to it meanwhile. */
 const maxFinalRounds = 20;
 const progressMillis = 2000;
 
@@ -57,6 +66,7 @@ export class StreamMove implements Disposable {
   /** Null for a stream that is restored in one piece. */
   #feed: MirrorFeed | null = null;
   #reportedAt: number;
+  #sourcePositions: JsonObject | null = null;
 
   constructor(deps: MoveDeps, planned: PlannedStream) {
     const { stream, copy, stage } = planned;
@@ -67,7 +77,7 @@ export class StreamMove implements Disposable {
     this.#planned = planned;
     this.#config = originalConfig(stream.config);
     this.republishes = Boolean(this.#config["republish"]);
-    this.#consumers = new ConsumerMove(deps, stream.name);
+    this.#consumers = new ConsumerMove(deps.target, stream.name);
     this.#reportedAt = deps.target.deps.clock.monotonicMillis();
     this.#marker = (copy && copyMarkerOf(copy.config)) ?? {
       id: deps.target.deps.random.bytes(8).toHex(),
@@ -76,32 +86,32 @@ export class StreamMove implements Disposable {
     };
   }
 
-  /** Checks that the target accepts the stream's final settings, and creates the copy or attaches to it. */
+  /** Creates the copy or attaches to it. A new copy has its reservation at first, so that a cluster places it where that fits. */
   async prepare(): Promise<void> {
     const { target } = this.#deps;
-    const { stream, copy, needsMaxBytes } = this.#planned;
+    const { stream, copy } = this.#planned;
     const hasCopy = copy !== null && copyMarkerOf(copy.config) !== null;
-    if (!(hasCopy && needsMaxBytes)) {
-      const trial = temporaryStream(target);
-      const unset = { sealed: false, mirror: undefined, sources: undefined, republish: undefined };
-      const reply = await target.attempt(`STREAM.CREATE.${trial.name}`, {
-        ...this.#config,
-        ...unset,
-        ...trial,
-      });
-      if (!reply.ok) {
-        throw migrationError(`the target rejects its settings: ${reply.refusal.description}`);
-      }
-      await target.deleteStream(trial.name);
-      if (this.#config["allow_msg_schedules"] && !target.isNatsServer) {
-        await this.#requireScheduleSupport();
-      }
+    if (
+      this.#config["allow_msg_schedules"] &&
+      !(target.isNatsServer || target.keepsState || hasCopy)
+    ) {
+      await this.#requireScheduleSupport();
     }
     if (!isRestoredWhole(this.#config)) {
       const skipped =
         hasCopy && copy.last > 0 ? 0 : Math.max(0, Math.min(stream.first, stream.last) - 1);
       this.#feed = new MirrorFeed(target, this.name, this.#marker.id, skipped);
-      await target.api(`STREAM.${hasCopy ? "UPDATE" : "CREATE"}.${this.name}`, this.#copyConfig);
+      await target.api(
+        `STREAM.${hasCopy ? "UPDATE" : "CREATE"}.${this.name}`,
+        this.#copyConfig(!hasCopy),
+      );
+    }
+  }
+
+  /** Lifts `max_bytes` while the copy fills. */
+  async unreserve(): Promise<void> {
+    if (this.#feed !== null && this.#liftsMaxBytes) {
+      await this.#deps.target.update(this.#copyConfig());
     }
   }
 
@@ -119,7 +129,7 @@ export class StreamMove implements Disposable {
       report(`${this.name}: will be copied during the cutover`);
       return;
     }
-    await target.update(this.#copyConfig);
+    await target.update(this.#copyConfig());
     const { messages, last } = await target.stream(this.name);
     report(
       `${this.name}: copied and verified ${plural(messages, "message")}, up to sequence ${last}`,
@@ -129,30 +139,93 @@ export class StreamMove implements Disposable {
   /** Creating consumers can take elections, so it is done before writes pause. */
   async createConsumers(): Promise<void> {
     if (this.#feed !== null) {
-      await this.#consumers.create();
+      await this.#consumers.create(await movingConsumers(this.#deps.origin, this.name));
     }
   }
 
+  close(): Promise<void> {
+    return closeOrigin(this.#deps.origin, this.name, this.#planned.harmlessSources);
+  }
+
   /** Completes the copy of a closed stream. */
-  async finish(): Promise<void> {
-    const { origin } = this.#deps;
-    let stream = await origin.stream(this.name);
-    for (let round = 1; ; round++) {
+  async finish(allowsDuplicates: boolean): Promise<void> {
+    const deps = this.#deps;
+    const closed = await deps.origin.stream(this.name);
+    // If a work queue's state were newer than its messages, a job that is acknowledged in between would stay stored.
+    const early =
+      closed.config["retention"] === "workqueue" ? await consumersWithState(deps, closed) : null;
+    const end = await this.#complete(closed);
+    const sources = sourcesOf(this.#config);
+    if (sources.length > 0 && keepsPositions(deps)) {
+      this.#sourcePositions = positionsOf(deps.origin, closed, sources);
+    }
+    const [rereads] = allowsDuplicates
+      ? []
+      : await rereadDifferences(deps, closed, this.#planned.newestSourced);
+    if (rereads !== undefined) {
+      throw migrationError(duplicatesError(rereads) ?? rereads.text);
+    }
+    const consumers = early ?? (await consumersWithState(deps, closed));
+    await this.#consumers.create(consumers);
+    await this.#consumers.position(consumers, end);
+  }
+
+  /** Gives the complete copy its reservation and source positions, while a failure can still reopen the origin. */
+  async reserve(): Promise<void> {
+    if (this.#liftsMaxBytes || this.#sourcePositions !== null) {
+      await this.#deps.target.update(this.#copyConfig(true));
+    }
+  }
+
+  /** Returns the state of the origin at which the copy ends. */
+  async #complete(closed: StreamInfo): Promise<StreamInfo> {
+    const deps = this.#deps;
+    let stream = this.isMirror ? await this.#mirroredPart(closed) : closed;
+    for (let round = 1; round <= maxFinalRounds; round++) {
       await this.#synchronize(stream);
-      const now = await origin.stream(this.name);
+      const now = await deps.origin.stream(this.name);
       if (this.isMirror || now.last === stream.last) {
-        break;
+        return stream;
       }
-      if (round === maxFinalRounds) {
-        throw migrationError("the stream still grows at the origin, although it is closed");
+      if (this.#feed !== null && growsWhileClosed(closed.config)) {
+        return await this.#endGrowing(this.#feed, now);
       }
       stream = now;
     }
-    const consumers = await this.#consumers.create();
-    // A work queue has only unfinished jobs, so its consumers start at the beginning.
-    if (stream.config["retention"] !== "workqueue") {
-      await this.#consumers.position(consumers, stream.last);
+    throw migrationError("the stream still grows at the origin, although it is closed");
+  }
+
+  /** The copy has every published message. The origin's server adds the others itself, and the target continues that when it opens. */
+  async #endGrowing(feed: MirrorFeed, now: StreamInfo): Promise<StreamInfo> {
+    const deps = this.#deps;
+    await applyRemovals(deps, now, await deps.target.stream(this.name));
+    const end = await chooseEnd(deps, await deps.origin.stream(this.name));
+    await trimCopy(deps.target, end);
+    await this.#feedUpTo(feed, end);
+    await compareRange(deps, end, this.#marker.verified + 1, end.last, () => undefined);
+    this.#marker = { ...this.#marker, verified: end.last };
+    return end;
+  }
+
+  /** Leaves out what the mirrored stream has stored at the origin after the end of its own copy. */
+  async #mirroredPart(mirror: StreamInfo): Promise<StreamInfo> {
+    const { origin } = this.#deps;
+    const visited = new Set<string>();
+    let offset = 0;
+    let root = mirror;
+    while (isMirror(root.config)) {
+      const [name] = localInputNames(root.config);
+      if (name === undefined || visited.has(name)) {
+        return mirror;
+      }
+      visited.add(name);
+      const extension = new Fields(await origin.extension(`STREAM.INFO.${root.name}`));
+      offset += fieldsIn(extension, "origins").number("mirror_offset", 0);
+      root = await origin.stream(name);
     }
+    const end = closedMarkerOf(root.config)?.last ?? root.last;
+    const last = end < root.last ? Math.min(mirror.last, end + offset) : mirror.last;
+    return { ...mirror, first: Math.min(mirror.first, last + 1), last };
   }
 
   async commit(): Promise<void> {
@@ -168,8 +241,7 @@ export class StreamMove implements Disposable {
     }
     const copy = await this.#deps.target.stream(this.name);
     const { config, last, messages } = await this.#deps.origin.stream(this.name);
-    const changesWhileClosed =
-      config["allow_msg_ttl"] || config["allow_msg_schedules"] || sourcesOf(config).length > 0;
+    const changesWhileClosed = config["allow_msg_ttl"] || growsWhileClosed(config);
     // The workers of a work queue may have started at the target before an interruption.
     const isComplete = changesWhileClosed
       ? copy.last >= (closedMarkerOf(config)?.last ?? 0)
@@ -181,7 +253,7 @@ export class StreamMove implements Disposable {
     }
   }
 
-  /** The update comes last, because it removes the marker by which a later run would know that steps remain. */
+  /** The update comes after the consumers, because it removes the marker by which a later run would know that steps remain. */
   async open(): Promise<void> {
     const { origin, target } = this.#deps;
     const { config } = await origin.stream(this.name);
@@ -191,16 +263,30 @@ export class StreamMove implements Disposable {
     }
     await resumeConsumers(target, this.name, marker.pauses);
     await target.update(originalConfig(config));
+    await detachExternalSources(origin, config);
   }
 
   [Symbol.dispose](): void {
     this.#feed?.[Symbol.dispose]();
   }
 
-  get #copyConfig(): JsonObject {
+  get #liftsMaxBytes(): boolean {
+    return this.#config["max_bytes"] !== -1 && !(this.#planned.needsMaxBytes || this.isMirror);
+  }
+
+  get #keepsExpired(): boolean {
+    return this.#deps.target.keepsState && Boolean(this.#config["subject_delete_marker_ttl"]);
+  }
+
+  #copyConfig(isReserved = false): JsonObject {
     // The time makes every update a change, which tells a mirror of Midge to end its backoff.
     const marker = { ...this.#marker, updated: this.#deps.target.deps.clock.wallMillis() };
-    return copyConfig(this.#config, marker, this.#planned.needsMaxBytes);
+    return copyConfig(this.#config, marker, {
+      isReserved: isReserved || this.#planned.needsMaxBytes,
+      keepsFirstSequence: keepsFirstSequence(this.#deps.target, this.#planned.stream),
+      keepsExpired: this.#keepsExpired,
+      sourcePositions: this.#sourcePositions,
+    });
   }
 
   /** Midge does not report its release to clients. The first to run the schedules of a copy also resets any consumer of a copy. */
@@ -208,7 +294,7 @@ export class StreamMove implements Disposable {
     const { target } = this.#deps;
     const { name, subjects } = temporaryStream(target);
     await target.api(`STREAM.CREATE.${name}`, {
-      ...this.#copyConfig,
+      ...this.#copyConfig(),
       name,
       subjects,
       mirror: undefined,
@@ -233,8 +319,10 @@ export class StreamMove implements Disposable {
     if (this.#feed === null) {
       this.#marker = { ...this.#marker, verified: 0 };
       await target.deleteStream(this.name);
-      await restoreStream(target, this.#copyConfig, stream, this.#read(stream, 1));
+      const { origins } = await this.#deps.origin.extension(`STREAM.INFO.${this.name}`);
+      await restoreStream(target, this.#copyConfig(), stream, this.#read(stream, 1), origins);
     } else {
+      await this.#makeSpace(stream);
       await this.#feedUpTo(this.#feed, stream);
       await trimCopy(target, stream);
     }
@@ -261,6 +349,18 @@ export class StreamMove implements Disposable {
     }
   }
 
+  /** A copy that keeps `max_bytes` has space for the new messages only after the origin's removals. */
+  async #makeSpace(stream: StreamInfo): Promise<void> {
+    const { target } = this.#deps;
+    if (this.#planned.needsMaxBytes) {
+      await trimCopy(target, stream);
+      const copy = await target.stream(this.name);
+      if (copy.messages > 0 && copy.last < stream.last) {
+        await applyRemovals(this.#deps, stream, copy);
+      }
+    }
+  }
+
   async #feedUpTo(feed: MirrorFeed, stream: StreamInfo): Promise<void> {
     let position = await feed.position();
     for (let failures = 0; position < stream.last; ) {
@@ -276,6 +376,7 @@ export class StreamMove implements Disposable {
 
   async #feedFrom(feed: MirrorFeed, stream: StreamInfo, start: number): Promise<void> {
     const { needsMaxBytes, temporaryReplicas } = this.#planned;
+    const maxBatchBytes = batchBytesOf(this.#config, needsMaxBytes);
     let position = start;
     let batch: Message[] = [];
     let bytes = 0;
@@ -300,9 +401,9 @@ export class StreamMove implements Disposable {
           3 * message.subject.length +
           message.headers.length +
           message.payload.length;
-      }
-      if (bytes >= maxBatchBytes) {
-        await send();
+        if (bytes >= maxBatchBytes) {
+          await send();
+        }
       }
     }
     if ((batch.at(-1)?.sequence ?? position) < stream.last) {
@@ -326,8 +427,9 @@ export class StreamMove implements Disposable {
         requireRestorable(target, message);
       }
       const now = origin.deps.clock.wallMillis();
-      const hasTtl = stream.config["allow_msg_ttl"];
-      yield page.filter((one) => !(hasTtl && expiresBefore(one, now))).map(withoutSourceIdentity);
+      const expires = stream.config["allow_msg_ttl"] && !this.#keepsExpired;
+      const kept = page.filter((one) => !(expires && expiresBefore(one, now)));
+      yield keepsPositions(this.#deps) ? kept : kept.map(withoutSourceIdentity);
       this.#progress("copying", stream, page.at(-1)?.sequence ?? from);
     }
   }

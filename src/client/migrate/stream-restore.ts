@@ -10,7 +10,7 @@ import type { Message, MessagePages } from "./stream-reader.ts";
 
 const maxChunkBytes: number = 256 * 1024;
 const timeoutMillis = 30_000;
-const sourceHeader = "Nats-Stream-Source";
+export const sourceHeader = "Nats-Stream-Source";
 const sourceFields = 5;
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -22,11 +22,13 @@ export const blankMessage: Message = {
   payload: noBytes,
 };
 
+/** `origins` is the offset of a mirror, as Midge reports it. */
 export async function restoreStream(
   target: Side,
   config: JsonObject,
   range: { readonly first: number; readonly last: number },
   pages: MessagePages | readonly (readonly Message[])[],
+  origins?: unknown,
 ): Promise<void> {
   const request = `STREAM.RESTORE.${config["name"]}`;
   const state = { first_seq: Math.max(1, range.first), last_seq: range.last };
@@ -51,7 +53,7 @@ export async function restoreStream(
   write(archive, {
     ...blankMessage,
     subject: "state.json",
-    payload: utf8Bytes(JSON.stringify(state)),
+    payload: utf8Bytes(JSON.stringify({ ...state, midge_origins: origins })),
   });
   for await (const page of pages) {
     for (const message of page) {
@@ -79,8 +81,8 @@ export function requireRestorable(
 }
 
 /**
- * The last field of `Nats-Stream-Source` identifies the source by its creation time, which changes in a migration. The target would
- * conclude that the source was recreated, and read it again.
+ * The last field of `Nats-Stream-Source` identifies the source by its creation time. A target that cannot keep that time
+ * would conclude that the source was recreated, and read it again.
  */
 export function withoutSourceIdentity(message: Message): Message {
   const fields =

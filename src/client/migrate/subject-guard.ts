@@ -51,6 +51,17 @@ export async function createGuard(side: Side, configs: readonly JsonObject[]): P
   }
 }
 
+/** The other streams, except the guard, whose subjects overlap those of this one. */
+export async function rivalStreams(side: Side, config: JsonObject): Promise<readonly string[]> {
+  const names = new Set<string>();
+  for (const subject of subjectsOf(config)) {
+    for (const name of await side.streamNames(subject)) {
+      names.add(name);
+    }
+  }
+  return [...names].filter((name) => name !== guardName && name !== config["name"]);
+}
+
 /** Rejects if one of the streams is open. */
 export function holdSubjects(side: Side, configs: readonly JsonObject[]): Promise<void> {
   return updateGuard(side, configs, overlappingSubjects);

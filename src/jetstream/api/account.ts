@@ -6,6 +6,7 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { standaloneTier, zeroLimits } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { AccountUsage, AccountUsageLimits } from "./api-context.ts";
+import { accountMigrationJson } from "./migration-requests.ts";
 import { pathSeparators } from "./streams.ts";
 
 const noUsage: Omit<AccountUsage, "limits"> = {
@@ -28,6 +29,7 @@ export function accountInfo(call: ApiCall): void {
     // This request is excluded, because it is no longer in flight when the client reads the reply.
     api: { level: context.apiLevel, total, errors, inflight: omitEmpty(inflight - 1) },
     tiers: tiersJson(usage),
+    midge_migration: accountMigrationJson(call),
   });
 }
 

@@ -15,7 +15,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
-import type { RestoreTarget } from "../backup/restored-messages.ts";
+import type { RestoredConsumer, RestoreTarget } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -135,6 +135,10 @@ export interface ConsumerChanges {
   /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void;
   remove(name: string, reason: DeleteReason, onDone: OnApiDone): void;
+  /** Deletes the consumer of this name, and restores it with the given state. A crash in between leaves it deleted. */
+  replace(consumer: RestoredConsumer, onDone: OnApiDone): void;
+  /** Includes direct consumers. */
+  readonly all: Iterable<ApiConsumer>;
 }
 
 /** "" means create or update. */
@@ -227,8 +231,6 @@ export interface AccountUsage extends AccountBytes {
 
 /** A stream that stays invisible until its restore has finished. */
 export interface StreamRestore extends RestoreTarget {
-  /** The stream's positions in its mirror or sources, as in its `origins` journal. Empty if they are unknown. */
-  origins: Uint8Array;
   /** Called when the stream would survive a crash, before it starts. If it returns a reason, the restore fails. */
   onPersisted: () => string | null;
   /** Called when the files of a failed restore have been removed. */

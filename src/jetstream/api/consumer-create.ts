@@ -1,6 +1,7 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
@@ -113,6 +114,11 @@ function createOn(
   const name = named.form === "unnamed" ? request.config.name : named.consumer;
   const config = forSourcing(call, stream, { ...request.config, name });
   const isForSourcing = config.direct || config.sourcing;
+  if (isForSourcing && isMigrationCopy(stream.access.config.metadata)) {
+    // A reader that is ahead of the copy would conclude that the stream has lost messages, and store them again.
+    call.refuse(apiErrors.consumerCreate("the stream is still being migrated"));
+    return;
+  }
   if (isForSourcing && !matchesIdentity(call, stream)) {
     refuseMismatch(call, stream);
     return;

@@ -23,12 +23,16 @@ import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 import { originHeaders } from "./consumer-create.ts";
 import { consumerInfoJson, withConsumerInfo } from "./consumer-info.ts";
+import { importConsumerState } from "./migration-requests.ts";
 import { listLimit, namesLimit, pageOf } from "./stream-lists.ts";
 
 const pageKind = shape("server.JSApiConsumersRequest", { offset: integer });
 const pauseKind = shape("server.JSApiConsumerPauseRequest", { pause_until: timeNanos });
 const unpinKind = shape("server.JSApiConsumerUnpinRequest", { group: plainText });
-const resetKind = shape("server.JSApiConsumerResetRequest", { seq: bits64 });
+const resetKind = shape("server.JSApiConsumerResetRequest", {
+  seq: bits64,
+  midge_created: timeNanos,
+});
 
 /** `CONSUMER.INFO.<stream>.<consumer>` */
 export function consumerInfo(call: ApiCall): void {
@@ -174,6 +178,10 @@ export function resetConsumer(call: ApiCall): void {
     return;
   }
   const { stream, consumer } = found;
+  if (wanted.midge_created !== null) {
+    importConsumerState(call, stream, consumer, wanted.midge_created);
+    return;
+  }
   consumer.reset(wanted.seq, (failure, startsFrom) => {
     if (failure === null) {
       consumer.paceFor?.(call.header(readerHeader));

@@ -18,6 +18,7 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamChange } from "./api-context.ts";
+import { streamMigrationJson } from "./migration-requests.ts";
 import { isStreamSupported } from "./server-support.ts";
 import {
   countSubjects,
@@ -95,6 +96,7 @@ export function streamInfo(call: ApiCall): void {
         nearClusters: call.nearClusters,
         subjects,
       }),
+      midge_migration: streamMigrationJson(call, stream),
     };
     // The reply waits for the sync, so that every message it counts is readable and cannot be lost.
     stream.whenDurable(() =>

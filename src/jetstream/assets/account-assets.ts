@@ -4,6 +4,7 @@
 import { RecentRejections } from "../../base/recent-rejections.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
+import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -122,7 +123,8 @@ export class AccountAssets implements ApiAccount {
         checked.ok ? done(null, existing) : done(checked.refusal, null);
         return;
       }
-      const description = { config: checked.value, createdNanos: this.#deps.clock.wallNanos() };
+      const createdNanos = inheritedCreationNanos(wanted.metadata) ?? this.#deps.clock.wallNanos();
+      const description = { config: checked.value, createdNanos };
       this.host.create(description, (local) => {
         if (local === null) {
           // The reason is only logged, because it names files.

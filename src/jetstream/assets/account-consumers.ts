@@ -211,6 +211,24 @@ export class AccountConsumers implements ConsumerChanges {
     });
   }
 
+  replace(restored: RestoredConsumer, onDone: OnApiDone): void {
+    this.#changes.runThen(restored.name, onDone, (done) => {
+      const consumer = this.#running.get(restored.name);
+      if (consumer === undefined || this.closedError !== null) {
+        done(this.closedError ?? apiErrors.consumerNotFound);
+        return;
+      }
+      this.#remove(consumer, "asked", (failure) => {
+        const error = failure ?? this.closedError;
+        if (error === null) {
+          this.restore(restored, this.#deps.stream.config.replicas, done);
+        } else {
+          done(error);
+        }
+      });
+    });
+  }
+
   // --- lifecycle
 
   /**

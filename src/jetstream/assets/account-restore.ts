@@ -3,6 +3,7 @@
 
 import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
+import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
 import type { OnStream, StreamRestore } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { NatsHash } from "../backup/message-block.ts";
@@ -105,7 +106,8 @@ export class AccountRestore implements StreamRestore {
     if (host.claims.overlaps(this.config)) {
       return apiErrors.streamSubjectOverlap;
     }
-    const createdNanos = this.createdNanos ?? this.#startNanos;
+    const createdNanos =
+      this.createdNanos ?? inheritedCreationNanos(this.config.metadata) ?? this.#startNanos;
     const description = { config: this.config, createdNanos };
     let local: AccountStream;
     try {
@@ -119,9 +121,13 @@ export class AccountRestore implements StreamRestore {
     }
     host.persist(description, (failure) => {
       const reason = failure ?? this.onPersisted();
-      reason === null
-        ? this.#restoreConsumers(local, onDone)
-        : this.#fail(local, apiErrors.streamStoreFailed(reason), onDone);
+      if (reason !== null) {
+        this.#fail(local, apiErrors.streamStoreFailed(reason), onDone);
+      } else if (this.origins.length > 0 && local.stream !== null) {
+        local.stream.origins.whenDurable(() => this.#restoreConsumers(local, onDone));
+      } else {
+        this.#restoreConsumers(local, onDone);
+      }
     });
     return null;
   }

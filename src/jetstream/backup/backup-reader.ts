@@ -1,15 +1,17 @@
 // Reads a backup of either version, incrementally, into a stream that is being restored.
 
+import { ByteQueue } from "../../base/byte-queue.ts";
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { archiveMagic } from "../../formats/archive-head.ts";
+import { type ArchiveEntry, ArchiveError, ArchiveReader } from "../../formats/archive-reader.ts";
 import { decodeText, flag, integer, sequence, shape } from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
-import { type ArchiveEntry, ArchiveReader } from "./archive.ts";
+import { backedUpOriginsKind, restoredOrigins } from "../stream/source/carried-positions.ts";
+import { encodeOrigins } from "../stream/source/origin-journal.ts";
 import { BackupError } from "./backup-error.ts";
-import { ByteQueue } from "./byte-queue.ts";
 import { readConsumerRecord } from "./consumer-record.ts";
 import { FileBackup } from "./file-backup.ts";
 import { keepingPassedMessages } from "./nats-consumers.ts";
@@ -88,7 +90,7 @@ function asBackupError(action: () => void): void {
   try {
     action();
   } catch (failure) {
-    throw failure instanceof S2Error
+    throw failure instanceof S2Error || failure instanceof ArchiveError
       ? new BackupError(failure.message, { cause: failure })
       : failure;
   }
@@ -99,6 +101,7 @@ const stateKind = shape("server.StreamState", {
   last_seq: sequence,
   consumer_count: integer,
   midge_passed_acked: flag,
+  midge_origins: backedUpOriginsKind,
 });
 
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
@@ -164,6 +167,14 @@ class ArchiveBackup implements FormatReader {
     this.#consumersLeft = Math.max(0, state.value.consumer_count);
     this.#lastSequence = state.value.last_seq;
     this.#passedAreAcked = state.value.midge_passed_acked;
+    const origins = restoredOrigins(
+      state.value.midge_origins,
+      this.#restore.config,
+      this.#lastSequence,
+    );
+    if (origins !== null) {
+      this.#restore.origins = encodeOrigins(origins);
+    }
     this.#restore.store.skipTo(state.value.first_seq);
   }
 

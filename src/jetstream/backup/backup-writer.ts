@@ -1,6 +1,7 @@
 // Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages and an end entry. Messages
 // stored after the backup began are left out; messages removed meanwhile may be missing.
 
+import { ByteQueue } from "../../base/byte-queue.ts";
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import {
@@ -19,7 +20,6 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import { ByteQueue } from "./byte-queue.ts";
 import { consumerRecordJson } from "./consumer-record.ts";
 
 interface BackedUpStream {
@@ -64,7 +64,12 @@ export class BackupWriter {
     // A job may be backed up between its acknowledgement and its removal. In nats-server's backups, it may have been skipped instead.
     const isQueue = stream.access.config.retention === "workqueue";
     const passed = isQueue ? { midge_passed_acked: true } : {};
-    const counted = { ...state, consumer_count: this.#consumers.length, ...passed };
+    const counted = {
+      ...state,
+      consumer_count: this.#consumers.length,
+      ...passed,
+      midge_origins: stream.access.origins?.backedUp(),
+    };
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
   }
 

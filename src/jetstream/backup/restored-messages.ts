@@ -34,6 +34,8 @@ export interface RestoreTarget {
   readonly maxPayload: number;
   /** The stream's creation time, if the backup records it. */
   createdNanos: bigint | null;
+  /** The stream's positions in its mirror or sources, as in its `origins` journal. Empty if they are unknown. */
+  origins: Uint8Array;
   /** The consumers that were added, until the restore is finished. */
   readonly consumers: readonly RestoredConsumer[];
   addConsumer(consumer: RestoredConsumer): void;

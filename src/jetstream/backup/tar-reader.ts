@@ -1,9 +1,9 @@
 // Reads the regular files of a tar stream, the format of version 1 backups. It reports their names and contents, skips
 // directories and global headers, and rejects other entries.
 
+import { ByteQueue } from "../../base/byte-queue.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { BackupError } from "./backup-error.ts";
-import { ByteQueue } from "./byte-queue.ts";
 
 const blockBytes = 512;
 /** A nats-server message block is normally at most 8 MiB, but a larger message makes it larger. */

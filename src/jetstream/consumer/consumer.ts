@@ -59,6 +59,8 @@ const graceMillis = 100;
 const graceRangeMillis = 900;
 /** After a failure, a consumer counts as active for this long. nats-server's later election gives its clients as much time to return. */
 const failoverActiveMillis = 9000;
+/** After a migration, an unused consumer outlasts its inactive threshold for this long, so that its client can switch servers. */
+const maxSwitchMillis = 300_000;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
@@ -598,9 +600,10 @@ export class Consumer implements StreamListener, CoreOwner {
     const { inactiveThresholdNanos } = this.config;
     const grace = this.#pull === null ? 0 : graceMillis + random.below(graceRangeMillis);
     const threshold = Number(inactiveThresholdNanos) / nanosPerMilli + grace;
+    const watchedSince = this.#core.now;
     const millisLeft = (): number => {
       const idleSince = Math.max(this.#receiver.idleSince, this.#activeUntil);
-      const isInUse = idleSince === Number.POSITIVE_INFINITY;
+      const isInUse = idleSince === Number.POSITIVE_INFINITY || this.#awaitsSwitch(watchedSince);
       return isInUse ? threshold : idleSince + threshold - this.#core.now;
     };
     this.#inactivityTimer?.stop();
@@ -612,6 +615,26 @@ export class Consumer implements StreamListener, CoreOwner {
         this.#core.whenLeading(() => this.#isRunning && end());
       });
     }
+  }
+
+  /** Whether a migration has moved this consumer, and its client may still be connected to the origin. */
+  #awaitsSwitch(watchedSince: number): boolean {
+    const { stream, clock } = this.#deps;
+    if (isMigrationCopy(stream.config.metadata)) {
+      // Watches, and the readers with which the command verifies the copy, have not moved.
+      const { durable, ackPolicy, memoryStorage } = this.config;
+      return durable !== "" || ackPolicy !== "none" || !memoryStorage;
+    }
+    const { migratedMillis = 0 } = stream;
+    const openMillis = clock.wallMillis() - migratedMillis;
+    if (
+      openMillis > maxSwitchMillis ||
+      Number(this.createdNanos / bigNanosPerMilli) >= migratedMillis
+    ) {
+      return false;
+    }
+    const usedAt = this.#pull?.lastUsed ?? this.#receiver.idleSince;
+    return usedAt <= Math.max(watchedSince, this.#core.now - openMillis);
   }
 
   /** Pauses delivery until `pause_until`, or resumes it if that time is not set or has passed. */

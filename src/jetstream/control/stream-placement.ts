@@ -2,6 +2,7 @@
 
 import { newToken } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { type BucketAccess, bucketAccessOf } from "../meta-group/bucket-access.ts";
@@ -110,7 +111,8 @@ export class StreamPlacement {
       return apiErrors.clusterNoPeers(initialMembers.refusal);
     }
     const identity = { group, account, initialMembers: initialMembers.value };
-    const stream = metaStreamOf(identity, { config, createdNanos: storage.clock.wallNanos() });
+    const createdNanos = inheritedCreationNanos(config.metadata) ?? storage.clock.wallNanos();
+    const stream = metaStreamOf(identity, { config, createdNanos });
     return this.#propose(stream, config, initialMembers.value);
   }
 

@@ -8,6 +8,7 @@ import { Timer } from "../../base/timer.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
+import { keepsExpired } from "../../protocol/migration-copy.ts";
 import { endOfCached } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -137,6 +138,11 @@ export class Expiry {
     }
   }
 
+  get #appliesTtls(): boolean {
+    const { allowMessageTtl, metadata } = this.#deps.view.config;
+    return allowMessageTtl && !keepsExpired(metadata);
+  }
+
   #now(): number {
     return this.#deps.ages.clock.nowMicros();
   }
@@ -205,7 +211,7 @@ export class Expiry {
       this.#caughtUp();
       return;
     }
-    if (view.config.allowMessageTtl && !this.#ttls.trim()) {
+    if (this.#appliesTtls && !this.#ttls.trim()) {
       this.#dueMicros = 0;
       this.#timer = this.#continueSoon();
       return;
@@ -227,7 +233,7 @@ export class Expiry {
 
   /** Throws UnreadableError. */
   #expireDue(now: number, isContinued: boolean): void {
-    const { store, view, held } = this.#deps;
+    const { store, held } = this.#deps;
     // A replicated stream takes one step per commit, which may store thousands of messages.
     const stored = store.index.countBetween(this.#lastSeen + 1, store.state.lastSequence);
     const maxChecked = maxCheckedRemovals + (isContinued ? Math.min(stored, maxExtraRemovals) : 0);
@@ -240,7 +246,7 @@ export class Expiry {
     if (this.#maxAgeMicros > 0) {
       this.#expireAges(now, maxChecked, 2 * stored);
     }
-    if (view.config.allowMessageTtl) {
+    if (this.#appliesTtls) {
       for (const sequence of this.#ttls.expired(now, maxChecked + held.size)) {
         if (held.isFull || this.#isUnreadable) {
           break;
@@ -254,16 +260,16 @@ export class Expiry {
 
   /** Throws UnreadableError. */
   #reviewAges(now: number): void {
-    const { store, view, ages } = this.#deps;
+    const { store, ages } = this.#deps;
     if (ages.review()) {
       this.#ttls.reset();
     }
     if (this.#isStarting) {
-      const ttl = view.config.allowMessageTtl ? store.index.nextExpiryMicros : 0;
+      const ttl = this.#appliesTtls ? store.index.nextExpiryMicros : 0;
       ages.checkOverdue(Math.min(this.#nextAge(), ttl > 0 ? ttl : Number.POSITIVE_INFINITY));
       this.#isStarting = false;
     }
-    if (view.config.allowMessageTtl) {
+    if (this.#appliesTtls) {
       this.#ttls.update(now);
     }
   }
@@ -298,7 +304,7 @@ export class Expiry {
   #nextDue(): number {
     const { view, held, ages } = this.#deps;
     let due = Math.min(ages.probationEndMicros, this.#nextAge());
-    if (view.config.allowMessageTtl) {
+    if (this.#appliesTtls) {
       due = Math.min(due, this.#nextExpiry());
     }
     if (held.size > 0) {

@@ -45,6 +45,12 @@ export interface StreamAccess {
   readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
+  /** Absent if the stream is offline. */
+  readonly origins?: { backedUp(): object | undefined };
+  /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */
+  readonly isMigrationCopy?: boolean;
+  /** The wall time at which this replica saw the copy of a migration open; 0 or absent if it has not. */
+  readonly migratedMillis?: number;
   /** Absent or null unless the stream is tiered. */
   readonly tiering?: { readonly status: TierStatus; flush(): Promise<string | null> } | null;
   /** Messages up to this sequence are durable and may be delivered. */

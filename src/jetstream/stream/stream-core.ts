@@ -21,6 +21,7 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   /** The message IDs in the duplicate window, the last message's ID, and the journal for IDs that no local message has. */
   readonly ids: Pick<StoredView, "duplicates" | "gone" | "lastId">;
   readonly origins: {
+    backedUp(): object | undefined;
     checkpoint(): boolean;
     encoded(): Uint8Array | null;
     whenDurable(onDurable: () => void): void;

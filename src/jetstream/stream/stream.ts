@@ -10,7 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { collectsSchedules } from "../../protocol/migration-copy.ts";
+import { collectsSchedules, isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
@@ -78,6 +78,7 @@ export class Stream implements StreamCore {
   /** Replaced by the stream's replica, if it has a Raft group. */
   readGate: ReadGate = unreplicatedGate(this);
   pullCluster: PullCluster | null = null;
+  migratedMillis = 0;
   readonly batches: Batches;
   readonly origins: Origins;
   #tiering: StreamTiering | null = null;
@@ -259,6 +260,9 @@ export class Stream implements StreamCore {
       budget: this.budget,
       origins: this.origins,
       onConfigure: () => {
+        if (isMigrationCopy(this.#followed.metadata)) {
+          this.migratedMillis = this.clock.wallMillis();
+        }
         this.#openSchedules();
         this.#configureTiering();
       },
@@ -277,6 +281,10 @@ export class Stream implements StreamCore {
 
   get config(): StreamConfig {
     return this.#view.config;
+  }
+
+  get isMigrationCopy(): boolean {
+    return isMigrationCopy(this.config.metadata);
   }
 
   /** Null unless the configuration allows schedules. */
@@ -377,8 +385,11 @@ export class Stream implements StreamCore {
   /** The caller has validated and stored the configuration. `onDone` is called when it is applied and its limits are enforced. */
   update(config: StreamConfig, onDone: () => void = (): void => {}): void {
     this.propose({ kind: "configure", config });
+    // The update of a migration's copy may carry source positions. A replicated stream logs them before its next update.
+    const awaitsPositions = isMigrationCopy(config.metadata) && !this.isReplicated;
+    const onEnforced = awaitsPositions ? (): void => this.origins.whenDurable(onDone) : onDone;
     this.committer.whenApplied(() =>
-      this.#expiry.whenCaughtUp(() => this.#changes.whenDone(onDone)),
+      this.#expiry.whenCaughtUp(() => this.#changes.whenDone(onEnforced)),
     );
   }
 

@@ -260,7 +260,8 @@ export class LocalDiagnosis {
       return;
     }
     yield* checkTierSettings(named, config);
-    const mirror = stream.mirrorStatus();
+    // The copy of a migration has no origin to read while the command is not running.
+    const mirror = stream.access.isMigrationCopy ? null : stream.mirrorStatus();
     yield* checkLeader(named, {
       rejectsWhenFull: config.discard === "new",
       messages: store.state.messages,

@@ -2,8 +2,8 @@
 // readers of the stream state, the consumer state and the messages.
 
 import { archiveHead, archiveMagic } from "../../../src/formats/archive-head.ts";
+import { type ArchiveEntry, ArchiveReader } from "../../../src/formats/archive-reader.ts";
 import { S2StreamReader } from "../../../src/formats/s2-stream.ts";
-import { type ArchiveEntry, ArchiveReader } from "../../../src/jetstream/backup/archive.ts";
 import type { SimulatedClient } from "../../simulation/host/simulated-client.ts";
 import { blockOf, compressed, tarOf } from "../../unit/jetstream/backup/old-backup.ts";
 import { startStandalone } from "./server-workloads.ts";

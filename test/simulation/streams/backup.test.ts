@@ -14,7 +14,7 @@ interface Backup {
   readonly chunks: readonly string[];
 }
 
-async function backUp(cluster: StreamCluster, at: number): Promise<Backup> {
+async function backUp(cluster: StreamCluster, at: number, name = "S"): Promise<Backup> {
   const client = cluster.client(at);
   const chunks: string[] = [];
   const whole = Promise.withResolvers<void>();
@@ -28,16 +28,21 @@ async function backUp(cluster: StreamCluster, at: number): Promise<Backup> {
   });
   const request = { deliver_subject: "backup", chunk_size: 1024 };
   const { config, state } = JSON.parse(
-    await cluster.ask(at, "$JS.API.STREAM.SNAPSHOT.S", request, success),
+    await cluster.ask(at, `$JS.API.STREAM.SNAPSHOT.${name}`, request, success),
   );
   await whole.promise;
   return { request: { config, state }, chunks };
 }
 
 /** Returns the final response. */
-async function restore(cluster: StreamCluster, at: number, backup: Backup): Promise<string> {
+async function restore(
+  cluster: StreamCluster,
+  at: number,
+  backup: Backup,
+  name = "S",
+): Promise<string> {
   const client = cluster.client(at);
-  const answer = await cluster.ask(at, "$JS.API.STREAM.RESTORE.S", backup.request, success);
+  const answer = await cluster.ask(at, `$JS.API.STREAM.RESTORE.${name}`, backup.request, success);
   const { deliver_subject: to } = JSON.parse(answer);
   for (const chunk of backup.chunks) {
     const reply = await client.request(to, chunk);
@@ -153,3 +158,56 @@ test("a server that dies while receiving a backup keeps none of it after restart
     expect(restored).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 5 } });
   });
 }, 60_000);
+
+test.each([
+  ["unchanged", 1],
+  ["unchanged", 3],
+  ["restored", 1],
+  ["restored", 3],
+  ["recreated", 3],
+])(
+  "a restored stream takes only the new messages of a source that is %s (R%d)",
+  async (fate, replicas) => {
+    const cluster = new StreamCluster(3);
+    await cluster.play(async () => {
+      const api = (subject: string, body: object | string = ""): Promise<string> =>
+        cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success);
+      const origin = { name: "O", subjects: ["o.*"] };
+      const sources = [
+        { name: "O", subject_transforms: [{ src: "o.*", dest: "s.{{wildcard(1)}}" }] },
+      ];
+      await api("CREATE.O", origin);
+      await api("CREATE.S", {
+        ...stream,
+        num_replicas: replicas,
+        max_msgs_per_subject: 1,
+        sources,
+      });
+      await cluster.ask(0, "o.limit", "10", success);
+      await cluster.pause(3000);
+      await cluster.ask(0, "s.limit", "500", success);
+      const [backup, originBackup] = [await backUp(cluster, 0), await backUp(cluster, 0, "O")];
+      await api("DELETE.S");
+      if (fate !== "unchanged") {
+        await api("DELETE.O");
+        await (fate === "restored"
+          ? restore(cluster, 0, originBackup, "O")
+          : api("CREATE.O", origin));
+      }
+      await cluster.ask(0, "o.a", "new", success);
+      await cluster.ask(0, "o.b", "new", success);
+      await restore(cluster, 1, backup);
+      for (const at of cluster.alive) {
+        cluster.losePower(at);
+        cluster.start(at);
+      }
+      await cluster.pause(20_000);
+      expect(JSON.parse(await api("INFO.S")).state).toMatchObject({
+        messages: 3,
+        first_seq: 2,
+        last_seq: 4,
+      });
+    });
+  },
+  60_000,
+);

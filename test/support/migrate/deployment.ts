@@ -4,7 +4,7 @@ import { headers } from "@nats-io/transport-node";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { freePorts } from "../held-ports.ts";
 import { ApiSession } from "../nats-stores/api-session.ts";
-import { commandResult } from "../run-command.ts";
+import { type CommandOptions, commandResult } from "../run-command.ts";
 import { clusterBlock } from "../server-cluster.ts";
 import { ServerProcess, serverCommand } from "../server-process.ts";
 import { waitUntil } from "../wait-until.ts";
@@ -22,6 +22,7 @@ export async function startDeployment(
   size: number,
   command: readonly string[] = serverCommand(),
   limits = "enabled",
+  serverLimits = "",
 ): Promise<Deployment> {
   await using resources = new AsyncDisposableStack();
   const ports = freePorts(size);
@@ -29,7 +30,7 @@ export async function startDeployment(
   for (const [at, port] of ports.entries()) {
     const config = `
       server_name: n${at}
-      jetstream { store_dir: "store" }
+      jetstream { store_dir: "store"\n${serverLimits} }
       accounts { A { jetstream: ${limits}, users: [{ user: a, password: a }] } }
       ${size > 1 ? clusterBlock(port, ports) : ""}`;
     const server = resources.use(await ServerProcess.start({ config, command }));
@@ -59,15 +60,17 @@ export async function startDeployment(
 }
 
 /** `words` are the action and further flags. Returns the output, ending with the exit code. */
-export async function migrate(from: Deployment, to: Deployment, words: string): Promise<string> {
-  const { text, code } = await commandResult(host, [
-    "migrate",
-    ...words.split(" "),
-    "--from",
-    from.url,
-    "--to",
-    to.url,
-  ]);
+export async function migrate(
+  from: Deployment,
+  to: Deployment,
+  words: string,
+  options: CommandOptions = {},
+): Promise<string> {
+  const { text, code } = await commandResult(
+    host,
+    ["migrate", ...words.split(" "), "--from", from.url, "--to", to.url],
+    options,
+  );
   return `${text}exit ${code}`;
 }
 
@@ -104,6 +107,14 @@ export async function publishMany(
       await session.publish(subjectOf(at), body);
     } else {
       session.connection.publish(subjectOf(at), body);
+    }
+  }
+}
+
+export async function deleteStreams(sides: readonly Deployment[]): Promise<void> {
+  for (const { session } of sides) {
+    for (const name of (await session.require("STREAM.NAMES")).streams ?? []) {
+      await session.require(`STREAM.DELETE.${name}`);
     }
   }
 }

@@ -114,7 +114,7 @@ async function fill(side: Deployment): Promise<void> {
   await addStream(side, "MIRROR", { subjects: [], mirror: { name: "LOG" } });
   await addStream(side, "SOURCED", { subjects: [], sources: [{ name: "LOG" }] });
   for (const stream of ["LOG", "JOBS", "NEWS", "MIRROR"]) {
-    await addConsumer(side, stream, "worker");
+    await addConsumer(side, stream, "worker", { ack_wait: 3600e9 });
   }
   await addConsumer(side, "LOG", "push", { deliver_subject: "pushed", filter_subject: "LOG.1" });
   await addConsumer(side, "LOG", "ahead", {
@@ -155,7 +155,7 @@ async function fillRecent(side: Deployment): Promise<void> {
   await session.publish("TIMED.long", "x", { "Nats-TTL": "1h" });
 }
 
-function reached(
+export function reached(
   { session }: Deployment,
   stream: string,
   key: string,
@@ -204,6 +204,50 @@ async function requireGuarded({ session }: Deployment, contents: Json): Promise<
   assert.equal((await session.require("STREAM.INFO._MIGRATE_GUARD")).state.messages, 0);
 }
 
+/** Makes a pending message due, as its worker would after switching servers. */
+export async function retry(
+  { session }: Deployment,
+  stream: string,
+  consumer: string,
+  sequence: number,
+): Promise<void> {
+  const { delivered } = await session.require(`CONSUMER.INFO.${stream}.${consumer}`);
+  await session.connection.request(
+    `$JS.ACK.${stream}.${consumer}.1.${sequence}.${delivered.consumer_seq}.1.0`,
+    "-NAK",
+    {
+      timeout: 10_000,
+    },
+  );
+}
+
+async function requirePositions(
+  from: Deployment,
+  to: Deployment,
+  isToMidge: boolean,
+): Promise<void> {
+  const { go = "", version = "" } = from.session.connection.info ?? {};
+  const isRevealed =
+    !go.startsWith("go") || (from.servers.length === 1 && Number(version.split(".")[1]) >= 15);
+  const isExact = isToMidge && isRevealed;
+  if (isExact) {
+    for (const stream of ["LOG", "JOBS", "NEWS", "MIRROR"]) {
+      assert.equal((await to.session.require(`CONSUMER.INFO.${stream}.worker`)).num_ack_pending, 1);
+      await retry(to, stream, "worker", 3);
+    }
+    await retry(to, "LOG", "fresh", 11);
+  }
+  assert.deepEqual(await consume(to, "LOG", "worker", "+++"), isExact ? [3, 6, 7] : [3, 4, 6]);
+  assert.deepEqual(await consume(to, "LOG", "fresh", "+++"), [11, 12]);
+  assert.deepEqual(await consume(to, "LOG", "idle", "+"), [11]);
+  assert.deepEqual(await consume(to, "LOG", "ahead", "+"), [7]);
+  assert.deepEqual(await consume(to, "MIRROR", "worker", "+"), [3]);
+  assert.deepEqual(await consume(to, "JOBS", "worker", "++"), [3, 5]);
+  assert.deepEqual(await consume(to, "NEWS", "worker", "++"), [3, 5]);
+  await reached(to, "NEWS", "messages", 5);
+  await reached(to, "JOBS", "messages", 8);
+}
+
 export async function moveVariedAccount(
   from: Deployment,
   to: Deployment,
@@ -231,15 +275,7 @@ export async function moveVariedAccount(
     assert.deepEqual(left[name].messages, before[name].messages);
   }
   assert.equal(await isOpen(from, "LOG.1"), false);
-  assert.deepEqual(await consume(to, "LOG", "worker", "+++"), [3, 4, 6]);
-  assert.deepEqual(await consume(to, "LOG", "fresh", "+++"), [11, 12]);
-  assert.deepEqual(await consume(to, "LOG", "idle", "+"), [11]);
-  assert.deepEqual(await consume(to, "LOG", "ahead", "+"), [7]);
-  assert.deepEqual(await consume(to, "MIRROR", "worker", "+"), [3]);
-  assert.deepEqual(await consume(to, "JOBS", "worker", "++"), [3, 5]);
-  assert.deepEqual(await consume(to, "NEWS", "worker", "++"), [3, 5]);
-  await reached(to, "NEWS", "messages", 5);
-  await reached(to, "JOBS", "messages", 8);
+  await requirePositions(from, to, isToMidge);
   const { session } = to;
   if (isToMidge) {
     // nats-server gives a mirror no duplicate window.

@@ -25,6 +25,8 @@ export interface ConsumerBackup {
   readonly redelivered: ReadonlyMap<number, number>;
   /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
   readonly heldBack?: SequenceSet;
+  /** Up to this sequence, only the last message of each subject is delivered. */
+  readonly resume?: number;
 }
 
 export interface SavableConsumer extends ConsumerDescription {
@@ -122,7 +124,7 @@ export function snapshotOfBackup(
       ledger.order?.heldBack.remove(sequence);
     }
   }
-  return snapshotOf(ledger, { now: wallMillis, wallMillis }, 0);
+  return snapshotOf(ledger, { now: wallMillis, wallMillis }, backup.resume ?? 0);
 }
 
 /** Holds back the members that are stored. A backup may list any number of others, which are skipped without being visited. */

@@ -3,6 +3,7 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../formats/go-quote.ts";
+import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
@@ -80,7 +81,8 @@ function mirrorRefusal(
 
 function mirrorExcludes(config: OpenConfig): ApiError | null {
   return firstBroken([
-    [config.firstSequence > 0, apiErrors.mirrorWithFirstSeq],
+    // An update cannot raise `first_seq`, so the copy of a migration has it from the start.
+    [config.firstSequence > 0 && !isMigrationCopy(config.metadata), apiErrors.mirrorWithFirstSeq],
     [config.subjects.length > 0, apiErrors.mirrorWithSubjects],
     [config.sources.length > 0, apiErrors.mirrorWithSources],
     [config.allowCounter, apiErrors.mirrorWithCounters],

@@ -179,10 +179,18 @@ function isOriginOnly(key: string): boolean {
   return key.startsWith("Nats-Expected-") || key.startsWith("Nats-Batch-");
 }
 
+interface StoredPosition {
+  readonly identity: string;
+  readonly offset: number;
+  readonly isNear: boolean;
+}
+
+export function mirrorState({ identity, offset, isNear }: StoredPosition): readonly unknown[] {
+  return [0, [], isNear ? [identity, offset, 1] : [identity, offset]];
+}
+
 /** Reads the position from the persisted state. The defaults apply if there is none. */
-function positionIn(
-  state: readonly unknown[],
-): Pick<MirrorPosition, "identity" | "offset" | "isNear"> {
+export function positionIn(state: readonly unknown[]): StoredPosition {
   // The first two elements are for sources, which a former mirror may have.
   const [, , position] = state;
   const [identity, offset, near]: unknown[] = Array.isArray(position) ? position : [];
@@ -246,8 +254,7 @@ class MirrorPosition {
   }
 
   #write(onDone: () => void = (): void => {}): void {
-    const near = this.isNear ? [1] : [];
-    const state = [0, [], [this.identity, this.offset, ...near]];
+    const state = mirrorState(this);
     this.#core.propose({ kind: "origins", state }, () => this.#journal.whenDurable(onDone));
   }
 }

@@ -1,6 +1,7 @@
 // Manages a stream's mirror or sources according to its configuration. They are created on first use, so a stream without origins
 // pays nothing.
 
+import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { messageTag } from "../../store/message-store.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
@@ -8,7 +9,8 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import { isCopyIn, Mirror } from "./mirror.ts";
+import { migratedOrigins } from "./carried-positions.ts";
+import { isCopyIn, Mirror, positionIn } from "./mirror.ts";
 import { encodeOrigins, OriginJournal } from "./origin-journal.ts";
 import { parseSourceHeader } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
@@ -59,6 +61,7 @@ export class Origins {
 
   start(): void {
     this.#isStarted = true;
+    this.#takeMigrated(this.#core.config);
     this.#startMissing(this.#core.config);
   }
 
@@ -79,11 +82,21 @@ export class Origins {
 
   /** Returns the state for an `origins` entry, based on the applied entries. Null if there is nothing to record. */
   state(): readonly unknown[] | null {
-    const { mirror, sources } = this.#core.config;
+    const { mirror, sources, metadata } = this.#core.config;
     if (sources.length > 0) {
       return this.#openPositions().state;
     }
-    return mirror === null ? null : this.#openJournal().state;
+    return mirror === null && !isMigrationCopy(metadata) ? null : this.#openJournal().state;
+  }
+
+  /** The positions that the stored messages may not show, as the JSON of `BackedUpOrigins`. Undefined if there are none. */
+  backedUp(): object | undefined {
+    if (this.#core.config.mirror !== null) {
+      const { offset } = positionIn(this.#openJournal().state);
+      return offset > 0 ? { mirror_offset: offset } : undefined;
+    }
+    const sources = this.#sources?.backedUp() ?? [];
+    return sources.length > 0 ? { sources } : undefined;
   }
 
   /** Like `state`, on the leader and in the journal's format. Also null while the positions are being recovered. */
@@ -136,7 +149,16 @@ export class Origins {
     if (current.mirror === null) {
       this.#mirror = null;
     }
+    this.#takeMigrated(current);
     this.#startMissing(current);
+  }
+
+  /** The update that opens the copy removes the positions from its metadata, so they are recorded before. */
+  #takeMigrated(config: StreamConfig): void {
+    const state = config.sources.length === 0 ? migratedOrigins(config, this.#deps.hashOf) : null;
+    if (state !== null) {
+      this.#core.propose({ kind: "origins", state });
+    }
   }
 
   /** Called after the stream's store is closed. */

@@ -23,11 +23,13 @@ const maxExtraHeaders = 10_000;
 
 type Positions = Map<string, Position>;
 
-interface Position {
+export interface Position {
   /** The last origin sequence taken, or 0 if there is none. */
   sequence: number;
   /** The identity of the origin stream, or "" if it is unknown. */
   identity: string;
+  /** From a restore until the origin responds: the wall time at which the backed-up stream last heard from it. Otherwise 0 or absent. */
+  seenMillis?: number;
 }
 
 /** A search for the last header of each source. It may take many attempts, if the messages have to be downloaded. */
@@ -72,7 +74,7 @@ export class SourcePositions {
 
   /** The positions according to the applied entries, in journal format. */
   get state(): readonly unknown[] {
-    return stateOf(this.#positions, this.#core.store.state.lastSequence);
+    return positionsState(this.#positions, this.#core.store.state.lastSequence);
   }
 
   /**
@@ -125,7 +127,8 @@ export class SourcePositions {
 
   #found(indexName: string, { sequence, identity }: SourcePosition): void {
     const former = this.#positions.get(indexName);
-    const known = former?.identity === identity ? former.sequence : 0;
+    const isSameOrigin = former?.identity === identity || former?.identity === "";
+    const known = isSameOrigin ? former.sequence : 0;
     this.#positions.delete(indexName);
     this.#positions.set(indexName, { sequence: Math.max(sequence, known), identity });
   }
@@ -138,21 +141,30 @@ export class SourcePositions {
     return (this.#ahead ?? this.#positions).get(indexName)?.identity ?? "";
   }
 
+  seenMillisOf(indexName: string): number {
+    return (this.#ahead ?? this.#positions).get(indexName)?.seenMillis ?? 0;
+  }
+
+  /** The positions according to the applied entries, by index name. */
+  get applied(): ReadonlyMap<string, Position> {
+    return this.#positions;
+  }
+
   moved(indexName: string, sequence: number): void {
     this.#touch(indexName).sequence = sequence;
     this.#writeLater();
   }
 
   identified(indexName: string, identity: string): void {
-    if (this.identityOf(indexName) !== identity) {
-      this.#touch(indexName).identity = identity;
+    if (this.identityOf(indexName) !== identity || this.seenMillisOf(indexName) > 0) {
+      Object.assign(this.#touch(indexName), { identity, seenMillis: 0 });
       this.#writeLater();
     }
   }
 
   /** Resets the position after the origin was recreated or rolled back. The change is durable before `onDone` is called. */
   restart(indexName: string, sequence: number, onDone: () => void): void {
-    Object.assign(this.#touch(indexName), { sequence, identity: "" });
+    Object.assign(this.#touch(indexName), { sequence, identity: "", seenMillis: 0 });
     this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
@@ -181,7 +193,7 @@ export class SourcePositions {
 
   #propose(onCommitted: () => void = (): void => {}): void {
     this.#isDirty = false;
-    const state = stateOf(this.#ahead ?? this.#positions, this.#core.view.lastSequence);
+    const state = positionsState(this.#ahead ?? this.#positions, this.#core.view.lastSequence);
     this.#core.propose({ kind: "origins", state }, onCommitted);
   }
 
@@ -233,13 +245,14 @@ export class SourcePositions {
       return 0;
     }
     for (const entry of positions) {
-      const [name, sequence, identity = ""]: unknown[] = Array.isArray(entry) ? entry : [];
+      const [name, sequence, identity = "", seen]: unknown[] = Array.isArray(entry) ? entry : [];
       if (
         typeof name === "string" &&
         typeof sequence === "number" &&
         typeof identity === "string"
       ) {
-        this.#positions.set(name, { sequence, identity });
+        const seenMillis = typeof seen === "number" ? seen : 0;
+        this.#positions.set(name, { sequence, identity, seenMillis });
       }
     }
     return upTo;
@@ -283,15 +296,19 @@ export class SourcePositions {
   }
 }
 
-function stateOf(positions: Positions, upTo: number): readonly unknown[] {
+/** `upTo` is the last sequence of the stream that the positions account for. */
+export function positionsState(positions: Positions, upTo: number): readonly unknown[] {
   for (const name of positions.keys()) {
     if (positions.size <= maxRemembered) {
       break;
     }
     positions.delete(name);
   }
-  const rows = [...positions].map(([name, { sequence, identity }]) =>
-    identity === "" ? [name, sequence] : [name, sequence, identity],
-  );
+  const rows = [...positions].map(([name, { sequence, identity, seenMillis }]) => {
+    if (seenMillis) {
+      return [name, sequence, identity, seenMillis];
+    }
+    return identity === "" ? [name, sequence] : [name, sequence, identity];
+  });
   return [upTo, rows];
 }

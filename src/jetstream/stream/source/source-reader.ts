@@ -5,6 +5,7 @@
 import { backoffMillis } from "../../../base/backoff.ts";
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { newToken } from "../../../base/ids.ts";
+import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
@@ -88,6 +89,8 @@ export interface OriginSink {
   readonly position: number;
   /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
   readonly identity: string;
+  /** Positive if `position` is from a backup: the wall time at which the backed-up stream last heard from the origin. */
+  readonly seenMillis?: number;
   /** Called when the origin's consumer is ready. Returns the origin sequence after which messages are new. */
   opened(consumer: OriginConsumer, identity: string): number;
   /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
@@ -336,16 +339,61 @@ export class SourceReader implements Subscriber {
   }
 
   #restart({ identity, lastSequence }: OriginStream, setsSourcing: boolean): void {
+    const { seenMillis = 0, source } = this.#sink;
+    if (identity !== "" && identity === this.#sink.identity) {
+      const what = `has lost its messages after sequence ${lastSequence}; resuming from there`;
+      this.#resumeAfter(lastSequence, what, setsSourcing);
+    } else if (seenMillis > 0 && source.consumer === null) {
+      this.#findRestoredPosition(seenMillis, setsSourcing);
+    } else {
+      this.#resumeAfter(0, "was recreated; reading it from the beginning", setsSourcing);
+    }
+  }
+
+  /**
+   * An origin that was restored too has a new identity, like a recreated one. Only a restored origin has messages from before the
+   * last contact, and the position still applies to those. A consumer that starts at that time, and is never read, shows where they end.
+   */
+  #findRestoredPosition(seenMillis: number, setsSourcing: boolean): void {
+    const { source, kind, consumerName, position } = this.#sink;
+    const random = newToken(this.#core.random, inboxLength);
+    const { subject, body } = createRequest({
+      source: {
+        ...source,
+        optStartSequence: 0n,
+        optStartTimeNanos: BigInt(seenMillis) * bigNanosPerMilli,
+      },
+      name: `${consumerName}_${random}`,
+      deliverSubject: deliverSubject(source, kind, random),
+      position: 0,
+      metadata: {},
+      extraMillis: 0,
+      setsSourcing: false,
+    });
+    const onReply = (reply: PassingMessage | null): void => {
+      const response = reply && parseResponse(reply.body);
+      if (response?.kind === "consumer") {
+        const kept = Math.max(0, Math.min(position, response.consumer.deliveredSequence));
+        this.#deleteConsumer(`${consumerName}_${random}`);
+        this.#resumeAfter(
+          kept,
+          `was restored or recreated; resuming after its sequence ${kept}`,
+          setsSourcing,
+        );
+      } else {
+        this.#failed(response?.error ?? null);
+      }
+    };
+    this.#requests.push(this.#core.accountClient.request(subject, body, maxTimeoutMillis, onReply));
+  }
+
+  #resumeAfter(position: number, reason: string, setsSourcing: boolean): void {
     const sink = this.#sink;
     const { account, name, log } = this.#core;
-    const isSame = identity !== "" && identity === sink.identity;
-    const what = isSame
-      ? `has lost its messages after sequence ${lastSequence}; resuming from there`
-      : "was recreated; reading it from the beginning";
     log.warn(
-      `JetStream: the ${sink.kind} ${sink.source.name} of stream ${name} of account ${account} ${what}`,
+      `JetStream: the ${sink.kind} ${sink.source.name} of stream ${name} of account ${account} ${reason}`,
     );
-    sink.restart(isSame ? lastSequence : 0, () => {
+    sink.restart(position, () => {
       if (this.#isOpen) {
         this.#requestConsumer(setsSourcing);
       }

@@ -2,6 +2,7 @@
 // that the position can be recovered after a restart.
 
 import { readableText } from "../../../base/byte-text.ts";
+import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import type { ApiError } from "../../api-error.ts";
@@ -10,6 +11,7 @@ import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.t
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { backedUpSource } from "./carried-positions.ts";
 import { fillFromOrigin, readerId } from "./mirror.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import { type HashOf, sourceHeader, sourceIndexName } from "./source-header.ts";
@@ -37,6 +39,20 @@ export class Sources {
 
   get readers(): readonly SourceReader[] {
     return [...this.#sources.values()].map(({ reader }) => reader);
+  }
+
+  /** The positions that correspond to the stored messages, for a backup. Empty while they are being recovered. */
+  backedUp(): readonly object[] {
+    const nowNanos = this.#core.clock.wallNanos();
+    return [...(this.#isRecovered ? this.#positions.applied : [])].map(([name, position]) => {
+      const silentNanos = this.#sources.get(name)?.reader.status().activeNanos ?? null;
+      if (silentNanos === null) {
+        return backedUpSource(name, position);
+      }
+      const seenMillis = Number((nowNanos - silentNanos) / bigNanosPerMilli) + 1;
+      const identity = position.identity || this.#positions.identityOf(name);
+      return backedUpSource(name, { ...position, identity, seenMillis });
+    });
   }
 
   start(): void {
@@ -123,6 +139,10 @@ class Source implements OriginSink {
 
   get identity(): string {
     return this.#positions.identityOf(this.#indexName);
+  }
+
+  get seenMillis(): number {
+    return this.#positions.seenMillisOf(this.#indexName);
   }
 
   opened({ deliveredSequence }: OriginConsumer, identity: string): number {

@@ -187,6 +187,11 @@ export class StageStream implements ApiStream {
       this.all.delete(name);
       onDone(null);
     },
+    replace: ({ name, config }, onDone) => {
+      this.all.set(name, new StageConsumer(config));
+      onDone(null);
+    },
+    all: { [Symbol.iterator]: () => this.all.values() },
   };
 
   /** The callbacks that wait for stored data to become durable, or null if it already is. */

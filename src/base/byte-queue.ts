@@ -1,7 +1,7 @@
 // Buffers bytes that arrive in chunks and are read in chunks of other sizes. Bytes are copied only when a read spans several
 // chunks.
 
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "./bytes.ts";
 
 export class ByteQueue {
   readonly #parts: Uint8Array[] = [];

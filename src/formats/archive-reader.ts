@@ -1,16 +1,19 @@
-// Reads the entries of a version 2 backup, whose format is described in `formats/archive-head.ts`.
+// Reads the entries of a version 2 backup, whose format is described in `archive-head.ts`.
 
-import { equalBytes } from "../../base/bytes.ts";
-import { type ArchiveHead, archiveMagic } from "../../formats/archive-head.ts";
-import { fromZigzag, readVarint } from "../../formats/wide-varint.ts";
-import { BackupError } from "./backup-error.ts";
-import { ByteQueue } from "./byte-queue.ts";
+import { ByteQueue } from "../base/byte-queue.ts";
+import { equalBytes } from "../base/bytes.ts";
+import { type ArchiveHead, archiveMagic } from "./archive-head.ts";
+import { fromZigzag, readVarint } from "./wide-varint.ts";
 
 const headFields = 5;
 const maxHeadBytes = headFields * 10;
 const maxNameBytes = 1 << 20;
 /** Larger than any valid message. */
 const maxContentBytes = 2 ** 30;
+
+export class ArchiveError extends Error {
+  override name = "ArchiveError";
+}
 
 export interface ArchiveEntry extends ArchiveHead {
   /** Raw bytes, because a subject need not be UTF-8. */
@@ -31,7 +34,7 @@ export class ArchiveReader {
     this.#onEntry = onEntry;
   }
 
-  /** Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied. Throws BackupError. */
+  /** Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied. Throws ArchiveError. */
   write(bytes: Uint8Array): void {
     this.#queue.add(bytes);
     if (!this.#hasMagic) {
@@ -39,7 +42,7 @@ export class ArchiveReader {
         return;
       }
       if (!equalBytes(this.#queue.take(archiveMagic.length), archiveMagic)) {
-        throw new BackupError("archive: invalid archive stream");
+        throw new ArchiveError("archive: invalid archive stream");
       }
       this.#hasMagic = true;
     }
@@ -68,17 +71,17 @@ export class ArchiveReader {
         return null;
       }
       if (read === "wrong") {
-        throw new BackupError("archive: invalid archive stream");
+        throw new ArchiveError("archive: invalid archive stream");
       }
       values.push(read.value);
       at = read.end;
     }
     const [nameLength = 0n, time = 0n, sequence = 0n, headers = 0n, body = 0n] = values;
     if (nameLength > maxNameBytes || headers + body > maxContentBytes) {
-      throw new BackupError("archive: invalid archive stream");
+      throw new ArchiveError("archive: invalid archive stream");
     }
     if (sequence > Number.MAX_SAFE_INTEGER) {
-      throw new BackupError(`sequence ${sequence} exceeds the maximum that this server supports`);
+      throw new ArchiveError(`sequence ${sequence} exceeds the maximum that this server supports`);
     }
     this.#queue.take(at);
     return {

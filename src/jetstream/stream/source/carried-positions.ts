@@ -1,0 +1,95 @@
+// Converts the positions in a mirror or sources that a backup or a migration carries to the state of an `origins` journal. Both
+// come from a client, so they are validated here.
+
+import { readableText } from "../../../base/byte-text.ts";
+import { omitEmpty } from "../../../formats/go-json.ts";
+import {
+  decodeText,
+  type Kind,
+  listOf,
+  plainText,
+  sequence,
+  shape,
+  subjectText,
+} from "../../../formats/json-kinds.ts";
+import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import { sourceKind } from "../config/stream-config-json.ts";
+import { mirrorState } from "./mirror.ts";
+import { type HashOf, sourceIndexName } from "./source-header.ts";
+import { type Position, positionsState } from "./source-positions.ts";
+
+/** An identity is written into headers. */
+const identityForm = /^\w{0,64}$/;
+/** Later times do not fit into 64 bits as nanoseconds. */
+const timeRangeMillis = 9e12;
+
+/** The field `midge_origins` of a backup's state. */
+export interface BackedUpOrigins {
+  readonly mirror_offset: number;
+  readonly sources: readonly {
+    readonly name: string;
+    readonly seq: number;
+    readonly identity: string;
+    readonly seen_ms: number;
+  }[];
+}
+
+export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("midge.Origins", {
+  mirror_offset: sequence,
+  sources: listOf(
+    shape("midge.Source", {
+      name: subjectText,
+      seq: sequence,
+      identity: plainText,
+      seen_ms: sequence,
+    }),
+  ),
+});
+
+const migratedKind = shape("midge.Sources", {
+  up_to: sequence,
+  positions: listOf(shape("midge.Source", { source: sourceKind, seq: sequence })),
+});
+
+export function backedUpSource(indexName: string, position: Position): object {
+  const { sequence: seq, identity, seenMillis = 0 } = position;
+  return { name: readableText(indexName), seq, identity, seen_ms: omitEmpty(seenMillis) };
+}
+
+/** Returns null if the backup has no position that applies to this configuration. */
+export function restoredOrigins(
+  { mirror_offset: offset, sources }: BackedUpOrigins,
+  config: StreamConfig,
+  lastSequence: number,
+): readonly unknown[] | null {
+  if (config.mirror !== null) {
+    return offset > 0 && offset <= lastSequence
+      ? mirrorState({ identity: "", offset, isNear: false })
+      : null;
+  }
+  const positions = new Map<string, Position>();
+  for (const { name, seq, identity, seen_ms: seenMillis } of sources) {
+    if (identityForm.test(identity) && Number.isSafeInteger(seq) && seenMillis < timeRangeMillis) {
+      positions.set(name, { sequence: seq, identity, seenMillis });
+    }
+  }
+  return positions.size > 0 ? positionsState(positions, lastSequence) : null;
+}
+
+/** The positions from which the copy of a migration reads its sources when it opens. Null unless its metadata has them. */
+export function migratedOrigins(
+  { metadata }: StreamConfig,
+  hashOf: HashOf,
+): readonly unknown[] | null {
+  const text = isMigrationCopy(metadata) ? metadata?.[migrationSourcesKey] : undefined;
+  const decoded = text === undefined ? null : decodeText(text, migratedKind);
+  if (!decoded?.ok) {
+    return null;
+  }
+  const positions = new Map<string, Position>();
+  for (const { source, seq } of decoded.value.positions) {
+    positions.set(sourceIndexName(source, hashOf), { sequence: seq, identity: "" });
+  }
+  return positionsState(positions, decoded.value.up_to);
+}
