@@ -38,6 +38,8 @@ export const featureLevels = {
   receiptSenders: 12,
   /** Applies meta entries of kind `reclaimed`. */
   reclaims: 12,
+  /** Gives the copy of a migration the creation time, source positions and consumer states of its origin. */
+  migratedState: 12,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

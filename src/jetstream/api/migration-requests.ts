@@ -21,7 +21,7 @@ export function accountMigrationJson(call: ApiCall): object | undefined {
     return undefined;
   }
   const { cluster } = call.context;
-  const older = cluster ? cluster.status.serversWithout("stateDigests") : [];
+  const older = cluster ? cluster.status.serversWithout("migratedState") : [];
   return { keeps_state: older === null ? null : older.length === 0 };
 }
 
