@@ -8,6 +8,7 @@ import { type Contestant, type Figures, failed } from "./harness.ts";
 export const outputDirectory: string = join(root, "build", "bench");
 const sources = {
   "go-client": "./go-client",
+  costs: "./costs",
   growth: "./go-client/growth",
   maintenance: "./maintenance",
   natsload: "native/natsload.c",

@@ -1,4 +1,4 @@
-// Package launcher configures, starts, stops and inspects the JetStream servers of the benchmarks that are written in Go.
+// Package launcher configures, starts, stops and inspects the servers of the benchmarks that are written in Go.
 //
 // In the environment, JETSTREAM adds settings to the jetstream block and CONFIG to the top level, and KEEP=1 keeps the stores and logs.
 // Under bench/volumes/with-volumes, each server stores on its own simulated device.
@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -17,8 +18,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -43,7 +47,12 @@ type Cluster []*Server
 // lastPort stays below the ports of outgoing connections, which could otherwise take that of a stopped server.
 var lastPort = 10000 + rand.IntN(9000)
 
-func freeAddress() string {
+var portLock sync.Mutex
+
+// FreeAddress returns a loopback address with an unused port.
+func FreeAddress() string {
+	portLock.Lock()
+	defer portLock.Unlock()
 	for lastPort++; lastPort <= maxPort; lastPort++ {
 		if listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
 			listener.Close()
@@ -60,7 +69,7 @@ func New(binary string, size int) (c Cluster, err error) {
 		return nil, err
 	}
 	for i := range size {
-		s := &Server{Name: fmt.Sprint("n", i), Binary: binary, Address: freeAddress(), monitor: freeAddress(), route: freeAddress()}
+		s := &Server{Name: fmt.Sprint("n", i), Binary: binary, Address: FreeAddress(), monitor: FreeAddress(), route: FreeAddress()}
 		s.Store, s.ConfigPath = filepath.Join(directory, s.Name), filepath.Join(directory, s.Name+".conf")
 		if volumes := os.Getenv("VOLUMES"); volumes != "" {
 			s.Store = filepath.Join(volumes, s.Name, filepath.Base(directory))
@@ -72,15 +81,24 @@ func New(binary string, size int) (c Cluster, err error) {
 
 // Launch writes a server's configuration, with further settings for the jetstream block and the top level, and starts the server.
 func (c Cluster) Launch(s *Server, jetstream, more string) error {
-	text := fmt.Sprintf("server_name: %s\nlisten: %q\nhttp: %q\njetstream {\nstore_dir: %q\n%s\n%s\n}\n%s\n%s\n",
-		s.Name, s.Address, s.monitor, s.Store, jetstream, os.Getenv("JETSTREAM"), more, os.Getenv("CONFIG"))
-	if len(c) > 1 {
-		var routes []string
-		for _, other := range c {
-			routes = append(routes, "nats://"+other.route)
-		}
-		text += fmt.Sprintf("cluster { name: c, listen: %q, routes: [%s] }\n", s.route, strings.Join(routes, ", "))
+	return s.Launch(fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n%s\n}\n%s\n%s", s.Store, jetstream, os.Getenv("JETSTREAM"), more, c.ClusterBlock(s)))
+}
+
+// ClusterBlock returns the configuration of a server's routes, which is empty for a standalone server.
+func (c Cluster) ClusterBlock(s *Server) string {
+	if len(c) == 1 {
+		return ""
 	}
+	var routes []string
+	for _, other := range c {
+		routes = append(routes, "nats://"+other.route)
+	}
+	return fmt.Sprintf("cluster { name: c, listen: %q, routes: [%s] }", s.route, strings.Join(routes, ", "))
+}
+
+// Launch starts the server with these settings besides its name and ports.
+func (s *Server) Launch(settings string) error {
+	text := fmt.Sprintf("server_name: %s\nlisten: %q\nhttp: %q\n%s\n%s\n", s.Name, s.Address, s.monitor, settings, os.Getenv("CONFIG"))
 	if err := os.WriteFile(s.ConfigPath, []byte(text), 0o600); err != nil {
 		return err
 	}
@@ -102,16 +120,28 @@ func (c Cluster) Remove(keepsFiles bool) {
 
 // CPUSeconds is the CPU time of all servers, including their earlier processes.
 func (c Cluster) CPUSeconds() (sum float64) {
-	const userTicks, systemTicks, ticksPerSecond = 11, 12, 100
 	for _, s := range c {
-		sum += s.pastCPUSeconds + float64(s.procNumber("stat", ")", userTicks)+s.procNumber("stat", ")", systemTicks))/ticksPerSecond
+		sum += s.pastCPUSeconds + s.cpuSeconds()
 	}
 	return sum
 }
 
+// cpuSeconds reads the process's CPU clock, as clock_getcpuclockid names it. The times in /proc are rounded to 10 ms.
+func (s *Server) cpuSeconds() float64 {
+	const schedulerClock = 2
+	var used unix.Timespec
+	process := s.Process
+	if process == nil || unix.ClockGettime(int32(^process.Pid<<3|schedulerClock), &used) != nil {
+		return 0
+	}
+	return time.Duration(used.Nano()).Seconds()
+}
+
+func (s *Server) LogPath() string { return strings.TrimSuffix(s.ConfigPath, ".conf") + ".log" }
+
 // Start runs the server, through a wrapper command if one is given. The wrapper must keep the process ID.
 func (s *Server) Start(wrapper ...string) error {
-	log, err := os.OpenFile(strings.TrimSuffix(s.ConfigPath, ".conf")+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(s.LogPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -151,12 +181,21 @@ func (s *Server) Stop(signal syscall.Signal) error {
 
 // Get reports whether a monitoring endpoint responded with success. It decodes the response unless `into` is nil.
 func (s *Server) Get(path string, into any) bool {
+	body, err := s.Read(path)
+	return err == nil && (into == nil || json.Unmarshal(body, into) == nil)
+}
+
+// Read returns the response of a monitoring endpoint.
+func (s *Server) Read(path string) ([]byte, error) {
 	response, err := (&http.Client{Timeout: maxResponseTime}).Get("http://" + s.monitor + path)
 	if err != nil {
-		return false
+		return nil, err
 	}
 	defer response.Body.Close()
-	return response.StatusCode == http.StatusOK && (into == nil || json.NewDecoder(response.Body).Decode(into) == nil)
+	if response.StatusCode != http.StatusOK {
+		return nil, errors.New(path + ": " + response.Status)
+	}
+	return io.ReadAll(response.Body)
 }
 
 func (s *Server) IsHealthy() bool { return s.Get("/healthz", nil) }

@@ -1,0 +1,190 @@
+// This program compares the CPU time of ordinary operations on two server executables. See README.md.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"midge/bench/launcher"
+)
+
+// A row starts its servers in prepare, and returns the step that is measured. A step panics if its result is wrong.
+type row struct {
+	name        string
+	steps       int // in one round
+	size        int // operations in one step
+	concurrency int // steps at a time
+	prepare     func(*rig) step
+}
+type step func(i int)
+
+// cost is in microseconds per operation.
+type cost struct{ cold, cpu, jit, wall, mib float64 }
+
+var (
+	rows       []row
+	scratch    string
+	ctx        = context.Background()
+	only       = flag.String("only", ".*", "comma-separated regular expressions for whole row names")
+	maxRatio   = flag.Float64("max", 0, "exit with 1 if a warm CPU ratio is above this")
+	warmUp     = flag.Int("warm", 2, "unmeasured rounds between the cold round and the warm ones")
+	rounds     = flag.Int("rounds", 2, "warm rounds")
+	runs       = flag.Int("runs", 1, "runs with fresh servers; the one with the median warm cost counts")
+	reuse      = flag.Bool("reuse", false, "keep JetStream servers from row to row: quicker and warmer, but the cold column means little")
+	list       = flag.Bool("list", false, "print the row names")
+	terminates = flag.Bool("term", false, "stop servers with SIGTERM, so that a profiler can write its output")
+	options    = [2]*string{flag.String("js-a", "", "further settings for the first server's jetstream block"), flag.String("js-b", "", "further settings for the second server's jetstream block")}
+)
+
+func must[T any](v T, err error) T { check(err); return v }
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func expect[T comparable](got, want T) {
+	if got != want {
+		panic(fmt.Sprint("got ", got, ", want ", want))
+	}
+}
+
+func receive[T any](from <-chan T) T {
+	select {
+	case v := <-from:
+		return v
+	case <-time.After(20 * time.Second):
+		panic("nothing arrived")
+	}
+}
+
+func until(what string, holds func() bool) {
+	for began := time.Now(); !holds(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(began) > 40*time.Second {
+			panic("gave up waiting for " + what)
+		}
+	}
+}
+
+// inParallel calls do(0) to do(count-1), concurrency at a time, and passes a panic on.
+func inParallel(count, concurrency int, do step) {
+	var next atomic.Int64
+	var failure atomic.Value
+	var group sync.WaitGroup
+	for range concurrency {
+		group.Go(func() {
+			defer func() {
+				if p := recover(); p != nil {
+					failure.Store(fmt.Sprint(p))
+				}
+			}()
+			for i := int(next.Add(1)); i <= count && failure.Load() == nil; i = int(next.Add(1)) {
+				do(i - 1)
+			}
+		})
+	}
+	if group.Wait(); failure.Load() != nil {
+		panic(failure.Load())
+	}
+}
+
+func (w row) measure(side int) cost {
+	r := &rig{side: side, total: w.steps * (1 + *warmUp + *rounds)}
+	defer r.close()
+	defer func() {
+		if p := recover(); p != nil {
+			for _, s := range r.servers {
+				log, _ := os.ReadFile(s.LogPath())
+				fmt.Fprintf(os.Stderr, "%s\n", log[max(0, len(log)-1500):])
+			}
+			panic(fmt.Sprintf("%c: %v", 'A'+side, p))
+		}
+	}()
+	do, done := w.prepare(r), 0
+	run := func(rounds int) (c cost) {
+		count := rounds * w.steps
+		cpu, jit, began := r.cpuNanos(), r.compilers(), time.Now()
+		inParallel(count, w.concurrency, func(i int) { do(done + i) })
+		done += count
+		each := 1000 * float64(count*w.size)
+		c.wall, c.cpu = float64(time.Since(began))/each, (r.cpuNanos()-cpu)/each
+		for thread, used := range r.compilers() {
+			c.jit += (used - jit[thread]) / each
+		}
+		return
+	}
+	cold := run(1)
+	run(*warmUp)
+	c := run(*rounds)
+	c.cold, c.mib = cold.cpu, r.mib()
+	r.keep()
+	return c
+}
+
+func (w row) compare() (passed bool) {
+	defer func() {
+		if p := recover(); p != nil {
+			fmt.Printf("%-24s FAILED on %v\n", w.name, p)
+		}
+	}()
+	together := 1
+	if strings.HasPrefix(w.name, "light") || strings.HasPrefix(w.name, "idle") {
+		together = 2
+	}
+	all := make([][]cost, flag.NArg())
+	for range *runs {
+		inParallel(len(all), together, func(side int) { all[side] = append(all[side], w.measure(side)) })
+	}
+	for _, costs := range all {
+		slices.SortFunc(costs, func(x, y cost) int { return int(1000 * (x.cpu - y.cpu)) })
+	}
+	a, b := all[0][*runs/2], all[len(all)-1][*runs/2]
+	passed = *maxRatio == 0 || a.cpu/b.cpu <= *maxRatio
+	warning := ""
+	if !passed {
+		warning = " ABOVE"
+	}
+	fmt.Printf("%-24s %9.1f %9.1f %6.2f %6.2f %6.2f %9.1f %9.1f %6.2f %5.0f %5.0f %5s%s\n", w.name, a.cpu, b.cpu, a.cpu/b.cpu, (a.cpu-a.jit)/(b.cpu-b.jit),
+		a.cold/b.cold, a.wall, b.wall, a.wall/b.wall, a.mib, b.mib, words("/proc/loadavg")[0], warning)
+	return
+}
+
+func main() {
+	flag.Parse()
+	coreRows()
+	streamRows()
+	lightRows()
+	wanted := regexp.MustCompile("^(" + strings.ReplaceAll(*only, ",", "|") + ")$")
+	rows = slices.DeleteFunc(rows, func(w row) bool { return !wanted.MatchString(w.name) })
+	if *list {
+		for _, w := range rows {
+			fmt.Println(w.name)
+		}
+		return
+	}
+	if flag.NArg() < 1 || flag.NArg() > 2 || len(rows) == 0 || *runs < 1 || *rounds < 1 || *warmUp < 0 {
+		fmt.Println("usage: costs [FLAGS] SERVER-A [SERVER-B], with at least one row; see -help and -list")
+		os.Exit(2)
+	}
+	fmt.Printf("%-24s %9s %9s %6s %6s %6s %9s %9s %6s %5s %5s %5s\n", "us per operation", "CPU A", "CPU B", "warm", "no JIT", "cold", "wall A", "wall B", "wall", "MiB A", "MiB B", "load")
+	code := 0
+	scratch = must(os.MkdirTemp("", "costs"))
+	for _, w := range rows {
+		if !w.compare() {
+			code = 1
+		}
+	}
+	for _, servers := range kept.Range {
+		remove(servers.(launcher.Cluster))
+	}
+	os.RemoveAll(scratch)
+	os.Exit(code)
+}

@@ -1,0 +1,160 @@
+// This file starts, inspects and stops the servers of a row.
+
+package main
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"midge/bench/launcher"
+)
+
+// A rig is the servers and connections of one row on one executable.
+type rig struct {
+	side     int    // It is 0 for the first executable and 1 for the second.
+	reuseKey string // Rows with the same key can share servers. It is empty without JetStream.
+	total    int    // This is the number of steps in all rounds.
+	servers  launcher.Cluster
+	conns    []*nats.Conn
+	nc       *nats.Conn
+	js       jetstream.JetStream
+}
+
+// kept maps a reuseKey to servers that no row is using.
+var kept sync.Map
+
+// launch starts servers, waits until they are healthy, and returns the address of the first.
+func (r *rig) launch(size int, start func(i int, s *launcher.Server) error) string {
+	r.servers = must(launcher.New(flag.Arg(r.side), size))
+	for i, s := range r.servers {
+		check(start(i, s))
+	}
+	for _, s := range r.servers {
+		until("the start", s.IsHealthy)
+	}
+	return r.servers[0].Address
+}
+
+// start starts a server without JetStream for each configuration.
+func (r *rig) start(configs ...string) string {
+	return r.launch(len(configs), func(i int, s *launcher.Server) error { return s.Launch(configs[i]) })
+}
+
+// monitor returns the first server's response to a monitoring request.
+func (r *rig) monitor(path string) string { return string(must(r.servers[0].Read(path))) }
+
+func (r *rig) startJetStream(size int, more string) {
+	r.reuseKey = fmt.Sprint(r.side, size, more)
+	if servers, found := kept.LoadAndDelete(r.reuseKey); found {
+		r.servers = servers.(launcher.Cluster)
+		r.use(0)
+		return
+	}
+	r.launch(size, func(_ int, s *launcher.Server) error { return r.servers.Launch(s, *options[r.side]+"\n"+more, "") })
+	r.use(0)
+	until("JetStream", func() bool {
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err := r.js.CreateStream(short, config{Name: "READY", Replicas: size})
+		return err == nil
+	})
+	check(r.js.DeleteStream(ctx, "READY"))
+}
+
+func (r *rig) dial(url string, with ...nats.Option) *nats.Conn {
+	nc := must(nats.Connect(url, append(with, nats.NoReconnect(), nats.Timeout(10*time.Second))...))
+	r.conns = append(r.conns, nc)
+	return nc
+}
+
+func (r *rig) use(i int) {
+	r.nc = r.dial(r.servers[i].Address)
+	r.js = must(jetstream.New(r.nc, jetstream.WithDefaultTimeout(20*time.Second)))
+}
+
+// certificate returns a tls block, and the client option that trusts it.
+func (r *rig) certificate() (string, nats.Option) {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	c := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: []net.IP{{127, 0, 0, 1}}}
+	c.Subject.CommonName = "costs"
+	save := func(kind string, der []byte) string {
+		path := filepath.Join(scratch, fmt.Sprint(kind, r.side))
+		check(os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		return path
+	}
+	path := save("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))
+	return fmt.Sprintf("tls { cert_file: %q, key_file: %q }", path, save("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))), nats.RootCAs(path)
+}
+
+// keep empties JetStream servers for the next row, with -reuse.
+func (r *rig) keep() {
+	if *reuse && r.reuseKey != "" {
+		var names []string
+		for name := range r.js.StreamNames(ctx).Name() {
+			names = append(names, name)
+		}
+		inParallel(len(names), 8, func(i int) { check(r.js.DeleteStream(ctx, names[i])) })
+		kept.Store(r.reuseKey, r.servers)
+		r.servers = nil
+	}
+}
+
+func (r *rig) close() {
+	for _, nc := range r.conns {
+		nc.Close()
+	}
+	remove(r.servers)
+}
+
+func remove(servers launcher.Cluster) {
+	if *terminates {
+		for _, s := range servers {
+			s.Stop(syscall.SIGTERM)
+		}
+	}
+	servers.Remove(false)
+}
+
+// words splits a file in /proc. It returns zeros for a thread that has exited.
+func words(path string) []string {
+	text, _ := os.ReadFile(path)
+	return strings.Fields(string(text) + " 0 0")
+}
+
+func (r *rig) cpuNanos() float64 { return r.servers.CPUSeconds() * 1e9 }
+
+// compilers returns the CPU nanoseconds of each running JIT compiler thread.
+func (r *rig) compilers() map[string]float64 {
+	used := map[string]float64{}
+	for _, s := range r.servers {
+		for _, thread := range must(filepath.Glob(fmt.Sprintf("/proc/%d/task/*", s.Process.Pid))) {
+			if name := words(thread + "/comm")[0]; strings.Contains(name, "JIT") || strings.Contains(name, "Wasm") {
+				used[thread] = must(strconv.ParseFloat(words(thread + "/schedstat")[0], 64))
+			}
+		}
+	}
+	return used
+}
+
+func (r *rig) mib() (sum float64) {
+	for _, s := range r.servers {
+		sum += float64(s.StatusMiB("VmRSS"))
+	}
+	return
+}
