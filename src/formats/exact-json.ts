@@ -72,8 +72,8 @@ function exactly(value: unknown, depth: number): JsonValue {
     return value.map((entry: unknown) => exactly(entry, depth + 1));
   }
   const map = new Map<string, JsonValue>();
-  for (const [key, entry] of Object.entries(value)) {
-    map.set(key.toWellFormed(), exactly(entry, depth + 1));
+  for (const key of Object.keys(value)) {
+    map.set(key.toWellFormed(), exactly((value as Record<string, unknown>)[key], depth + 1));
   }
   return map;
 }

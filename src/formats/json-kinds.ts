@@ -136,9 +136,8 @@ function streamError(error: JsonProblem): string {
 
 /** Merges a sequence of objects into one message. Later fields override earlier ones. */
 function merged(values: readonly JsonValue[]): JsonValue {
-  const [first = null, ...others] = values;
-  if (others.length === 0) {
-    return first;
+  if (values.length <= 1) {
+    return values[0] ?? null;
   }
   const entries = values.flatMap((value) => (value instanceof Map ? [...value] : []));
   return values.find((value) => value !== null && !(value instanceof Map)) ?? new Map(entries);
@@ -347,7 +346,7 @@ export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T>
       const map: JsonMap = value;
       const filled: Record<string, unknown> & WithOriginals = { ...zero };
       for (const [name, each] of map) {
-        const found = byName.get(name.toLowerCase());
+        const found = byName.get(name) ?? byName.get(name.toLowerCase());
         if (found === undefined) {
           if (state.isStrict) {
             state.refuse(`json: unknown field ${goQuote(name)}`);

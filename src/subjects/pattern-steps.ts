@@ -18,6 +18,8 @@ const tailBit = 0x200;
 /** A pattern ends here. */
 const endBit = 0x400;
 
+const onlyRoot: readonly number[] = [0];
+
 /** The state in which no subject with the bytes seen so far can match. */
 export const deadState: number = -1;
 export const anyByte: number = -1;
@@ -35,15 +37,12 @@ export class PatternSteps {
   constructor(patterns: readonly string[]) {
     const max = patterns.reduce((sum, pattern) => sum + pattern.length + 1, 0);
     this.#nodes = new Int32Array(max * nodeWords);
-    const roots = new Map<string, number>();
-    for (const pattern of patterns) {
-      const tokens = tokensOf(pattern);
-      const shape = shapeOf(tokens);
-      const root = roots.get(shape) ?? this.#newNode(0);
-      roots.set(shape, root);
-      this.#write(tokens, root);
+    if (patterns.length === 1) {
+      this.#write(patterns[0] ?? "", this.#newNode(0));
+      this.starts = onlyRoot;
+    } else {
+      this.starts = this.#writeByShape(patterns);
     }
-    this.starts = [...roots.values()].map((root) => root * 2);
   }
 
   /** Returns the state after consuming one more byte. */
@@ -109,19 +108,30 @@ export class PatternSteps {
     return false;
   }
 
-  #write(tokens: readonly string[], root: number): void {
+  /** Returns the initial states. */
+  #writeByShape(patterns: readonly string[]): readonly number[] {
+    const roots = new Map<string, number>();
+    for (const pattern of patterns) {
+      const shape = shapeOf(tokensOf(pattern));
+      const root = roots.get(shape) ?? this.#newNode(0);
+      roots.set(shape, root);
+      this.#write(pattern, root);
+    }
+    return [...roots.values()].map((root) => root * 2);
+  }
+
+  #write(pattern: string, root: number): void {
     let node = root;
-    for (const [position, token] of tokens.entries()) {
-      if (position > 0) {
-        node = this.#childFor(node, dot);
-      }
-      const wildcard = wildcardOf(token, position === tokens.length - 1);
-      if (wildcard !== 0) {
+    for (let at = 0; at < pattern.length; at++) {
+      const isLast = at === pattern.length - 1;
+      const isWholeToken =
+        (at === 0 || pattern.charCodeAt(at - 1) === dot) &&
+        (isLast || pattern.charCodeAt(at + 1) === dot);
+      const wildcard = isWholeToken ? wildcardOf(pattern.charAt(at), isLast) : 0;
+      if (wildcard === 0) {
+        node = this.#childFor(node, pattern.charCodeAt(at));
+      } else {
         this.#mark(node, wildcard);
-        continue;
-      }
-      for (let index = 0; index < token.length; index++) {
-        node = this.#childFor(node, token.charCodeAt(index));
       }
     }
     this.#mark(node, endBit);

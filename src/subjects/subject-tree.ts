@@ -11,6 +11,7 @@ import {
 import type { Gradual } from "../base/gradual.ts";
 import { TextBytes } from "../base/text-bytes.ts";
 import { WordArena } from "../base/word-arena.ts";
+import type { PatternSteps } from "./pattern-steps.ts";
 import {
   childOffset,
   firstOf,
@@ -166,7 +167,7 @@ export class SubjectTree {
 
   /** Like `each`, for the subjects that match any of the patterns. Visits each once, and skips branches that cannot match. */
   match(
-    patterns: readonly string[],
+    patterns: PatternSteps,
     visit: SubjectVisit,
     position: WalkPosition = new WalkPosition(),
   ): void {

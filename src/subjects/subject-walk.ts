@@ -3,7 +3,7 @@
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { WordArena } from "../base/word-arena.ts";
-import { anyByte, deadState, PatternSteps } from "./pattern-steps.ts";
+import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {
   childOffset,
   childrenAt,
@@ -115,14 +115,14 @@ export class WalkPosition {
 export function walkSubjects(
   arena: WordArena,
   root: number,
-  patterns: readonly string[] | null,
+  patterns: PatternSteps | null,
   visit: SubjectVisit,
   position: WalkPosition,
 ): void {
-  if (root === 0 || patterns?.length === 0) {
+  if (root === 0 || patterns?.starts.length === 0) {
     position.isComplete = true;
   } else {
-    new Walk(arena, patterns && new PatternSteps(patterns), visit, position).run(root);
+    new Walk(arena, patterns, visit, position).run(root);
   }
 }
 
@@ -150,7 +150,7 @@ class Walk {
   readonly #subject: SubjectBytes;
   readonly #position: WalkPosition;
   /** A stack of the live matcher states for each level of the current path. */
-  #states: Int32Array;
+  readonly #states: number[];
   /** The forks on the current path, up to `#depth`. The objects beyond that are reused. */
   readonly #levels: Level[] = [];
   #depth = 0;
@@ -166,13 +166,12 @@ class Walk {
     this.#subject = new SubjectBytes(position.after);
     this.#visit = visit;
     this.#steps = steps;
-    this.#states = new Int32Array(Math.max(16, 4 * (steps?.starts.length ?? 0)));
+    // Without patterns, one state that never ends stands for all subjects.
+    this.#states = steps?.starts.slice() ?? [0];
   }
 
   run(root: number): void {
-    const starts = this.#steps?.starts ?? [];
-    this.#states.set(starts);
-    let continues = this.#enter(root, 0, starts.length);
+    let continues = this.#enter(root, 0, this.#states.length);
     while (continues && this.#depth > 0) {
       continues = this.#resume(this.#levels[this.#depth - 1] as Level);
     }
@@ -195,18 +194,25 @@ class Walk {
     const head = words[at] ?? 0;
     const isLeaf = kindOf(head) === leafKind;
     const start = (at + (isLeaf ? leafWords : forkWords)) * 4;
-    const end = this.#follow(page, start, lengthOf(head), from, to);
-    if (end === to) {
-      return true;
+    const length = lengthOf(head);
+    let first = from;
+    let end = to;
+    // Most nodes of a dense tree have no bytes of their own.
+    if (length > 0) {
+      first = to;
+      end = this.#follow(page, start, length, from, to);
+      if (end === first) {
+        return true;
+      }
+      this.#subject.add(page, start, length);
     }
-    this.#subject.add(page, start, lengthOf(head));
     if (this.#subject.isBefore) {
       return true;
     }
     if (!isLeaf) {
-      this.#push(record, to, end);
+      this.#push(record, first, end);
     }
-    return this.#offer(isLeaf ? record : (words[at + terminalWord] ?? 0), to, end);
+    return this.#offer(isLeaf ? record : (words[at + terminalWord] ?? 0), first, end);
   }
 
   #offer(leaf: number, from: number, to: number): boolean {
@@ -295,7 +301,6 @@ class Walk {
     if (this.#steps === null) {
       return to + 1;
     }
-    const end = this.#reserve(to, to - from);
     let kept = to;
     for (let index = from; index < to; index++) {
       let state = this.#states[index] ?? deadState;
@@ -303,7 +308,7 @@ class Walk {
       for (let offset = 0; offset < examined && state !== deadState; offset++) {
         state = this.#steps.step(state, page[start + offset] ?? 0);
       }
-      if (state !== deadState && kept < end) {
+      if (state !== deadState) {
         this.#states[kept] = state;
         kept++;
       }
@@ -315,7 +320,6 @@ class Walk {
     if (this.#steps === null) {
       return to + 1;
     }
-    this.#reserve(to, to - from);
     let kept = to;
     for (let index = from; index < to; index++) {
       const state = this.#steps.step(this.#states[index] ?? 0, byte);
@@ -325,14 +329,5 @@ class Walk {
       }
     }
     return kept;
-  }
-
-  #reserve(start: number, count: number): number {
-    if (start + count > this.#states.length) {
-      const longer = new Int32Array((start + count) * 2);
-      longer.set(this.#states);
-      this.#states = longer;
-    }
-    return start + count;
   }
 }

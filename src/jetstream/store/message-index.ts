@@ -685,7 +685,7 @@ export class MessageIndex implements StoreIndex {
     if (filter.isAll) {
       this.#subjects.each(visit, position);
     } else if (literal === null) {
-      this.#subjects.match(filter.patterns, visit, position);
+      this.#subjects.match(filter.steps, visit, position);
     } else {
       const entry = literal > position.after ? this.#subjects.find(literal) : 0;
       position.isComplete = true;

@@ -76,16 +76,16 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#nearby(filter, from, none, view);
   }
 
-  firstNearby(filter: SubjectFilter, from: number): number {
-    const view = this.stepView;
-    if (filter.literal !== null) {
-      return this.#nearby(filter, from, none, view);
-    }
-    const found = this.#scanForwards(filter, from, none, probeCost, view);
+  firstNearby(filter: SubjectFilter, from: number, view: MessageView = this.#view): number {
+    const { index } = this.#source;
+    // The tree always has a bound for the very first match.
+    const maxCost = from <= index.state.firstSequence ? 1 : probeCost;
+    const found = this.#scanForwards(filter, from, none, maxCost, view);
     if (found > 0) {
       return found;
     }
-    return this.#nearby(filter, quickLowerBound(this.#source.index, filter, -found), none, view);
+    const bound = quickLowerBound(index, filter, -found);
+    return Math.max(0, this.#scanForwards(filter, bound, none, 1, view));
   }
 
   *cacheMatches(filter: SubjectFilter, upTo: number): Gradual<Disposable | null> {

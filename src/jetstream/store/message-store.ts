@@ -179,8 +179,8 @@ export interface StoreSearch {
   readonly cost: number;
   /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */
   nextNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
-  /** Like `nextNearby`, with `stepView`, for a single lookup. Its match is rarely near, so it consults the subject tree early. */
-  firstNearby(filter: SubjectFilter, from: number): number;
+  /** Like `nextNearby`, for a single lookup. Its match is rarely near, so it reads only a few records and consults the subject tree. */
+  firstNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
   /** If few messages match, lists those up to `upTo`. Forward searches then skip all others, until the result is disposed of. */
   cacheMatches(filter: SubjectFilter, upTo: number): Gradual<Disposable | null>;
   /** Returns the first match from `from` to `upTo`, or Infinity. */

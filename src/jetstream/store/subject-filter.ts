@@ -7,6 +7,7 @@ import { hasWildcard } from "../../subjects/subject.ts";
 
 export class SubjectFilter {
   static readonly all: SubjectFilter = new SubjectFilter([]);
+  static #latest: SubjectFilter = SubjectFilter.all;
   /** An empty list matches all subjects. */
   readonly patterns: readonly string[];
   readonly isAll: boolean;
@@ -31,9 +32,23 @@ export class SubjectFilter {
     this.literal = only !== undefined && patterns.length === 1 && !hasWildcard(only) ? only : null;
   }
 
+  /** Returns a filter for one pattern. Consecutive calls share it, so that the stages of a get compile their pattern once. */
+  static of(pattern: string): SubjectFilter {
+    if (SubjectFilter.#latest.patterns[0] !== pattern) {
+      SubjectFilter.#latest = new SubjectFilter([pattern]);
+    }
+    return SubjectFilter.#latest;
+  }
+
+  /** The compiled patterns. */
+  get steps(): PatternSteps {
+    this.#steps ??= new PatternSteps(this.patterns);
+    return this.#steps;
+  }
+
   /** Is the same for filters with the same patterns. */
   get key(): string {
-    this.#key ??= this.isAll ? "" : this.patterns.toSorted().join(" ");
+    this.#key ??= this.isAll ? "" : keyOf(this.patterns);
     return this.#key;
   }
 
@@ -63,9 +78,12 @@ export class SubjectFilter {
     if (length < suffix.length || !startsWith(bytes, start + length - suffix.length, suffix)) {
       return false;
     }
-    this.#steps ??= new PatternSteps(this.patterns);
-    return this.#steps.matchesAt(bytes, start, length);
+    return this.steps.matchesAt(bytes, start, length);
   }
+}
+
+function keyOf(patterns: readonly string[]): string {
+  return patterns.length === 1 ? (patterns[0] ?? "") : patterns.toSorted().join(" ");
 }
 
 function startsWith(bytes: Uint8Array, start: number, byteText: string): boolean {

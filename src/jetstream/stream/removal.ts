@@ -159,7 +159,7 @@ export class Removal {
       }
       return this.#adjustingBacklogs(() =>
         hasWildcard(filter)
-          ? this.#clearMatching(new SubjectFilter([filter]), from, below)
+          ? this.#clearMatching(SubjectFilter.of(filter), from, below)
           : this.#removeSubject(filter, below, false),
       );
     } catch (failure) {
@@ -286,7 +286,7 @@ export class Removal {
   #purgeFiltered(filter: string, below: number, isFew: boolean): number {
     const remove = (): number =>
       hasWildcard(filter)
-        ? this.#removeSubjects(new SubjectFilter([filter]), below, isFew)
+        ? this.#removeSubjects(SubjectFilter.of(filter), below, isFew)
         : this.#removeSubject(filter, below, isFew);
     const removed = isFew ? remove() : this.#adjustingBacklogs(remove);
     if (removed > 0 && !isFew) {

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { atOnce } from "../../../src/base/gradual.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
+import { PatternSteps } from "../../../src/subjects/pattern-steps.ts";
 import { SubjectTree } from "../../../src/subjects/subject-tree.ts";
 import { type SubjectVisit, WalkPosition } from "../../../src/subjects/subject-walk.ts";
 import { BytesSource, bytesOf } from "../../support/byte-snapshots.ts";
@@ -20,7 +21,7 @@ function allOf(tree: SubjectTree): readonly Entry[] {
 
 function matching(tree: SubjectTree, ...patterns: readonly string[]): readonly string[] {
   const found: string[] = [];
-  tree.match(patterns, (_, subject) => {
+  tree.match(new PatternSteps(patterns), (_, subject) => {
     found.push(subject.text);
     return true;
   });
@@ -116,7 +117,7 @@ describe("a tree of subjects", () => {
         subjectText,
         (subjects, pattern, other) => {
           const tree = treeOf(...subjects);
-          alsoInParts((visit, after) => tree.match([pattern], visit, after));
+          alsoInParts((visit, after) => tree.match(new PatternSteps([pattern]), visit, after));
           const all = alsoInParts((visit, after) => tree.each(visit, after));
           const behind: string[] = [];
           // A walk can also resume after a subject that is not in the tree.
@@ -270,7 +271,7 @@ describe("a tree of subjects", () => {
       return seen.length % 2 !== 0;
     };
     treeOf("a", "b", "c").each(visit);
-    treeOf("a.1", "a.2", "a.3").match(["a.*"], visit);
+    treeOf("a.1", "a.2", "a.3").match(new PatternSteps(["a.*"]), visit);
     expect(seen).toEqual(["a", "b", "a.1", "a.2"]);
   });
 
@@ -317,6 +318,6 @@ test("a tree of any depth is walked and compacted", () => {
   };
   const all = Array.from({ length: depth }, (_, at) => at + 1);
   expect(lengths((visit) => tree.each(visit))).toEqual(all);
-  expect(lengths((visit) => tree.match(["*"], visit))).toEqual(all);
-  expect(lengths((visit) => tree.match([longest], visit))).toEqual([depth]);
+  expect(lengths((visit) => tree.match(new PatternSteps(["*"]), visit))).toEqual(all);
+  expect(lengths((visit) => tree.match(new PatternSteps([longest]), visit))).toEqual([depth]);
 });

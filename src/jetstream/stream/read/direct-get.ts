@@ -31,7 +31,7 @@ import {
   readRequest,
 } from "./direct-get-request.ts";
 import { DirectResponder, keptReply, missingStatus, noHeaders } from "./direct-responder.ts";
-import { indexedSequence, locate, needsSearch } from "./located-get.ts";
+import { indexedSequence, locate, locateAtOnce, needsSearch } from "./located-get.ts";
 import type { ReadGate } from "./read-gate.ts";
 import type { GetOrigin } from "./waiting-gets.ts";
 
@@ -300,6 +300,9 @@ export class DirectGet {
       this.#serveLocated(to, origin, wanted);
       return;
     }
+    if (!isSubject && this.#serveNearby(to, origin, wanted, from)) {
+      return;
+    }
     const kept = keptReply(to);
     scans.request(locate(store, get, from, store.state.lastSequence), (seq) =>
       seq === "unavailable"
@@ -310,6 +313,26 @@ export class DirectGet {
             isSubject ? wanted : { ...wanted, seq, start_time: null },
           ),
     );
+  }
+
+  /** Queueing a scan costs more than most searches, so a very short one runs at once. Returns whether it has responded. */
+  #serveNearby(to: ReplyTo, origin: GetOrigin, request: DirectGetRequest, from: number): boolean {
+    const { store, waitingGets } = this.#stream;
+    const pattern = request.next_by_subj;
+    if (!hasWildcard(pattern) || waitingGets.has(origin)) {
+      return false;
+    }
+    const message = this.#message;
+    const sequence = locateAtOnce(store, pattern, from, message);
+    if (
+      sequence === 0 ||
+      readMessage(store, sequence, message) !== "found" ||
+      this.#isRejected("found", message)
+    ) {
+      return false;
+    }
+    this.#sendResult(to, "found", message, wantsMetadata(request));
+    return true;
   }
 
   #indexedSequence(wanted: DirectGetRequest | string): number {
@@ -381,7 +404,7 @@ export class DirectGet {
       return "absent";
     }
     // The rejected message may have displaced an earlier one, which is still on disk.
-    const earlier = readLast(store, new SubjectFilter([lastOf]), visibleSequence, message);
+    const earlier = readLast(store, SubjectFilter.of(lastOf), visibleSequence, message);
     return earlier === "found" ? earlier : "unavailable";
   }
 
@@ -398,7 +421,7 @@ export class DirectGet {
       return from;
     }
     if (request.next_by_subj !== "") {
-      return readNext(store, new SubjectFilter([request.next_by_subj]), from, message);
+      return readNext(store, SubjectFilter.of(request.next_by_subj), from, message);
     }
     return from > 0 ? readMessage(store, from, message) : "absent";
   }
@@ -406,7 +429,7 @@ export class DirectGet {
   #readLast(subject: string, message: MessageView): ReadResult {
     const { store } = this.#stream;
     return hasWildcard(subject)
-      ? readLast(store, new SubjectFilter([subject]), store.state.lastSequence, message)
+      ? readLast(store, SubjectFilter.of(subject), store.state.lastSequence, message)
       : readLastOf(store, subject, message);
   }
 

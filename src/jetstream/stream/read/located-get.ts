@@ -5,6 +5,7 @@ import { TextBytes } from "../../../base/text-bytes.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import { isAwaited } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import type { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead, UnreadableError } from "../../store/unreadable.ts";
 
@@ -46,9 +47,7 @@ function lookUp(
     return from;
   }
   if (hasWildcard(subject)) {
-    return last === "" && matchesAll(store, new SubjectFilter([next]))
-      ? store.nextPresent(from)
-      : 0;
+    return last === "" && matchesAll(store, SubjectFilter.of(next)) ? store.nextPresent(from) : 0;
   }
   const { bytes, start, length } = key.set(subject);
   if (last !== "") {
@@ -67,6 +66,21 @@ export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter
   return filter.isAll || index.countAtOnce(filter, 0) === state.messages;
 }
 
+/** Returns the first match if a short search finds it without waiting for the disk, and otherwise 0. */
+export function locateAtOnce(
+  store: MessageStore,
+  pattern: string,
+  from: number,
+  view: MessageView,
+): number {
+  const found = attemptRead(() => store.search.firstNearby(SubjectFilter.of(pattern), from, view));
+  return found === "unavailable" ||
+    found > store.state.lastSequence ||
+    isAwaited(store, from, found)
+    ? 0
+    : found;
+}
+
 /** Returns the sequence from which to read the next match. An "iteration" expects it to be near. Throws UnreadableError. */
 export function* locateNext(
   store: MessageStore,
@@ -75,11 +89,12 @@ export function* locateNext(
   purpose: "lookup" | "iteration",
 ): Gradual<number> {
   const { search } = store;
-  const nearby = attemptRead(() =>
-    purpose === "lookup"
-      ? search.firstNearby(filter, from)
-      : search.nextNearby(filter, from, search.stepView),
-  );
+  const view = search.stepView;
+  const usesTree = purpose === "lookup" && filter.literal === null;
+  const nearby = attemptRead(() => {
+    const first = usesTree ? search.firstNearby(filter, from, view) : 0;
+    return first > 0 ? first : search.nextNearby(filter, from, view);
+  });
   // Only the search in steps can wait for a cold record.
   const found =
     nearby === 0 || nearby === "unavailable" ? yield* search.seekNext(filter, from) : nearby;
@@ -98,8 +113,8 @@ export function* locate(
   upTo: number,
 ): Gradual<number> {
   if (next !== "") {
-    return yield* locateNext(store, new SubjectFilter([next]), Math.max(from, 1), "lookup");
+    return yield* locateNext(store, SubjectFilter.of(next), Math.max(from, 1), "lookup");
   }
-  yield* store.search.seekPrevious(new SubjectFilter([last]), upTo);
+  yield* store.search.seekPrevious(SubjectFilter.of(last), upTo);
   return from;
 }
