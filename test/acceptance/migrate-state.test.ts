@@ -1,7 +1,7 @@
 // Tests that `migrate` carries the state that the messages do not show, and that applications continue at the target.
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
-import { connect } from "@nats-io/transport-node";
+import { connect, type Msg } from "@nats-io/transport-node";
 import {
   type Deployment,
   deleteStreams,
@@ -254,9 +254,46 @@ test("a client with both addresses continues its ephemeral consumer when the ori
   await reached(to, "S", "consumer_count", 0);
 });
 
-test("a stream with only external sources keeps its settings", async () => {
+test("a stream with only external sources and a sealed counter stream keep their settings", async () => {
+  const { config } = await addStream(from, "COUNTER", { allow_msg_counter: true });
+  await from.session.require("STREAM.UPDATE.COUNTER", { ...config, sealed: true });
   await addStream(from, "S", { sources: [{ name: "FAR", external: { api: "far" } }] });
   const before = await contentsOf(from.session);
   await requireMigrate(from, to, "cutover");
   expect(await contentsOf(to.session)).toEqual(before);
+});
+
+test("a mirror of a work queue in another domain cannot move", async () => {
+  const callback = (_error: unknown, message: Msg): void => {
+    message.respond('{"config":{"retention":"workqueue"}}');
+  };
+  from.session.connection.subscribe("far.STREAM.INFO.JOBS", { max: 1, callback });
+  await addStream(from, "S", { subjects: [], mirror: { name: "JOBS", external: { api: "far" } } });
+  expect(await migrate(from, to, "plan")).toContain("S cannot move: it consumes the messages");
+});
+
+async function addExhausted(): Promise<void> {
+  await addStream(from, "S", { retention: "interest" });
+  await addConsumer(from, "S", "worker", { max_deliver: 1 });
+  await publishMany(from, 3, () => "S.a");
+  await consume(from, "S", "worker", "-");
+  await retry(from, "S", "worker", 1);
+  expect(await consume(from, "S", "worker", "+")).toEqual([2]);
+}
+
+test("a message that had its only delivery stays stored, and is not delivered again", async () => {
+  await addExhausted();
+  await requireMigrate(from, to, "cutover");
+  expect((await contentsOf(to.session)).S.messages).toHaveLength(2);
+  expect(await consume(to, "S", "worker", "++")).toEqual([3]);
+});
+
+test("an interest stream keeps an exhausted message although the consumer's state cannot move", async () => {
+  using _older = withOlderTarget();
+  await addExhausted();
+  expect(await differences()).toContainEqual(
+    expect.objectContaining({ kind: "repeated_jobs", count: 2 }),
+  );
+  await requireMigrate(from, to, "cutover");
+  expect(await consume(to, "S", "worker", "+++")).toEqual([1, 3]);
 });

@@ -59,9 +59,7 @@ export async function consumersWithState(
   if (!(target.keepsState && revealsConsumers(origin, stream))) {
     return consumers;
   }
-  const detailed = consumers.filter(
-    (one) => !isSettled(one) || one.info.number("num_redelivered", 0) > 0,
-  );
+  const detailed = consumers.filter((one) => !isSettled(one) || maxRetriedOf(one) > 0);
   const records = await readConsumerRecords(
     origin,
     stream.name,
@@ -77,6 +75,22 @@ export async function consumersWithState(
 /** With order per key or dead letters, a message may be unfinished although no acknowledgement is awaited. */
 export function isSettled({ config, unacknowledged }: Consumer): boolean {
   return unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
+}
+
+/**
+ * An interest stream keeps a message that has reached `max_deliver`, even below the ack floor. Without the consumer's record, only
+ * starting again keeps the target from removing it.
+ */
+export function mayKeepExhausted({ retention }: JsonObject, consumer: Consumer): boolean {
+  const isLimited = Number(JSON.stringify(consumer.config["max_deliver"])) > 0;
+  return retention === "interest" && isLimited && maxRetriedOf(consumer) > 0;
+}
+
+/** An upper bound for the messages that were redelivered or given up. With a `max_deliver` of 1, servers report none. */
+export function maxRetriedOf({ config, info }: Consumer): number {
+  return config["max_deliver"] === 1 && config["ack_policy"] !== "none"
+    ? fieldsIn(info, "delivered").number("consumer_seq", 0)
+    : info.number("num_redelivered", 0);
 }
 
 /** Client libraries give their ordered consumers five minutes at most. */
@@ -134,19 +148,20 @@ export class ConsumerMove {
         const restarts = isQueue && !isSettled(consumer);
         await this.#importPosition(
           consumer,
-          restarts ? 1 : await this.#nextSequence(consumer, stream.last),
+          restarts ? 1 : await this.#nextSequence(consumer, stream),
         );
       } else if (!isQueue) {
-        await this.#reset(consumer, await this.#nextSequence(consumer, stream.last));
+        await this.#reset(consumer, await this.#nextSequence(consumer, stream));
       }
     });
   }
 
   /** The sequence of the oldest message that may be unfinished. */
-  async #nextSequence(consumer: Consumer, last: number): Promise<number> {
-    const done =
-      finishedOf(consumer).number("stream_seq", 0) ||
-      (await this.#sequenceBeforeStart(consumer, last));
+  async #nextSequence(consumer: Consumer, { config, last }: StreamInfo): Promise<number> {
+    const finished = mayKeepExhausted(config, consumer)
+      ? 0
+      : finishedOf(consumer).number("stream_seq", 0);
+    const done = finished || (await this.#sequenceBeforeStart(consumer, last));
     return Math.max(Math.min(done, last) + 1, startOf(consumer));
   }
 

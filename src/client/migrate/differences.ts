@@ -2,9 +2,14 @@
 
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
-import type { JsonObject } from "../../formats/json-fields.ts";
 import { fieldsIn } from "../account-survey.ts";
-import { type Consumer, isSettled, predatesStartTime } from "./consumer-move.ts";
+import {
+  type Consumer,
+  isSettled,
+  maxRetriedOf,
+  mayKeepExhausted,
+  predatesStartTime,
+} from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
 import type { Side, StreamInfo } from "./side.ts";
 import { countRereads, keepsPositions, type NewestSourced } from "./source-move.ts";
@@ -102,7 +107,7 @@ export async function rereadDifferences(
 
 export function consumerDifferences(
   target: Side,
-  stream: JsonObject,
+  stream: StreamInfo,
   consumer: Consumer,
 ): readonly Difference[] {
   const { name, config } = consumer;
@@ -125,7 +130,7 @@ export function consumerDifferences(
 }
 
 /** For a consumer that continues at its oldest unacknowledged message. */
-function stateDifferences({ retention }: JsonObject, consumer: Consumer): Difference[] {
+function stateDifferences({ config, messages }: StreamInfo, consumer: Consumer): Difference[] {
   const { info, unacknowledged } = consumer;
   const found: Difference[] = [];
   const aboveFloor = (key: string): number =>
@@ -135,14 +140,22 @@ function stateDifferences({ retention }: JsonObject, consumer: Consumer): Differ
     ? aboveFloor("stream_seq")
     : Math.min(aboveFloor("stream_seq"), aboveFloor("consumer_seq"));
   const finished = delivered - unacknowledged;
-  if (finished > 0 && retention !== "workqueue" && !isSettled(consumer)) {
+  if (messages > 0 && mayKeepExhausted(config, consumer)) {
+    found.push({
+      kind: "repeated_jobs",
+      count: messages,
+      text: `up to ${plural(messages, "job")} will come again, so that the stream keeps those that have reached max_deliver`,
+    });
+  } else if (finished > 0 && config["retention"] !== "workqueue" && !isSettled(consumer)) {
     found.push({
       kind: "repeated_jobs",
       count: finished,
       text: `up to ${plural(finished, "finished job")} will come again, because an earlier one is unacknowledged`,
     });
   }
-  const count = unacknowledged + info.number("num_redelivered", 0);
+  const count =
+    unacknowledged +
+    Math.max(info.number("num_redelivered", 0), Math.min(messages, maxRetriedOf(consumer)));
   if (count > 0) {
     found.push({
       kind: "delivery_counts",

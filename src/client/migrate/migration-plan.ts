@@ -20,7 +20,12 @@ import {
   type StreamInfo,
   timeNanosOf,
 } from "./side.ts";
-import { countRereads, harmlessSources, type NewestSourced } from "./source-move.ts";
+import {
+  countRereads,
+  externalRetention,
+  harmlessSources,
+  type NewestSourced,
+} from "./source-move.ts";
 import {
   closedMarkerOf,
   closedSubject,
@@ -250,6 +255,7 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
     ...planned.errors,
     ...settingErrors(config, consumers, pairs),
     ...(await targetErrors(target, config, limits, consumers.length)),
+    ...(await externalErrors(origin, config)),
     ...(await contentErrors(context, pair)),
   ];
   if (errors.length > 0) {
@@ -258,7 +264,7 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
   const sorted = consumers.toSorted((one, other) => one.name.localeCompare(other.name));
   const differences = [
     ...(await streamDifferences(context, stream, planned.newestSourced)),
-    ...sorted.flatMap((consumer) => consumerDifferences(target, config, consumer)),
+    ...sorted.flatMap((consumer) => consumerDifferences(target, stream, consumer)),
   ];
   const external = sourcesOf(config).filter((source) => source["external"]);
   // nats-server recovers its position in a removed source only from the messages that it still has.
@@ -284,6 +290,18 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
 
 export function isStandalone({ client, prefix }: Side): boolean {
   return !client.serverInfo["cluster"] && prefix === "$JS.API";
+}
+
+/** A closed mirror would keep taking the messages, and an interest stream would drop those of the pause. */
+async function externalErrors(origin: Side, config: JsonObject): Promise<readonly string[]> {
+  const errors: string[] = [];
+  await eachConcurrently(inputsOf(config), maxConcurrentStreams, async (input) => {
+    const retention = await externalRetention(origin, input);
+    if (retention === "interest" || (retention === "workqueue" && isMirror(config))) {
+      errors.push(`it consumes the messages of the ${retention} stream ${input["name"]}`);
+    }
+  });
+  return errors;
 }
 
 async function contentErrors(

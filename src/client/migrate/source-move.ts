@@ -76,6 +76,16 @@ export function positionsOf(
   return { up_to: positions.every(({ seq }) => seq) ? upTo : 0, positions };
 }
 
+/** The retention policy of a stream in another account or domain. Null for a local stream, or if its info is not exported. */
+export async function externalRetention(origin: Side, input: JsonObject): Promise<string | null> {
+  if (!protocolWord.test(apiOf(input))) {
+    return null;
+  }
+  const subject = `${apiOf(input)}.STREAM.INFO.${input["name"]}`.replaceAll("..", ".");
+  const reply = await origin.send({ subject, payload: new Uint8Array(0), timeoutMillis });
+  return (reply.ok && fieldsIn(new Fields(reply.value), "config").string("retention", "")) || null;
+}
+
 /** The keys of the external sources that are known to keep their messages when they are read, so that both sides can read them. */
 export async function harmlessSources(
   origin: Side,
@@ -84,12 +94,8 @@ export async function harmlessSources(
   const keys = new Set<string>();
   // A stream that is copied in one piece must stop growing.
   for (const source of isRestoredWhole(config) ? [] : sourcesOf(config)) {
-    if (protocolWord.test(apiOf(source))) {
-      const subject = `${apiOf(source)}.STREAM.INFO.${source["name"]}`.replaceAll("..", ".");
-      const reply = await origin.send({ subject, payload: new Uint8Array(0), timeoutMillis });
-      if (reply.ok && new Fields(reply.value).object("config")?.["retention"] === "limits") {
-        keys.add(sourceKey(origin, source));
-      }
+    if ((await externalRetention(origin, source)) === "limits") {
+      keys.add(sourceKey(origin, source));
     }
   }
   return keys;

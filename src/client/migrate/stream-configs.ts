@@ -96,7 +96,9 @@ export function ownMetadata(config: JsonObject, prefix = ""): JsonObject {
 
 /** The configuration that the origin's stream had before the migration. */
 export function originalConfig(config: JsonObject): JsonObject {
-  return { ...config, ...closedMarkerOf(config)?.settings, metadata: ownMetadata(config) };
+  // Sealing sets the discard policy "new" by itself, and a request for a counter stream may not have it.
+  const discard = config["allow_msg_counter"] ? "old" : config["discard"];
+  return { ...config, ...closedMarkerOf(config)?.settings, discard, metadata: ownMetadata(config) };
 }
 
 export function replicasOf(config: JsonObject): number {

@@ -217,7 +217,9 @@ export class SourceReader implements Subscriber {
   }
 
   #stallError(now: number): ApiError | null {
+    // The copy of a migration has an origin only while the command is running.
     if (
+      !this.#core.isMigrationCopy &&
       this.#retry !== null &&
       now - (this.#contact.lastSeenAt ?? this.#createdAt) > stalledMillis &&
       this.#fails > 0
