@@ -162,6 +162,7 @@ test("a consumer of the last message of each subject still skips the older ones"
   });
   expect(await consume(from, "S", "last", "+")).toEqual([1]);
   await publishMany(from, 2, () => "S.d");
+  expect(await differences()).toMatchObject([{ kind: "last_messages", count: 4 }]);
   await requireMigrate(from, to, "cutover");
   expect(await consume(to, "S", "last", "+++++")).toEqual([3, 5, 6, 7]);
 });

@@ -24,6 +24,7 @@ export interface Difference {
     | "setting"
     | "repeated_jobs"
     | "delivery_counts"
+    | "last_messages"
     | "expiring_consumer"
     | "duplicate_ids"
     | "source_rereads"
@@ -118,6 +119,11 @@ export function consumerDifferences(
     found.push(
       settingDifference("deliver_policy", `may change from ${policy} to by_start_sequence`),
     );
+  }
+  const count = consumer.info.number("num_pending", 0);
+  if (policy === "last_per_subject" && stream.config["max_msgs_per_subject"] !== 1 && count > 0) {
+    const text = `the target chooses the last message of each subject again, so up to ${plural(count, "pending message")} may differ`;
+    found.push({ kind: "last_messages", count, text });
   }
   const seconds = Number(JSON.stringify(config["inactive_threshold"])) / nanosPerSecond;
   if (!target.keepsState && seconds > 0 && seconds < switchSeconds) {
