@@ -21,6 +21,7 @@ const outside: readonly string[] = [
   "jose/errors",
   "jose/jwks/local",
   "jose/jws/compact/verify",
+  "pkijs",
   "tweetnacl",
 ];
 
@@ -224,6 +225,12 @@ export const layers: readonly Layer[] = [
     holds: "serves the dashboard and its login sessions",
   },
   {
+    name: "http-gateway",
+    mayImport: ["base", "ports", "formats", "subjects", "protocol", "client"],
+    holds: "serves HTTP and SSE callers as ordinary clients",
+    packages: ["hono/router/trie-router"],
+  },
+  {
     name: "server",
     mayImport: [
       "base",
@@ -248,6 +255,7 @@ export const layers: readonly Layer[] = [
       "mqtt",
       "monitor",
       "dashboard",
+      "http-gateway",
     ],
     holds: "creates and connects the modules; start, reload and shutdown",
   },
