@@ -165,15 +165,17 @@ export class ServerFitness {
       this.#reports.delete(peer);
       return;
     }
+    const receivedMillis = this.#deps.storage.clock.monotonicMillis();
+    if (numbers.length === 1) {
+      this.#reports.set(peer, { ...omitted, reached: numbers[0] ?? 0, disk, receivedMillis });
+      return;
+    }
     const named = Object.fromEntries(
       reportFields.map((name, at) => [name, numbers[at] ?? omitted[name]]),
     );
-    const receivedMillis = this.#deps.storage.clock.monotonicMillis();
     const report = { ...(named as Numbers), disk, receivedMillis };
     this.#reports.set(peer, report);
-    if (numbers.length > 1) {
-      this.restarts.receive(peer, report.restartPhase);
-    }
+    this.restarts.receive(peer, report.restartPhase);
     // An idle disk proves nothing, so this server measures its own for the sender to compare with.
     const suspectMillis = Math.max(report.waitMillis, disk === "ok" ? report.syncMillis : 0);
     const { syncMillis } = this.#deps.storage.progress;
