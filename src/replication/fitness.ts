@@ -184,7 +184,7 @@ export class ServerFitness {
     }
   }
 
-  /** Called on every tick. Returns whether this server's handicap has changed. */
+  /** Called on every tick, or batch of ticks. Returns whether this server's handicap has changed. */
   review(now: number): boolean {
     const neighbours = this.#deps.neighbours();
     const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);

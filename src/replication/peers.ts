@@ -25,6 +25,8 @@ const sleptMillis = 700;
 /** After a gap of this length, the peers may have elected other leaders. Their frames are read within `catchUpMillis`. */
 const replacedMillis = 1200;
 const catchUpMillis = 150;
+/** Ticks that are this close together belong to one batch of a server at rest, which needs only one review of its fitness. */
+const batchMillis = 10;
 
 interface Peer {
   readonly channel: PeerChannel;
@@ -182,10 +184,12 @@ export class Peers {
       this.#resumedMillis = nowMillis;
     }
     const hasSlept = nowMillis - this.#tickMillis > sleptMillis;
+    const isRepeated = nowMillis - this.#tickMillis < batchMillis;
     this.#tickMillis = nowMillis;
     this.#ticks++;
     this.isInGrace = false;
-    const isDue = this.#owner.fitness.review(nowMillis) || this.#ticks % heartbeatTicks === 0;
+    const hasNewHandicap = !isRepeated && this.#owner.fitness.review(nowMillis);
+    const isDue = hasNewHandicap || this.#ticks % heartbeatTicks === 0;
     for (const [id, peer] of this.#peers) {
       if (hasSlept) {
         peer.lastSeenMillis = nowMillis;
