@@ -26,7 +26,6 @@ import {
   messagesPrefix,
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
-import { discardUnjoinedIdentity } from "../jetstream/meta-group/unjoined-store.ts";
 import type { ClusterImport } from "../jetstream/migration/cluster-import.ts";
 import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
@@ -58,6 +57,7 @@ import {
   loadImportDirectory,
   loadStores,
   loadTieredStorage,
+  loadUnjoinedStore,
 } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 import { hasSpaceAfter } from "./space-probe.ts";
@@ -591,7 +591,7 @@ export class JetStreamService implements Service {
     const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
     if (!this.#hasAdvertisedPeer && this.#deps.unanswered().length > 0) {
       const { serverName, serverId } = this.#deps;
-      discardUnjoinedIdentity({ storage, directory, sealer, serverName, serverId });
+      loadUnjoinedStore().discardUnjoinedIdentity({ storage, directory, sealer, serverName, serverId });
     }
     this.#hasAdvertisedPeer = true;
     const client = broker.internalClient(accounts.system);

@@ -40,3 +40,7 @@ export function loadImportDirectory(): typeof import("./import-directory.ts") {
 export function loadClusterImport(): typeof import("../jetstream/migration/cluster-import.ts") {
   return require("../jetstream/migration/cluster-import.ts");
 }
+
+export function loadUnjoinedStore(): typeof import("../jetstream/meta-group/unjoined-store.ts") {
+  return require("../jetstream/meta-group/unjoined-store.ts");
+}

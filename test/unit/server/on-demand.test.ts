@@ -10,6 +10,7 @@ const fileOf = {
   jetStream: "src/jetstream/stream/stream.ts",
   stores: "src/jetstream/store/file-store.ts",
   replication: "src/raft/raft-node.ts",
+  metaGroup: "src/jetstream/meta-group/meta-group.ts",
   storeImport: "src/server/store-import.ts",
   s3: "src/host/s3/s3-bucket.ts",
   mqtt: "src/mqtt/mqtt-broker.ts",
