@@ -26,6 +26,7 @@ import type { MissingLink } from "../links/missing-links.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
 import type { DiskSpace } from "../ports/disk.ts";
+import type { OcspCacheStats } from "../ports/ocsp.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
 import type { InterestStatistics } from "../wasm/fabric.ts";
@@ -150,6 +151,8 @@ export interface ServerView extends SystemView {
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */
   certificateExpiryMillis(listener: TlsListener): number | null;
+  /** Null unless OCSP responses are cached. */
+  ocspCacheStats(): OcspCacheStats | null;
   /** The client port; 0 without a listener. */
   clientPort(): number;
   monitorPort(): number;

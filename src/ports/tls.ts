@@ -3,6 +3,7 @@
 import type { Result } from "../base/result.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
+import type { Ocsp } from "./ocsp.ts";
 import type { TlsSession } from "./tls-session.ts";
 
 /** One side's own certificate and its requirements for the peer. Certificates and keys are PEM-encoded. */
@@ -29,6 +30,9 @@ export interface CertificateInfo {
   isFor(hostName: string): boolean;
 }
 
+/** Receives the session's `verifiedChain`, and resolves to the reason for rejecting the peer, or to null. */
+export type PeerCheck = (chain: readonly Uint8Array[]) => Promise<string | null>;
+
 export interface Handshake {
   readonly side: "client" | "server";
   readonly settings: TlsSettings;
@@ -37,6 +41,8 @@ export interface Handshake {
   /** Bytes of the handshake that were read from the socket already. */
   readonly received: Uint8Array | null;
   readonly timeoutMillis: number;
+  /** Runs after the handshake, before any application data is passed on. `timeoutMillis` does not limit it. */
+  readonly checkPeer?: PeerCheck | null;
 }
 
 export interface Tls {
@@ -57,4 +63,5 @@ export interface Tls {
     open: (socket: Socket, session: TlsSession) => SocketHandlers,
     fail: (error: NetworkError) => void,
   ): Disposable;
+  loadOcsp(): Promise<Ocsp>;
 }

@@ -42,6 +42,7 @@ import type {
   TlsListener,
 } from "../monitor/server-view.ts";
 import type { DiskSpace } from "../ports/disk.ts";
+import type { OcspCacheStats } from "../ports/ocsp.ts";
 import {
   buildVersion,
   gitCommit,
@@ -161,6 +162,10 @@ export class ServerStatus implements ServerView {
       this.#open = { options, authenticator, listeners };
     }
     return this.#open.listeners;
+  }
+
+  ocspCacheStats(): OcspCacheStats | null {
+    return this.#from.tls.revocation.cacheStats;
   }
 
   certificateExpiryMillis(listener: TlsListener): number | null {

@@ -131,6 +131,7 @@ export class Server implements RunningState {
       claimsStore: this.accountSource.claimsStore,
       keepsOwnStreams: (cluster) => this.gateways.mesh.keepsOwnStreams(cluster),
     });
+    this.tls.revocation.onEvent = (event) => this.system?.events.announceAdvisory(event);
     this.accountSource.join(this);
     this.services = this.#listServices();
   }
@@ -149,6 +150,7 @@ export class Server implements RunningState {
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],
+      [tls.revocation, "storage"],
       [this.holding, "storage"],
       [new ImportService(this), "storage"],
       [this.jetStream, "storage"],

@@ -74,6 +74,20 @@ export class SystemEvents implements ConnectionListener {
     this.#sendDisconnect(subject, connection, connection.stopNanos, connection.reason);
   }
 
+  /** `subject` has the tokens after this server's ID. */
+  announceAdvisory(advisory: {
+    readonly subject: string;
+    readonly type: string;
+    readonly body: object;
+  }): void {
+    const { channel, clock, serverId } = this.#deps;
+    const subject = `$SYS.SERVER.${serverId}.${advisory.subject}`;
+    if (channel.hasInterest(subject)) {
+      const head = this.#head(advisory.type, clock.wallNanos());
+      channel.publish(subject, goJson({ ...head, ...advisory.body }));
+    }
+  }
+
   announceShutdown(): void {
     this.#announce("SHUTDOWN");
   }

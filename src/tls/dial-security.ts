@@ -5,7 +5,7 @@ import { NetworkError } from "../base/server-error.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
-import type { Tls, TlsSettings } from "../ports/tls.ts";
+import type { PeerCheck, Tls, TlsSettings } from "../ports/tls.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
 
 export interface DialTlsSettings {
@@ -13,6 +13,7 @@ export interface DialTlsSettings {
   /** Hex SHA-256 digests of public keys. If the list is not empty, the other server's key must be in it. */
   readonly pinnedKeys: readonly string[];
   readonly timeoutMillis: number;
+  readonly checkPeer?: PeerCheck | null;
 }
 
 /** The error code for a failed handshake on an established connection. The message of such an error is complete as it is. */
@@ -72,11 +73,18 @@ export class DialSecurity {
 
   /** Performs the client handshake with `host`. The callbacks follow the rules of `Tls.secure`. */
   secure(socket: Socket, host: string, open: Open, fail: Fail): Disposable {
-    const { settings, timeoutMillis } = this.#terms();
+    const { settings, timeoutMillis, checkPeer = null } = this.#terms();
     const common = isAddress(host) ? this.#commonName : null;
     return this.#tls.secure(
       socket,
-      { side: "client", settings, serverName: common ?? host, received: null, timeoutMillis },
+      {
+        side: "client",
+        settings,
+        serverName: common ?? host,
+        received: null,
+        timeoutMillis,
+        checkPeer,
+      },
       requirePinnedKey(() => this.#terms().pinnedKeys, open, fail),
       (error) => {
         if (common !== null && error.code === otherName) {

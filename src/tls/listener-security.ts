@@ -4,10 +4,11 @@
 import { assert } from "../base/assert.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { TlsPolicy, TransportSecurity } from "../broker/connection/transport-security.ts";
-import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
+import { type TlsOptions, tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { PeerCheck } from "../ports/tls.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
 import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
 import { requirePinnedKey } from "./dial-security.ts";
@@ -16,9 +17,11 @@ import type { Credential, TlsCredentials } from "./tls-credentials.ts";
 const rateWindowMillis = 1000;
 
 type SecurityHost = Pick<Host, "tls" | "clock" | "timers"> & { readonly log: Log };
+type PeerCheckSource = (options: TlsOptions | null) => PeerCheck | null;
 
 export class ListenerSecurity implements TransportSecurity {
   readonly #host: SecurityHost;
+  readonly #checkFor: PeerCheckSource;
   /** Kept when TLS is switched off, because some connections may still be in their handshake. */
   #credentials: TlsCredentials | null = null;
   #policy: TlsPolicy | null = null;
@@ -26,7 +29,8 @@ export class ListenerSecurity implements TransportSecurity {
   #begun = 0;
   #rejected = 0;
 
-  constructor(host: SecurityHost) {
+  constructor(host: SecurityHost, checkFor: PeerCheckSource = () => null) {
+    this.#checkFor = checkFor;
     this.#host = host;
   }
 
@@ -100,9 +104,10 @@ export class ListenerSecurity implements TransportSecurity {
     fail: (error: NetworkError) => void,
   ): Disposable {
     const { settings } = this.#credentialFor(hello);
+    const checkPeer = this.#checkFor(this.#credentials?.options ?? null);
     return this.#host.tls.secure(
       socket,
-      { side: "server", settings, serverName: null, received: hello, timeoutMillis },
+      { side: "server", settings, serverName: null, received: hello, timeoutMillis, checkPeer },
       requirePinnedKey(() => this.credentials?.options.pinnedKeys ?? [], open, fail),
       fail,
     );

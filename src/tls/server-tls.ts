@@ -13,6 +13,7 @@ import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Renewable } from "./certificate-watch.ts";
 import type { DialTlsSettings } from "./dial-security.ts";
 import { ListenerSecurity } from "./listener-security.ts";
+import { PeerRevocation } from "./peer-revocation.ts";
 import {
   type ClientCredential,
   type DialCredentials,
@@ -47,6 +48,7 @@ export class ServerTls implements Renewable {
   readonly gateways: ListenerSecurity;
   readonly leafnodes: ListenerSecurity;
   readonly mqtt: ListenerSecurity;
+  readonly revocation: PeerRevocation;
   #resolver: ClientCredential | null = null;
   #dialled: DialCredentials = new Map();
   readonly #host: Host;
@@ -56,12 +58,14 @@ export class ServerTls implements Renewable {
   constructor(options: Options, host: Host) {
     this.#host = host;
     this.#options = options;
-    this.clients = new ListenerSecurity(host);
-    this.websockets = new ListenerSecurity(host);
+    const revocation = new PeerRevocation(host, () => this.#options);
+    this.revocation = revocation;
+    this.clients = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "client"));
+    this.websockets = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "client"));
     this.routes = new ListenerSecurity(host);
     this.gateways = new ListenerSecurity(host);
-    this.leafnodes = new ListenerSecurity(host);
-    this.mqtt = new ListenerSecurity(host);
+    this.leafnodes = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "leafnode"));
+    this.mqtt = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "client"));
     this.prepare(options).commit();
   }
 
@@ -105,6 +109,7 @@ export class ServerTls implements Renewable {
       settings: known?.settings ?? trustsAnyCertificate,
       pinnedKeys: options?.pinnedKeys ?? [],
       timeoutMillis: tlsTimeoutMillis(options),
+      checkPeer: this.revocation.checkFor(options, "hub"),
     };
   }
 

@@ -22,6 +22,7 @@ const outside: readonly string[] = [
   "jose/jwks/local",
   "jose/jws/compact/verify",
   "pkijs",
+  "pkijs",
   "tweetnacl",
 ];
 

@@ -9,6 +9,8 @@ export interface CertificateRequest {
   readonly subject: string | Uint8Array | null;
   /** Like "DNS:localhost", "email:ann@example.com", "URI:spiffe://a/b" or "IP:127.0.0.1". */
   readonly names?: readonly string[];
+  /** The default key is ECDSA with P-256. Only a certificate that issues no others may use RSA. */
+  readonly hasRsaKey?: boolean;
   readonly isCa?: boolean;
   readonly maxPathLength?: number;
   readonly usages?: readonly (keyof typeof usageIds)[];
@@ -35,6 +37,7 @@ const usageIds = {
   any: "551d2500",
   serverAuth: "2b06010505070301",
   clientAuth: "2b06010505070302",
+  ocspSigning: "2b06010505070309",
   codeSigning: "2b06010505070303",
 } as const;
 const nameTags: Readonly<Record<string, number>> = { email: 0x81, DNS: 0x82, URI: 0x86, IP: 0x87 };
@@ -65,7 +68,9 @@ export function extension(id: string, value: Uint8Array, isCritical = false): Ui
 
 export function issueCertificate(request: CertificateRequest): Issued {
   const { issuer, validForMillis = dayMillis } = request;
-  const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const { publicKey, privateKey } = request.hasRsaKey
+    ? generateKeyPairSync("rsa", { modulusLength: 2048 })
+    : generateKeyPairSync("ec", { namedCurve: "P-256" });
   const subject = subjectOf(request.subject);
   const ecdsaWithSha256 = sequence(objectId("2a8648ce3d040302"));
   lastSerial += 1;

@@ -428,6 +428,7 @@ function tlsChangeTexts(old: Options, next: Options): readonly string[] {
       before.fallbackMillis !== after.fallbackMillis,
       `Client TLS handshake first fallback delay: ${formatDuration(after.fallbackMillis)}`,
     ],
+    [!sameValue(old.ocspCache, next.ocspCache), "OCSP peer cache"],
     [old.allowsNonTls !== next.allowsNonTls, `allow_non_tls = ${next.allowsNonTls}`],
   ];
   return rows.filter(([isChanged]) => isChanged).map(([, text]) => `Reloaded: ${text}`);

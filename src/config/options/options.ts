@@ -8,6 +8,7 @@ import type { GatewayOptions } from "./gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
 import type { ListenOptions } from "./listen-options.ts";
 import type { MqttOptions } from "./mqtt-options.ts";
+import { defaultOcspCacheOptions, type OcspCacheOptions } from "./ocsp-options.ts";
 import type { OidcIssuerOptions } from "./oidc-options.ts";
 import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { RateLimits, ServerRateLimits } from "./rate-limit-options.ts";
@@ -249,6 +250,7 @@ export interface Options {
   readonly tls: TlsOptions | null;
   /** Accept plaintext clients even though TLS is configured. */
   readonly allowsNonTls: boolean;
+  readonly ocspCache: OcspCacheOptions;
   readonly http: ListenOptions | null;
   /** Serves the monitoring endpoints over TLS with the certificate from `tls`. Mutually exclusive with `http`. */
   readonly https: ListenOptions | null;
@@ -414,6 +416,7 @@ export const defaultOptions: Options = {
   portsFileDir: null,
   tls: null,
   allowsNonTls: false,
+  ocspCache: defaultOcspCacheOptions,
   http: null,
   https: null,
   httpFollowsClientHost: true,

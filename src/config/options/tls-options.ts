@@ -1,5 +1,7 @@
 // Defines the options of a tls block: certificates, client verification and handshake behaviour.
 
+import type { OcspPeerOptions } from "./ocsp-options.ts";
+
 export interface CertificateFiles {
   readonly certificate: string;
   readonly key: string;
@@ -20,6 +22,8 @@ export interface TlsOptions {
   readonly mapsUsers: boolean;
   /** Hex SHA-256 digests of public keys. If the list is not empty, the peer's key must be in it. */
   readonly pinnedKeys: readonly string[];
+  /** Null if peers' certificates are not checked for revocation. */
+  readonly ocspPeer: OcspPeerOptions | null;
   readonly minVersion: "1.2" | "1.3";
   /** OpenSSL cipher suite names. If empty, the runtime chooses. */
   readonly ciphers: readonly string[];
@@ -43,6 +47,7 @@ export const defaultTlsOptions: TlsOptions = {
   verifiesIfGiven: false,
   mapsUsers: false,
   pinnedKeys: [],
+  ocspPeer: null,
   minVersion: "1.2",
   ciphers: [],
   curves: [],

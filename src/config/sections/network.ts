@@ -18,7 +18,8 @@ import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
-import { decodeTls, refuseOcsp } from "./tls.ts";
+import { decodeOcspCache, refuseStapling } from "./ocsp.ts";
+import { decodeTls } from "./tls.ts";
 import { wrongKind } from "./wrong-value.ts";
 
 const host: BlockKey<Draft> = (draft, node) => {
@@ -84,7 +85,10 @@ export const networkKeys: BlockKeys<Draft> = {
   tls: (draft, node, diagnostics) => {
     draft.tls = node.content.kind === "null" ? null : decodeTls(node, diagnostics);
   },
-  ...aliases("ocsp ocsp_cache", (_draft, node, diagnostics) => refuseOcsp(node, diagnostics)),
+  ocsp: (_draft, node, diagnostics) => refuseStapling(node, diagnostics),
+  ocsp_cache: (draft, node, diagnostics) => {
+    draft.ocspCache = decodeOcspCache(node, diagnostics);
+  },
   allow_non_tls: field("allowsNonTls", booleanOf),
   http: monitorListen("httpPort"),
   ...aliases("http_port monitor_port", field("httpPort", portOf)),

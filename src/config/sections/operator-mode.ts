@@ -22,7 +22,7 @@ import {
   stringOf,
   stringsOf,
 } from "./expect.ts";
-import { decodeLinkTls } from "./tls.ts";
+import { decodeLinkTls, ocspPeerScope } from "./tls.ts";
 
 /** Every JWT starts with this text. */
 const jwtPrefix = "eyJ";
@@ -59,9 +59,14 @@ export const operatorModeKeys: BlockKeys<Draft> = {
     "resolver account_resolver accounts_resolver",
     part((node, diagnostics) => ({ resolver: decodeResolver(node, diagnostics) })),
   ),
-  resolver_tls: part((node, diagnostics) => ({
-    resolverTls: decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null,
-  })),
+  resolver_tls: part((node, diagnostics) => {
+    const resolverTls = decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null;
+    const ocspPeer = entriesOf(node).find(({ key }) => key.toLowerCase() === "ocsp_peer");
+    if (ocspPeer !== undefined && resolverTls?.ocspPeer) {
+      diagnostics.noEffect(ocspPeer, ocspPeerScope);
+    }
+    return { resolverTls };
+  }),
   resolver_preload: part((node) => ({
     preload: Object.fromEntries(
       entriesOf(node, "a block that maps account public keys to JWTs").map((value) => [

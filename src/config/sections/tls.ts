@@ -29,6 +29,7 @@ import {
   stringOf,
   stringOrNull,
 } from "./expect.ts";
+import { decodeOcspPeer } from "./ocsp.ts";
 import { isOff } from "./unsupported.ts";
 
 /** The peers that a block applies to: incoming clients, servers in both directions, or only outgoing connections. */
@@ -50,7 +51,7 @@ type TlsKey = BlockKey<Reading>;
 /** The wait for a client's ClientHello before falling back to a plaintext INFO, with `handshake_first: auto`. */
 const autoFallbackMillis = 50;
 const pinnedKey = /^[0-9a-f]{64}$/;
-const ocspReason = "is not supported: this runtime has no OCSP";
+export const ocspPeerScope = "only clients and leaf nodes are checked for revocation";
 const storeReason = "is not supported: the certificate store is specific to Windows";
 
 /** The keys that do not apply to each kind of block, and why. */
@@ -132,18 +133,18 @@ const readers: BlockKeys<Reading> = {
   },
   ...aliases("handshake_first first immediate", handshakeFirst),
   ...aliases("cert_store cert_match_by cert_match ca_certs_match cert_match_skip_invalid", noStore),
-  ocsp_peer: (_, node, diagnostics) => refuseOcsp(node, diagnostics),
+  ocsp_peer: (reading, node, diagnostics) => {
+    const options = decodeOcspPeer(node, diagnostics);
+    if (options !== null && reading.peers === "servers") {
+      diagnostics.noEffect(node, ocspPeerScope);
+    } else {
+      reading.ocspPeer = options;
+    }
+  },
 };
 
 const pinnedForm =
   "does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo" as const;
-
-/** Rejects OCSP settings unless they are off. OCSP is unsupported, and operators must not assume that revocation is checked. */
-export function refuseOcsp(node: ConfigNode, diagnostics: Diagnostics): void {
-  if (!isOff(node)) {
-    diagnostics.error(node, `${goQuote(node.key)} ${ocspReason}`);
-  }
-}
 
 /** Decodes the block of a listener for incoming clients. Records an error and returns null if it is unusable. */
 export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
@@ -206,6 +207,10 @@ function errorOf(reading: Reading): string | null {
   }
   if (reading.verifiesIfGiven && (reading.mapsUsers || reading.checksKnownUrls)) {
     return "error parsing tls config, cannot combine 'verify: optional' with options requiring client certificates";
+  }
+  const requiresCertificate = reading.verifiesClients || reading.mapsUsers;
+  if (reading.ocspPeer !== null && reading.peers === "clients" && !requiresCertificate) {
+    return "OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled";
   }
   if (!reading.allowsWeakCiphers && weakCiphers.length > 0) {
     return `insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: ${weakCiphers.join(", ")}`;

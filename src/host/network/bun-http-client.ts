@@ -3,6 +3,7 @@
 
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
+import { concatBytes } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { NetworkError } from "../../base/server-error.ts";
 import type {
@@ -29,10 +30,15 @@ const idleSeconds = 10;
 export class BunHttpClient implements HttpClient {
   readonly #sessions: WeakMap<TlsSettings, Bun.FetchSession> = new WeakMap();
 
-  async get(
+  async get(url: string, options: HttpRequestOptions): Promise<HttpClientResponse> {
+    const response = await this.getBytes(url, options);
+    return { ...response, body: new TextDecoder().decode(response.body) };
+  }
+
+  async getBytes(
     url: string,
     { timeoutMillis, maxBytes, tls, returnsRedirects, isDirect }: HttpRequestOptions,
-  ): Promise<HttpClientResponse> {
+  ): Promise<Omit<HttpClientResponse, "body"> & { readonly body: Uint8Array }> {
     const signal = AbortSignal.timeout(timeoutMillis);
     try {
       const response = await countedFetch(url, {
@@ -43,7 +49,7 @@ export class BunHttpClient implements HttpClient {
         ...(isDirect && { proxy: false }),
       });
       const location = response.headers.get("location");
-      const body = await textWithin(response, maxBytes);
+      const body = await bodyWithin(response, maxBytes);
       return { status: response.status, body, ...(location !== null && { location }) };
     } catch (cause) {
       // Do not use fetch's own message, which may include the URL and its password.
@@ -83,18 +89,17 @@ function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | un
   return error === null ? undefined : new NetworkError("EPROTO", `x509: ${loggable(error)}`);
 }
 
-async function textWithin(response: Response, maxBytes: number): Promise<string> {
-  const decoder = new TextDecoder();
-  let text = "";
+async function bodyWithin(response: Response, maxBytes: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of response.body ?? []) {
     length += chunk.length;
     if (length > maxBytes) {
       throw new RangeError(`the response exceeds ${maxBytes} bytes`);
     }
-    text += decoder.decode(chunk, { stream: true });
+    chunks.push(chunk);
   }
-  return text + decoder.decode();
+  return concatBytes(chunks);
 }
 
 /** Describes why `fetch` failed, without its own message. */

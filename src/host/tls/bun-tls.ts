@@ -1,14 +1,15 @@
 // Upgrades a plaintext Bun socket to TLS. Bun is configured to complete the handshake whatever certificate the peer
-// presents; `verifyPeer` then decides, before any application data is read or written.
+// presents; `verifyPeer` and the caller's `checkPeer` then decide, before any application data is read or written.
 
 import type { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { assert } from "../../base/assert.ts";
 import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { NetworkError } from "../../base/server-error.ts";
+import { messageOf, NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import type { CertificateInfo, Handshake, Tls, TlsSettings } from "../../ports/tls.ts";
+import type { Ocsp } from "../../ports/ocsp.ts";
+import type { CertificateInfo, Handshake, PeerCheck, Tls, TlsSettings } from "../../ports/tls.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
 import { timerMillis } from "../bun-clock.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
@@ -63,7 +64,9 @@ class Securing implements Disposable {
   #serverSecret: Uint8Array | null = null;
   /** Set once the handshake has succeeded. */
   #opened: BunSocket | null = null;
-  #isOver = false;
+  #phase: "handshake" | "checking" | "over" = "handshake";
+  /** Data that arrived during `checkPeer`. The socket is paused at the first chunk, so this is at most one read. */
+  readonly #early: Uint8Array[] = [];
   /** The first error reported by the peer or the system. */
   #error: Error | undefined;
 
@@ -101,8 +104,8 @@ class Securing implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    if (!this.#isOver) {
-      this.#isOver = true;
+    if (this.#phase !== "over") {
+      this.#phase = "over";
       clearTimeout(this.#timer);
       this.#tls?.terminate();
     }
@@ -118,10 +121,10 @@ class Securing implements Disposable {
 
   /** `error` may be about the certificate even if the handshake succeeded, and even if none was requested. */
   handshakeEnded(tls: TlsSocket, isSuccess: boolean, error: Error | null): void {
-    if (this.#isOver) {
+    if (this.#phase !== "handshake") {
       return;
     }
-    this.#isOver = true;
+    this.#phase = "over";
     clearTimeout(this.#timer);
     if (!isSuccess && !(this.#handshake.side === "client" && hasOnlyCertificateError(tls, error))) {
       // Not a reset, which could overtake the library's own alert.
@@ -130,12 +133,42 @@ class Securing implements Disposable {
       return;
     }
     const session = this.#establish(tls, error);
+    const { checkPeer } = this.#handshake;
+    if (session.ok && checkPeer) {
+      this.#phase = "checking";
+      void checkSession(checkPeer, session.value).then((checked) =>
+        runGuarded(() => this.#checkEnded(tls, checked)),
+      );
+    } else {
+      this.#finish(tls, session);
+    }
+  }
+
+  #checkEnded(tls: TlsSocket, session: Result<TlsSession, Rejection>): void {
+    if (this.#phase !== "checking") {
+      return;
+    }
+    this.#phase = "over";
+    if (!session.ok) {
+      // A paused socket would not notice that the peer has closed.
+      tls.resume();
+    }
+    if (!session.ok && this.#serverSecret === null) {
+      // The last flight has been sent, so an alert would have to be encrypted. Only a TLS 1.3 server has the key for that.
+      tls.end();
+      this.#fail(session.refusal.error);
+    } else {
+      this.#finish(tls, session);
+    }
+  }
+
+  #finish(tls: TlsSocket, session: Result<TlsSession, Rejection>): void {
     const secret = this.#serverSecret;
     this.#serverSecret = null;
     if (session.ok) {
       const opened = new BunSocket(tls as never);
       this.#opened = opened;
-      opened.answer((socket) => this.#open(socket, session.value));
+      opened.answer((socket) => this.#open(socket, session.value), this.#early.splice(0));
     } else {
       this.#reject(tls, session.refusal.alert, secret);
       this.#fail(session.refusal.error);
@@ -177,7 +210,12 @@ class Securing implements Disposable {
   }
 
   data(chunk: Uint8Array): void {
-    this.#opened?.read(chunk);
+    if (this.#opened !== null) {
+      this.#opened.read(chunk);
+    } else if (this.#phase === "checking") {
+      this.#early.push(chunk.slice());
+      this.#tls?.pause();
+    }
   }
 
   drain(): void {
@@ -198,7 +236,7 @@ class Securing implements Disposable {
   }
 
   #end(error: NetworkError): void {
-    if (!this.#isOver) {
+    if (this.#phase !== "over") {
       this[Symbol.dispose]();
       this.#fail(error);
     }
@@ -234,6 +272,19 @@ function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
   } catch {
     return false;
   }
+}
+
+/** A check that throws rejects the peer. */
+async function checkSession(
+  check: PeerCheck,
+  session: TlsSession,
+): Promise<Result<TlsSession, Rejection>> {
+  const reason = await check(session.verifiedChain()).catch(
+    (cause: unknown) => `tls: failed to check certificate: ${loggable(messageOf(cause))}`,
+  );
+  return reason === null
+    ? accepted(session)
+    : refused({ alert: alert.badCertificate, error: new NetworkError("EACCES", reason) });
 }
 
 function handshakeFailure(cause: Error | null): NetworkError {
@@ -285,6 +336,11 @@ export class BunTls implements Tls {
     const securing = new Securing(handshake, open, fail);
     securing.begin(socket.release());
     return securing;
+  }
+
+  async loadOcsp(): Promise<Ocsp> {
+    const { BunOcsp } = await import("./bun-ocsp.ts");
+    return new BunOcsp();
   }
 }
 

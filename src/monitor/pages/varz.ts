@@ -37,6 +37,7 @@ function general(view: ServerView): object {
     auth_required: omitEmpty(view.isAuthRequired()),
     tls_required: omitEmpty(options.tls !== null && !options.allowsNonTls),
     tls_verify: omitEmpty(options.tls?.verifiesClients ?? false),
+    tls_ocsp_peer_verify: checksOcsp(options.tls),
     connect_urls: omitEmpty(view.connectUrls()),
   };
 }
@@ -85,6 +86,7 @@ function mqtt(view: ServerView): object {
         js_domain: omitEmpty(options.domain ?? ""),
         ack_wait: omitEmpty(options.ackWaitMillis * nanosPerMilli),
         max_ack_pending: omitEmpty(options.maxAckPending),
+        tls_ocsp_peer_verify: checksOcsp(options.tls),
         tls_cert_not_after: expiry(view, "mqtt"),
       };
 }
@@ -107,6 +109,7 @@ function websocket(view: ServerView): object {
         same_origin: omitEmpty(options.sameOrigin),
         allowed_origins: omitEmpty(options.allowedOrigins),
         compression: omitEmpty(options.compression),
+        tls_ocsp_peer_verify: checksOcsp(options.tls),
         tls_cert_not_after: expiry(view, "websockets"),
       };
 }
@@ -159,6 +162,7 @@ function configured(view: ServerView, requests: RequestCounts): object {
     feature_flags: omitEmpty(sortedMap(identity.featureFlags)),
     system_account: omitEmpty(view.systemAccount() ?? ""),
     pinned_account_fails: omitEmpty(pinnedFailures),
+    ocsp_peer_cache: ocspCacheJson(view),
     slow_consumer_stats: countsByKind(slowConsumers, ofLinks?.slow),
     stale_connection_stats: countsByKind(staleConnections, ofLinks?.stale),
     disk_io_wait_stats: diskWaits(view.jetStreamStats()),
@@ -172,6 +176,26 @@ function configured(view: ServerView, requests: RequestCounts): object {
 function expiry(view: ServerView, listener: "clients" | "websockets" | "mqtt"): string | undefined {
   const millis = view.certificateExpiryMillis(listener);
   return millis === null ? undefined : goTime(BigInt(millis) * BigInt(nanosPerMilli));
+}
+
+function checksOcsp(tls: TlsOptions | null): true | undefined {
+  return tls?.ocspPeer ? true : undefined;
+}
+
+function ocspCacheJson(view: ServerView): object | undefined {
+  const stats = view.ocspCacheStats();
+  if (stats === null) {
+    return undefined;
+  }
+  return {
+    cache_type: "local",
+    cache_hits: omitEmpty(stats.hits),
+    cache_misses: omitEmpty(stats.misses),
+    cached_responses: omitEmpty(stats.revoked + stats.good + stats.unknown),
+    cached_revoked_responses: omitEmpty(stats.revoked),
+    cached_good_responses: omitEmpty(stats.good),
+    cached_unknown_responses: omitEmpty(stats.unknown),
+  };
 }
 
 function diskWaits(stats: JetStreamStats | null): object {
@@ -242,6 +266,7 @@ function leafnodesJson(view: ServerView): object {
           port: omitEmpty(view.leafnodePort()),
           auth_timeout: seconds(loginTimeoutMillis(leafnodes.authTimeoutMillis, tls)),
           ...tlsJson(tls, tls?.verifiesClients ?? false),
+          tls_ocsp_peer_verify: checksOcsp(tls),
         };
   const reportedRemotes = remotes.map(({ account, denyExports, denyImports, ...remote }) => ({
     local_account: account ?? "$G",
@@ -250,6 +275,7 @@ function leafnodesJson(view: ServerView): object {
       denyExports.length + denyImports.length === 0
         ? undefined
         : { exports: omitEmpty(denyExports), imports: omitEmpty(denyImports) },
+    tls_ocsp_peer_verify: checksOcsp(remote.tls),
   }));
   return { ...listener, remotes: omitEmpty(reportedRemotes), ...writeLimitsJson(leafnodes) };
 }

@@ -139,6 +139,7 @@ export interface SimulatedHostDeps {
 
 /** Simulated connections are not encrypted, so a configuration that requires TLS is rejected. */
 const noTls: Tls = {
+  loadOcsp: () => Promise.reject(new Error("simulated machines have no TLS")),
   examine: () => refused("simulated machines have no TLS"),
   secure: () => {
     throw new Error("simulated machines have no TLS");

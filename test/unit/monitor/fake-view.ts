@@ -190,6 +190,10 @@ export class FakeView implements ServerView {
     return started;
   }
 
+  ocspCacheStats(): null {
+    return null;
+  }
+
   certificateExpiryMillis(): number | null {
     return null;
   }

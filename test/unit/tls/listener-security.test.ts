@@ -25,6 +25,7 @@ function openSecurity(
     alternativeNames: "",
   };
   const tls: Tls = {
+    loadOcsp: () => Promise.reject(new Error("not asked here")),
     examine: () => ({ ok: false, refusal: "not asked here" }),
     secure(
       socket: Socket,

@@ -46,6 +46,8 @@ export const blocks: Readonly<Record<string, string>> = {
   authorization: "authorization { @ }",
   "authorization.auth_callout": `authorization { auth_callout { issuer: ${accountKey}, users: [u], @ } }`,
   tls: "cluster { tls { cert_file: c, key_file: k, @ } }",
+  "tls.ocsp_peer": "tls { cert_file: c, key_file: k, verify: true, ocsp_peer { verify: true, @ } }",
+  ocsp_cache: "ocsp_cache { @ }",
   "tls.certs": "tls { certs: [{ cert_file: c, key_file: k, @ }] }",
   cluster: "cluster { port: 1, @ }",
   "cluster.compression": "cluster { port: 1, compression { mode: s2_auto, @ } }",

@@ -131,6 +131,8 @@ describe("a key that does not apply to its block says so", () => {
       "permissions",
       "gateway { authorization { user: u, password: p, permissions { publish: a } } }",
     ],
+    ["ocsp_peer", `cluster { tls { ${files}, ocsp_peer: true } }`],
+    ["ocsp_peer", "resolver_tls { ocsp_peer: true }"],
     ["prof_port", "prof_port: 65432"],
     ["prof_block_rate", "prof_block_rate: 1"],
     ["proxy_required", "cluster { authorization { user: u, password: p, proxy_required: true } }"],

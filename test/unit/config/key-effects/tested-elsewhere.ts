@@ -6,6 +6,7 @@ export type Pointer = readonly [keys: string, file: string, name: string];
 
 const log = "unit/host/logging/console-log";
 const tls = "acceptance/tls";
+const ocsp = "acceptance/ocsp";
 const websocket = "acceptance/websocket";
 const callout = "acceptance/auth-callout";
 const links = "contract/admission/links";
@@ -148,6 +149,12 @@ export const pointers: readonly Pointer[] = [
     "acceptance/url-resolver",
     "the account server is contacted over TLS according to resolver_tls",
   ],
+  [
+    "tls.ocsp_peer: verify warn_only unknown_is_good allow_when_ca_unreachable ca_timeout allowed_clockskew cache_ttl_when_next_update_unset",
+    ocsp,
+    "each setting changes which clients are accepted",
+  ],
+  ["ocsp_cache: type local_store preserve_revoked save_interval", ocsp, "cached responses outlast"],
   ["tls: verify_and_map", tls, "are the users that their certificates name"],
   ["tls: pinned_certs", tls, "can be restricted to pinned certificates"],
   ["tls: handshake_first", tls, "can start with the handshake or wait for INFO: %s"],

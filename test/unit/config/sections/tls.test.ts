@@ -73,10 +73,9 @@ describe("the tls block", () => {
     ],
     [
       `tls { ${files}, ocsp_peer: true }`,
-      '1:41: "ocsp_peer" is not supported: this runtime has no OCSP',
+      "1:0: OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled",
     ],
-    ["ocsp: true", '1:0: "ocsp" is not supported: this runtime has no OCSP'],
-    ["ocsp_cache {}", '1:0: "ocsp_cache" is not supported: this runtime has no OCSP'],
+    ["ocsp: true", '1:0: "ocsp" is not supported: this runtime has no OCSP stapling'],
     [
       `tls { ${files}, cert_store: WindowsCurrentUser }`,
       '1:41: "cert_store" is not supported: the certificate store is specific to Windows',

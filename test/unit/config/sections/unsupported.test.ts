@@ -14,7 +14,6 @@ describe("keys of unsupported features", () => {
     "proxies {}",
     "https_port: 0",
     "ocsp: false",
-    "ocsp_cache: false",
     "allow_non_tls: false",
     "trusted_keys: []",
     "authorization { user: a, proxy_required: false }",
