@@ -184,7 +184,9 @@ export class LocalDiagnosis {
       return;
     }
     const registered = status.registeredName(status.identity.peer) ?? name;
-    if (registered !== name && status.members().some(({ silentMillis }) => silentMillis !== null)) {
+    const members = status.members();
+    const live = new Set(members.filter((one) => one.silentMillis === null).map((one) => one.name));
+    if (registered !== name && members.some((one) => !live.has(one.name))) {
       yield displacedStore(name, registered);
     }
   }

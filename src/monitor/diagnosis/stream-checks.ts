@@ -112,6 +112,13 @@ export function withoutQuorum(
 }
 
 export function withWipedQuorum(stream: StreamName, { wiped, voters }: LostQuorum): Finding {
+  if (wiped.length === voters) {
+    return {
+      ...leaderless(stream),
+      problem: `it has no quorum and cannot accept messages: all its voting replicas were lost with the disks of ${wiped.join(", ")}`,
+      advice: `restart those servers on their former volumes if those exist; otherwise run nats stream rm ${stream.name}, which also deletes any outdated replicas on other servers, and create the stream again or restore its backup`,
+    };
+  }
   const commands = wiped.map((name) => `nats server cluster peer-remove ${name}`);
   return {
     ...leaderless(stream),

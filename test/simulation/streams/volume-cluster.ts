@@ -76,6 +76,7 @@ export class VolumeCluster extends DiagnosedCluster {
       for (const { check, advice } of await this.doctor(index)) {
         const quorum = /cluster rescue with a quorum of (\d)/.exec(advice)?.[1];
         const peers = [...advice.matchAll(/peer-remove (s\d)/g)].map(([, peer = ""]) => peer);
+        const lost = /nats stream rm (\w+)/.exec(advice)?.[1];
         if (check === "duplicate_peer" && this.at(index).jetStream.engine === null) {
           this.wipe(index);
           this.start(index);
@@ -83,6 +84,8 @@ export class VolumeCluster extends DiagnosedCluster {
           continue;
         } else if (quorum !== undefined) {
           await this.request(index, "$JS.API.META.RESCUE", { quorum_needed: Number(quorum) }, "s");
+        } else if (lost === "SCALED") {
+          await this.deleteStream(index, lost);
         } else if (peers.length > 0) {
           await this.#removePeers(index, peers);
         } else {

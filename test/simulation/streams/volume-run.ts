@@ -35,7 +35,11 @@ export class VolumeRun implements SeededRun {
         // Three distinct volumes, or two and an empty one, always have a quorum.
         const present = owners.filter((owner) => owner !== null);
         const hasQuorum = present.length > 1 && new Set(present).size === present.length;
-        expect(hasQuorum, "a cluster with a quorum stays unhealthy").toBe(false);
+        // The exception is a stream that was being scaled down to the volume that is lost.
+        const hasLostStream =
+          present.length < 3 &&
+          (await world.doctor(0)).some(({ advice }) => advice.includes("nats stream rm SCALED"));
+        expect(hasQuorum && !hasLostStream, "a cluster with a quorum stays unhealthy").toBe(false);
         await this.#followAdvice();
       }
       await world.createStreams();
