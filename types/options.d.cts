@@ -10,6 +10,8 @@ export interface CreateServerOptions {
   readonly port?: number;
   /** The HTTP monitoring port; 0 picks a free port. Default: no HTTP monitoring. */
   readonly httpPort?: number;
+  /** The port of the HTTP gateway, in a cluster the first of consecutive ones; 0 picks a free port. Default: as configured, or off. */
+  readonly httpGatewayPort?: number;
   readonly name?: string;
   /** Configuration text, in configuration file syntax. The other options in this object override it. */
   readonly config?: string;
@@ -105,6 +107,8 @@ export interface ServerFacts {
   readonly websocketUrl: string | null;
   /** The mqtt:// or mqtts:// URL, or null if the configuration has no MQTT listener. */
   readonly mqttUrl: string | null;
+  /** The http:// or https:// URL of the HTTP gateway, or null if it is off. */
+  readonly httpGatewayUrl: string | null;
   readonly id: string;
   readonly name: string;
 }

@@ -65,7 +65,7 @@ export class Authenticator {
   readonly #proxies: TrustedProxies;
   /** The first method that takes a login decides on it. */
   readonly #methods: readonly LoginMethod[];
-  readonly #logins: Map<ConnectionType, ConfiguredLogin> = new Map();
+  readonly #logins: Map<ConnectionType | "HTTP", ConfiguredLogin> = new Map();
   readonly #noAuthPasswords: Map<string, string> = new Map();
 
   /** `users` may have been prepared for these options. */
@@ -88,7 +88,7 @@ export class Authenticator {
   }
 
   requirementsFor(type: ConnectionType): LoginRequirements {
-    const { hasCredentials, noAuthUser, users } = this.#loginFor(type).realm;
+    const { hasCredentials, noAuthUser, users } = this.#loginFor({ connectionType: type }).realm;
     const usesTokens = this.#deps.jwtUsers !== null;
     const isRequired = usesTokens || hasCredentials;
     return {
@@ -99,7 +99,7 @@ export class Authenticator {
   }
 
   get hasPlainPasswords(): boolean {
-    const { users, single } = this.#loginFor("STANDARD").realm;
+    const { users, single } = this.#loginFor({ connectionType: "STANDARD" }).realm;
     return users.hasPlainPasswords || single?.password.isBcrypt === false;
   }
 
@@ -131,7 +131,7 @@ export class Authenticator {
     if (transport.proxy === null) {
       return refusal(request, "proxy is not trusted", violation.proxyNotTrusted);
     }
-    const { isDelegated } = this.#loginFor(transport.connectionType).realm;
+    const { isDelegated } = this.#loginFor(transport).realm;
     const decided =
       firstOf(isDelegated ? this.#methods : [], (method) =>
         method.authenticate(request, transport, signal),
@@ -203,7 +203,7 @@ export class Authenticator {
     transport: TransportInfo,
     signal?: AbortSignal,
   ): AuthResult | Promise<AuthResult> {
-    const login = this.#loginFor(transport.connectionType);
+    const login = this.#loginFor(transport);
     const decided = andThen(login.authenticate(request, transport, signal), (known) =>
       this.#completed(known, request, transport),
     );
@@ -226,7 +226,7 @@ export class Authenticator {
     }
     const { callout } = this.#deps;
     const result = known.ok ? accepted(this.#withoutCalloutAccess(known.value)) : known;
-    return callout !== null && this.#loginFor(transport.connectionType).realm.isDelegated
+    return callout !== null && this.#loginFor(transport).realm.isDelegated
       ? this.#byCallout(callout, result, request, transport)
       : result;
   }
@@ -280,7 +280,7 @@ export class Authenticator {
   /** Whether a client whose first operation is not CONNECT goes to the auth callout service, as the `no_auth_user`. */
   asksWithoutConnect(transport: TransportInfo): boolean {
     const { jwtUsers, callout } = this.#deps;
-    const login = this.#loginFor(transport.connectionType);
+    const login = this.#loginFor(transport);
     return jwtUsers === null && callout !== null && login.withoutConnect(transport) !== null;
   }
 
@@ -290,7 +290,7 @@ export class Authenticator {
     if (jwtUsers !== null || callout !== null || transport.requiresSecret === true) {
       return null;
     }
-    const identity = this.#loginFor(transport.connectionType).withoutConnect(transport);
+    const identity = this.#loginFor(transport).withoutConnect(transport);
     return identity?.needsProxy === false ? identity : null;
   }
 
@@ -304,7 +304,7 @@ export class Authenticator {
     transport: TransportInfo,
   ): Result<Identity, ClosingViolation> {
     const { callout } = this.#deps;
-    const { proxy = "", connectionType } = transport;
+    const { proxy = "" } = transport;
     if (proxy === null || (proxy !== "" && !this.#proxies.has(proxy))) {
       return refused(violation.proxyNotTrusted);
     }
@@ -323,8 +323,8 @@ export class Authenticator {
         hasSameTags(former.#options, this.#options);
       return isSame ? accepted(identity) : refused(violation.authorization);
     }
-    const { realm } = former.#loginFor(connectionType);
-    const now = this.#loginFor(connectionType).renewed(identity, realm, transport);
+    const { realm } = former.#loginFor(transport);
+    const now = this.#loginFor(transport).renewed(identity, realm, transport);
     if (
       now === null ||
       (now.needsProxy && !proxy) ||
@@ -343,12 +343,22 @@ export class Authenticator {
     return this.#deps.callout?.restricted(identity) ?? withCalloutSubjectsDenied(identity, false);
   }
 
-  #loginFor(type: ConnectionType): ConfiguredLogin {
-    let login = this.#logins.get(type);
+  #loginFor({
+    connectionType,
+    isHttpGateway,
+  }: Pick<TransportInfo, "connectionType" | "isHttpGateway">): ConfiguredLogin {
+    const key = isHttpGateway ? "HTTP" : connectionType;
+    let login = this.#logins.get(key);
     if (login === undefined) {
-      const realm = realmOf(this.#options, type, this.#users, this.#crypto);
+      const realm = realmOf(
+        this.#options,
+        connectionType,
+        this.#users,
+        this.#crypto,
+        isHttpGateway,
+      );
       login = new ConfiguredLogin(realm, this.#crypto, this.#deps.warn);
-      this.#logins.set(type, login);
+      this.#logins.set(key, login);
     }
     return login;
   }

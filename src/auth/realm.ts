@@ -1,6 +1,6 @@
 // Selects the configured credentials that apply to one connection type. This is the only place where listeners differ: the
 // websocket and mqtt blocks can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
-// listener has its own verify_and_map.
+// listener has its own verify_and_map. The http_gateway block can replace no_auth_user.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";
@@ -45,6 +45,7 @@ export function realmOf(
   type: ConnectionType,
   known: KnownUsers,
   crypto: Crypto,
+  isHttpGateway = false,
 ): Realm {
   const leafnodeUsers = isLeafnode(type) ? known.ofLeafnodes(options) : null;
   const users = leafnodeUsers ?? known.of(options);
@@ -54,7 +55,9 @@ export function realmOf(
   if (leafnodeUsers !== null) {
     return { ...usersOnly, users, mappedUsers, allowedAlgorithms };
   }
-  const view = withListenerOverrides(options, type);
+  const view = isHttpGateway
+    ? { ...options, noAuthUser: options.httpGateway?.noAuthUser ?? options.noAuthUser }
+    : withListenerOverrides(options, type);
   const { user, password, token, needsProxy = false } = view.authorization;
   const isOpen = allowsAnonymousGlobal(view);
   const hasOidc = options.oidc.length > 0;

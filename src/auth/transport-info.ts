@@ -17,6 +17,8 @@ export interface TransportInfo {
   readonly proxy?: string | null;
   /** The connection is accepted only with a secret, even where the configuration allows anonymous clients. */
   readonly requiresSecret?: boolean;
+  /** The connection acts for a caller of the HTTP gateway, which can have its own no_auth_user. */
+  readonly isHttpGateway?: boolean;
   /** No peer is connecting: the server tests its own rules. An auth callout service is not asked, and counts as a refusal. */
   readonly isProbe?: boolean;
 }

@@ -35,6 +35,11 @@ export const clusterCommand: Command = {
       help: "first monitoring port (default: 8222; -1 picks free ports)",
     },
     {
+      names: ["http_gateway"],
+      value: "PORT",
+      help: "first port of the HTTP gateway (default: off; -1 picks free ports)",
+    },
+    {
       names: ["sd", "store_dir"],
       value: "DIR",
       help: "keep the streams here (default: delete them at the end)",
@@ -59,6 +64,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const portOf = (name: string, otherwise: number): number =>
     Math.max(0, integerFlag(flags, name, -1, maxPort) || otherwise);
   const size = integerFlag(flags, "size", 2, maxClusterSize);
+  const gatewayPort = integerFlag(flags, "http_gateway", -1, maxPort);
   const [host, storeDir, configFile] = ["addr", "store_dir", "config"].map((name) =>
     flags.get(name),
   );
@@ -66,6 +72,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   await using cluster = await createCluster({
     port: portOf("port", defaultPort),
     httpPort: portOf("http_port", defaultHttpPort),
+    ...(gatewayPort ? { httpGatewayPort: Math.max(0, gatewayPort) } : {}),
     ...(size !== null && { size }),
     ...(host && { host }),
     ...(storeDir && { jetStream: { storeDir } }),
@@ -73,8 +80,10 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     ...(flags.has("verbose") && { log: "stderr" }),
   });
   const { servers, urls, dashboardUrl, systemUser } = cluster;
-  const rows = servers.map(({ name, url, monitorUrl, websocketUrl, mqttUrl }) =>
-    [name, url, monitorUrl, websocketUrl, mqttUrl].filter((cell) => cell !== null).join("  "),
+  const rows = servers.map(({ name, url, monitorUrl, websocketUrl, mqttUrl, httpGatewayUrl }) =>
+    [name, url, monitorUrl, websocketUrl, mqttUrl, httpGatewayUrl]
+      .filter((cell) => cell !== null)
+      .join("  "),
   );
   const system =
     systemUser &&

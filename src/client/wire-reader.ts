@@ -20,16 +20,19 @@ export type ServerLine =
 
 const lineFeed = 0x0a;
 const lineEndBytes = 2;
+const minFreedBytes: number = 16 * 1024;
 
 export class WireReader {
   readonly #maxBytes: number;
+  readonly #freesChunks: boolean;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   /** Parsing cannot make progress until this many bytes are buffered. */
   #neededBytes = 1;
 
-  /** Messages longer than this are refused. */
-  constructor(maxBytes: number) {
+  /** Messages longer than `maxBytes` are refused. With `freesChunks`, each chunk must have a buffer that nothing else uses. */
+  constructor(maxBytes: number, freesChunks = false) {
+    this.#freesChunks = freesChunks;
     this.#maxBytes = maxBytes;
   }
 
@@ -66,9 +69,22 @@ export class WireReader {
       }
       at = next;
     }
-    this.#waiting = [bytes.subarray(at)];
+    const used = this.#waiting;
+    this.#waiting = [bytes.slice(at)];
     this.#waitingBytes = bytes.length - at;
+    if (this.#freesChunks && bytes.length >= minFreedBytes) {
+      free([bytes, ...used]);
+    }
     return lines;
+  }
+}
+
+/** During a fast transfer, the garbage collector would free these too late. */
+function free(chunks: readonly Uint8Array[]): void {
+  for (const { buffer } of chunks) {
+    if (buffer instanceof ArrayBuffer) {
+      buffer.transfer(0);
+    }
   }
 }
 

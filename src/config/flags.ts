@@ -8,6 +8,7 @@ import {
   defaultClusterOptions,
   defaultRoutePort,
 } from "./options/cluster-options.ts";
+import { defaultHttpGatewayOptions } from "./options/http-gateway-options.ts";
 import type { LinkLogin, LinkUrl } from "./options/link-options.ts";
 import { parseLinkUrl } from "./options/link-url.ts";
 import type { ListenOptions } from "./options/listen-options.ts";
@@ -28,6 +29,8 @@ export interface Flags extends ClusterFlags {
   readonly httpPort?: number;
   /** -ms, --https_port; -1 is any free port, 0 none. */
   readonly httpsPort?: number;
+  /** --http_gateway; -1 is any free port, 0 none. */
+  readonly httpGatewayPort?: number;
   readonly user?: string;
   readonly password?: string;
   /** --auth */
@@ -103,6 +106,7 @@ export const flagSections: Readonly<Record<string, readonly FlagDefinition[]>> =
     ),
     option("m,http_port PORT", "HTTP monitoring port", "httpPort"),
     option("ms,https_port PORT", "HTTPS monitoring port", "httpsPort"),
+    option("http_gateway PORT", "port of the HTTP and SSE gateway", "httpGatewayPort"),
     option("P,pid FILE", "write the process ID to this file", "pidFile"),
     option(
       "ports_file_dir DIR",
@@ -214,6 +218,7 @@ export function applyFlags(options: Options, flags: Flags): Options {
     serverName: given(flags.serverName, options.serverName),
     http: pagesListen(options, options.http, flags.httpPort, client.host),
     https: pagesListen(options, options.https, flags.httpsPort, client.host),
+    httpGateway: httpGatewayOf(options, flags.httpGatewayPort),
     tls: tlsOf(options.tls, flags),
     pidFile: given(flags.pidFile, options.pidFile),
     portsFileDir: given(flags.portsFileDir, options.portsFileDir),
@@ -324,6 +329,15 @@ export function clientPort(port: number): number {
     return defaultOptions.client.port;
   }
   return port === -1 ? 0 : port;
+}
+
+function httpGatewayOf({ httpGateway }: Options, port: number | undefined): Options["httpGateway"] {
+  if (port === undefined) {
+    return httpGateway;
+  }
+  return port === 0
+    ? null
+    : { ...(httpGateway ?? defaultHttpGatewayOptions), port: Math.max(port, 0) };
 }
 
 function pagesListen(

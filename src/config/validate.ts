@@ -83,6 +83,7 @@ const rules: readonly Rule[] = [
   ["cluster gateway", clusterError],
   ["websocket ws authorization accounts operator oidc", websocketError],
   ["mqtt server_name jetstream cluster gateway leafnodes leaf authorization accounts", mqttError],
+  ["http_gateway authorization accounts tls", httpGatewayError],
   ["https https_port http http_port tls", pagesError],
   ["default_js_domain accounts operator", defaultDomainsError],
   ["jetstream cluster server_name", jetStreamError],
@@ -339,6 +340,26 @@ function websocketError(options: Options): string | null {
     jwtCookieError(websocket, options) ??
     websocketHeadersError(Object.keys(websocket.headers))
   );
+}
+
+function httpGatewayError(options: Options): string | null {
+  if (options.httpGateway === null) {
+    return null;
+  }
+  const { tls, noAuthUser, allowedOrigins } = options.httpGateway;
+  if (tls && (tls.verifiesClients || tls.verifiesIfGiven || tls.pinnedKeys.length > 0)) {
+    return "http_gateway cannot verify client certificates";
+  }
+  if (tls && (tls.certificates.length !== 1 || tls.curves.length > 0)) {
+    return "the tls block of http_gateway takes one certificate and no curve_preferences";
+  }
+  if (noAuthUser !== null && options.tls?.verifiesClients) {
+    return "http_gateway cannot have a no_auth_user while clients must present certificates";
+  }
+  if (options.noHeaderSupport) {
+    return "http_gateway cannot be used with no_header_support";
+  }
+  return originsError(allowedOrigins) ?? noAuthUserError(options, noAuthUser);
 }
 
 function mqttError(options: Options): string | null {

@@ -72,6 +72,7 @@ export async function startEmbedded(
     monitorUrl: monitorUrlOf(options, server.monitorPort),
     websocketUrl: listenerUrl("ws", options.websocket, server.websocketPort),
     mqttUrl: listenerUrl("mqtt", options.mqtt, server.mqtt.port),
+    httpGatewayUrl: server.httpGateway.url,
     id: server.id,
     name: server.name,
     connect: () => connectInProcess(host.timers, (socket) => server.accept(socket)),
@@ -112,6 +113,7 @@ const serverKeys: Record<keyof CreateServerOptions, true> = {
   host: true,
   port: true,
   httpPort: true,
+  httpGatewayPort: true,
   name: true,
   config: true,
   configFile: true,
@@ -250,13 +252,14 @@ function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gr
 
 /** In the embedding API port 0 selects a free port. The equivalent on the command line is -1. */
 function flagsOf(wanted: CreateServerOptions, isAddressConfigured: boolean): Flags {
-  const { name, user, password, token, httpPort, tls } = wanted;
+  const { name, user, password, token, httpPort, httpGatewayPort, tls } = wanted;
   const port = wanted.port ?? (isAddressConfigured ? undefined : 0);
   const host = wanted.host ?? (isAddressConfigured ? undefined : "127.0.0.1");
   return {
     ...(host === undefined ? {} : { host }),
     ...(port === undefined ? {} : { port: port === 0 ? -1 : port }),
     ...(httpPort === undefined ? {} : { httpPort: httpPort === 0 ? -1 : httpPort }),
+    ...(httpGatewayPort === undefined ? {} : { httpGatewayPort: httpGatewayPort || -1 }),
     ...(name === undefined ? {} : { serverName: name }),
     ...(user === undefined ? {} : { user }),
     ...(password === undefined ? {} : { password }),

@@ -33,6 +33,7 @@ interface MemberPorts {
   /** Free ports, for listeners whose configured port is -1. */
   readonly websocketPort: number;
   readonly mqttPort: number;
+  readonly httpGatewayPort: number;
 }
 
 /** Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing running. */
@@ -109,7 +110,9 @@ class Members {
 
   #memberOf(
     at: number,
-    { embedded: { name, url, host, port, monitorUrl, websocketUrl, mqttUrl } }: StartedServer,
+    {
+      embedded: { name, url, host, port, monitorUrl, websocketUrl, mqttUrl, httpGatewayUrl },
+    }: StartedServer,
   ): ClusterMember {
     const running = this.#running;
     return {
@@ -120,6 +123,7 @@ class Members {
       monitorUrl: required(monitorUrl, "the monitoring URL of a member"),
       websocketUrl,
       mqttUrl,
+      httpGatewayUrl,
       get isRunning(): boolean {
         return running.has(at);
       },
@@ -153,7 +157,7 @@ class Members {
   }
 
   #clustered(options: Options, at: number): Options {
-    const { routePort, websocketPort, mqttPort } = required(
+    const { routePort, websocketPort, mqttPort, httpGatewayPort } = required(
       this.#ports[at],
       "the ports of a member",
     );
@@ -166,6 +170,7 @@ class Members {
       ...options,
       websocket: ownListener(options.websocket, at, websocketPort),
       mqtt: ownListener(options.mqtt, at, mqttPort),
+      httpGateway: ownListener(options.httpGateway, at, httpGatewayPort),
       ...(options.operatorMode === null &&
         !options.noSystemAccount && { systemLogin: { user, password } }),
     };
@@ -271,5 +276,6 @@ function choosePorts(
     routePort: bind(loopback, at),
     websocketPort: bind(host, at),
     mqttPort: bind(host, at),
+    httpGatewayPort: bind(host, at),
   }));
 }

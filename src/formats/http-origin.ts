@@ -1,6 +1,8 @@
 // Parses web origins (scheme, host and port) as they appear in the Origin header and in configured lists of allowed origins.
+// It also decides whether a request has reached the server directly.
 
 import { accepted, type Result, refused } from "../base/result.ts";
+import type { HttpRequest } from "../ports/http.ts";
 
 export interface HttpOrigin {
   /** Without colon, in lower case. */
@@ -12,6 +14,9 @@ export interface HttpOrigin {
 }
 
 const originForm = /^([a-z][a-z0-9+.-]*):\/\/(?:[^@/?#]*@)?([^/?#]*)(?:[/?][^#]*)?$/i;
+const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
+const address = /^[\d.]+$|:/;
+const proxyHeaders = ["forwarded", "x-forwarded-for", "via"];
 const hostForm = /^(?:\[([^[\]]*)\]|([^[\]:]*))(?::([0-9]*))?$/;
 
 /** On failure, the refusal describes the syntax error. */
@@ -43,4 +48,20 @@ export function splitHostPort(
   }
   const host = (parts[1] ?? parts[2] ?? "").toLowerCase();
   return { host, port: parts[3] ?? (isSecure ? "443" : "80") };
+}
+
+/**
+ * Whether a request may log in without credentials. On a server without authentication, access depends on reaching the client port,
+ * and HTTP must not widen that: not for remote users of a server that listens on loopback, not through a proxy, and not through DNS
+ * rebinding.
+ */
+export function isDirectRequest(
+  request: Pick<HttpRequest, "header" | "remoteAddress">,
+  clientHost: string,
+): boolean {
+  const host = splitHostPort(request.header("host"), false)?.host ?? "";
+  const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
+  const isProxied = proxyHeaders.some((name) => request.header(name) !== "");
+  const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
+  return isPlainHost && !isProxied && isNear;
 }

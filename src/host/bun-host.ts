@@ -2,7 +2,7 @@
 
 import type { Compression } from "../ports/compression.ts";
 import type { OpenJwkSet } from "../ports/crypto.ts";
-import type { Host } from "../ports/host.ts";
+import type { Hasher, Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
 import type { ObjectStores } from "../ports/object-store.ts";
 import { BunClock, BunTimers } from "./bun-clock.ts";
@@ -49,6 +49,7 @@ export class BunHost implements Host {
   readonly openJwkSet: OpenJwkSet = (...args) => loadJoseKeys().openJwkSet(...args);
   readonly compression: Compression = new BunCompression();
   readonly memory: BunMemory = new BunMemory();
+  readonly newSha256 = (): Hasher => new Bun.CryptoHasher("sha256");
   readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly process: BunProcess;
   readonly log: ConsoleLog;

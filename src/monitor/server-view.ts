@@ -136,7 +136,14 @@ export interface GatewaysView {
   urlsOf(cluster: string): readonly string[];
 }
 
-export type TlsListener = "clients" | "websockets" | "routes" | "gateways" | "leafnodes" | "mqtt";
+export type TlsListener =
+  | "clients"
+  | "websockets"
+  | "routes"
+  | "gateways"
+  | "leafnodes"
+  | "mqtt"
+  | "httpGateway";
 
 export interface ServerView extends SystemView {
   /** Null if gateways are not enabled. */
@@ -158,6 +165,8 @@ export interface ServerView extends SystemView {
   monitorPort(): number;
   /** The WebSocket port; 0 without a listener. */
   websocketPort(): number;
+  /** Null if the HTTP gateway is off. */
+  httpGateway(): HttpGatewayStatus | null;
   mqtt(): MqttStatus;
   /** The route port; 0 without a listener. */
   clusterPort(): number;
@@ -203,4 +212,11 @@ export interface ServerView extends SystemView {
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;
   interest(): InterestStatistics;
+}
+
+export interface HttpGatewayStatus {
+  readonly sessions: number;
+  readonly eventStreams: number;
+  /** The number of responses by status. */
+  readonly responses: ReadonlyMap<number, number>;
 }

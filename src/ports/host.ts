@@ -15,6 +15,12 @@ import type { Timers } from "./timers.ts";
 import type { Tls } from "./tls.ts";
 import type { Websockets } from "./websocket.ts";
 
+/** Computes the digest of data that arrives in parts. */
+export interface Hasher {
+  update(bytes: Uint8Array): void;
+  digest(): Uint8Array;
+}
+
 export interface Host {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -31,6 +37,7 @@ export interface Host {
   readonly httpClient: HttpClient;
   readonly objectStores: ObjectStores;
   readonly crypto: Crypto;
+  readonly newSha256: () => Hasher;
   readonly tls: Tls;
   readonly ciphers: Ciphers;
   readonly boxes: Boxes;

@@ -46,7 +46,25 @@ export interface HttpAddress {
   readonly tls: TlsSettings | null;
 }
 
+export interface WebRequest {
+  readonly request: Request;
+  /** Not percent-decoded. */
+  readonly path: string;
+  readonly query: string;
+  readonly remoteAddress: string;
+}
+
+/** Must not reject. A response stream that fails without a reason resets its connection. */
+export type WebHandler = (request: WebRequest) => Promise<Response>;
+
+export interface WebListener extends HttpListener {
+  /** Stops accepting connections; requests in progress continue. Disposing ends them too. */
+  stop(): void;
+}
+
 export interface Http {
   /** Throws NetworkError if the address cannot be bound. */
   serve(address: HttpAddress, handler: (request: HttpRequest) => HttpReply): HttpListener;
+  /** Like `serve`, with bodies of any size that are streamed in both directions, with back-pressure. */
+  serveWeb(address: HttpAddress, handler: WebHandler): WebListener;
 }

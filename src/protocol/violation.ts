@@ -60,7 +60,7 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   authenticationTimeout: closing("Authentication Timeout", closedReason.authenticationTimeout),
   /** The credentials cannot be checked yet. Clients give up after two authentication errors, so the text must not resemble one. */
   loginUnavailable: closing("Login Temporarily Unavailable", closedReason.loginUnavailable),
-  /** Only dashboard sessions receive it. */
+  /** Only sessions of the dashboard and the HTTP gateway receive it. */
   secretRequired: closing("Credentials Required", closedReason.authenticationViolation),
   proxyRequired: closing("Authorization Violation", closedReason.proxyRequired),
   proxyNotTrusted: closing("Authorization Violation", closedReason.proxyNotTrusted),

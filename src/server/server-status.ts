@@ -34,6 +34,7 @@ import type {
   BuildInfo,
   GatewayRecord,
   GatewaysView,
+  HttpGatewayStatus,
   JetStreamView,
   LeafnodeRecord,
   MqttStatus,
@@ -79,6 +80,7 @@ export interface RunningState extends ServerParts {
   readonly clientPort: number;
   readonly monitorPort: number;
   readonly websocketPort: number;
+  readonly httpGateway: { readonly stats: HttpGatewayStatus | null };
   readonly mqtt: Pick<MqttService, "port" | "broker">;
   readonly notReady: string | null;
   readonly isLameDuck: boolean;
@@ -183,6 +185,10 @@ export class ServerStatus implements ServerView {
   mqtt(): MqttStatus {
     const { port, broker } = this.#from.mqtt;
     return { port, accounts: [...(broker?.status() ?? [])] };
+  }
+
+  httpGateway(): HttpGatewayStatus | null {
+    return this.#from.httpGateway.stats;
   }
 
   websocketPort(): number {

@@ -35,6 +35,7 @@ import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
 import { HoldingService } from "./holding-service.ts";
+import { HttpGatewayService } from "./http-gateway-service.ts";
 import { ImportService } from "./import-service.ts";
 import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
@@ -74,6 +75,7 @@ export class Server implements RunningState {
   readonly system: SystemService | null;
   readonly leafnodes: LeafnodeService;
   readonly mqtt: MqttService = new MqttService(this);
+  readonly httpGateway: HttpGatewayService = new HttpGatewayService(this);
   readonly reloads: ReloadQueue;
   readonly services: Services;
   readonly host: Host;
@@ -161,6 +163,7 @@ export class Server implements RunningState {
       [this.#tcpClients, "clients"],
       [gatewayService(this.gateways), "cluster"],
       [routeService(this.cluster), "cluster"],
+      [this.httpGateway, "clients"],
       [new DiscoveryFiles(this), "storage"],
       [backgroundTask(() => new CertificateWatch(host, tls)), "background"],
     ]);

@@ -42,6 +42,7 @@ interface Read {
 export class ServerTls implements Renewable {
   /** The HTTPS monitoring listener, if there is one. It uses the certificate of the client listener. */
   pagesListener: HttpListener | null = null;
+  httpGatewayListener: HttpListener | null = null;
   readonly clients: ListenerSecurity;
   readonly websockets: ListenerSecurity;
   readonly routes: ListenerSecurity;
@@ -49,6 +50,7 @@ export class ServerTls implements Renewable {
   readonly leafnodes: ListenerSecurity;
   readonly mqtt: ListenerSecurity;
   readonly revocation: PeerRevocation;
+  readonly httpGateway: ListenerSecurity;
   #resolver: ClientCredential | null = null;
   #dialled: DialCredentials = new Map();
   readonly #host: Host;
@@ -66,12 +68,21 @@ export class ServerTls implements Renewable {
     this.gateways = new ListenerSecurity(host);
     this.leafnodes = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "leafnode"));
     this.mqtt = new ListenerSecurity(host, (tls) => revocation.checkFor(tls, "client"));
+    this.httpGateway = new ListenerSecurity(host);
     this.prepare(options).commit();
   }
 
   /** In the same order as `Read.listeners`. */
   get #listeners(): readonly ListenerSecurity[] {
-    return [this.clients, this.websockets, this.routes, this.gateways, this.leafnodes, this.mqtt];
+    return [
+      this.clients,
+      this.websockets,
+      this.routes,
+      this.gateways,
+      this.leafnodes,
+      this.mqtt,
+      this.httpGateway,
+    ];
   }
 
   /** Reads the files that the options name, without applying them. Throws StartError if a file is missing or invalid. */
@@ -94,7 +105,8 @@ export class ServerTls implements Renewable {
           listener.apply(read.listeners[index] ?? null, allowsPlain);
         }
         if (isOther) {
-          this.#renewPages();
+          this.#renewHttp("Monitoring", this.pagesListener, this.pages);
+          this.#renewHttp("The HTTP gateway", this.httpGatewayListener, this.httpGatewaySettings);
         }
       },
     };
@@ -123,12 +135,15 @@ export class ServerTls implements Renewable {
     return this.clients.credentials?.credentials[0]?.settings ?? null;
   }
 
-  #renewPages(): void {
-    const { pages, pagesListener } = this;
-    const failure = failureOf(() => pages && pagesListener?.renewTls(pages));
+  get httpGatewaySettings(): TlsSettings | null {
+    return this.httpGateway.credentials?.credentials[0]?.settings ?? null;
+  }
+
+  #renewHttp(name: string, listener: HttpListener | null, settings: TlsSettings | null): void {
+    const failure = failureOf(() => settings && listener?.renewTls(settings));
     if (failure !== null) {
       this.#host.log.error(
-        `Monitoring stopped while replacing its TLS certificate: ${failure.message}`,
+        `${name} stopped while replacing its TLS certificate: ${failure.message}`,
       );
     }
   }
@@ -193,7 +208,15 @@ const trustsAnyCertificate: TlsSettings = {
 
 function readAll(options: Options, host: Host): Read {
   const { tls, websocket, cluster, gateway, leafnodes, mqtt, operatorMode } = options;
-  const listeners = [tls, websocket?.tls, cluster?.tls, gateway?.tls, leafnodes?.tls, mqtt?.tls];
+  const listeners = [
+    tls,
+    websocket?.tls,
+    cluster?.tls,
+    gateway?.tls,
+    leafnodes?.tls,
+    mqtt?.tls,
+    options.httpGateway?.tls,
+  ];
   return {
     listeners: listeners.map((of) => readCredentials(of ?? null, host)),
     resolver: readClientCredential(operatorMode?.resolverTls ?? null, host),

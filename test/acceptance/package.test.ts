@@ -35,6 +35,15 @@ function run(command: readonly string[], more: { readonly path?: string } = {}):
   return { code: done.exitCode, out: done.stdout.toString(), err: done.stderr.toString() };
 }
 
+function expectHttpGateway(): void {
+  const program = `
+    import { startServer } from "midge/node";
+    const server = await startServer({ jetStream: true, httpGatewayPort: 0 });
+    console.log(await (await fetch(server.httpGatewayUrl + "/v1/kvm/buckets")).text());
+    await server.stop();`;
+  expect(run([node, write("gateway.mjs", program)])).toEqual({ code: 0, out: "[]\n", err: "" });
+}
+
 function write(name: string, text: string): string {
   writeFileSync(join(project, name), text);
   return name;
@@ -86,6 +95,8 @@ describe("the package", () => {
     expect(found).toMatchObject({ code: 0, err: "" });
     expect(found.out).toMatch(/^midge: v\d/);
   });
+
+  test.if(foundNode !== null)("has the HTTP gateway", expectHttpGateway);
 
   test("provides a server to programs on Bun", () => {
     const program = `
@@ -224,6 +235,8 @@ describe("the package installed from git, without bundling", () => {
     expect(found).toMatchObject({ code: 0, err: "" });
     expect(found.out).toMatch(/^midge: v\d/);
   });
+
+  test.if(foundNode !== null)("has the HTTP gateway", expectHttpGateway);
 
   test.if(foundNode !== null)("has midge/node", () => {
     const program = `

@@ -1,8 +1,9 @@
-// Runs the checks of the dashboard and of OIDC logins in a real browser: `bun run test:browser`. They are separate from the other tests because not every
+// Runs the checks of the dashboard, OIDC logins and the HTTP gateway in a real browser: `bun run test:browser`. They are separate from the other tests because not every
 // machine has a browser. A directory given as the argument receives screenshots.
 
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkCluster } from "./cluster.ts";
+import { checkHttpGateway } from "./http-gateway.ts";
 import { checkIncident } from "./incident.ts";
 import { launchBrowser } from "./launch-browser.ts";
 import { checkLogins } from "./logins.ts";
@@ -26,6 +27,7 @@ async function countFailures(): Promise<number> {
   await checkIncident(checks);
   await checkUnusualContent(checks);
   await checkCluster(checks);
+  await checkHttpGateway(checks, browser);
   return checks.failed;
 }
 

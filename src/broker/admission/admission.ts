@@ -131,7 +131,8 @@ export class Admission {
       tls,
       certificate: tls?.peerCertificate ?? null,
       proxy: this.#proxy,
-      requiresSecret: origin?.dashboard?.requiresSecret() ?? false,
+      requiresSecret: (origin?.dashboard ?? origin?.httpGateway)?.requiresSecret() ?? false,
+      ...(origin?.httpGateway && { isHttpGateway: true }),
     };
   }
 

@@ -20,11 +20,22 @@ export interface ConnectionOrigin {
   readonly tls: TlsSession | null;
   /** Set for a dashboard session, which uses an in-process pipe but acts for a browser on the network. */
   readonly dashboard?: { requiresSecret(): boolean };
+  /** The same for a caller of the HTTP gateway. */
+  readonly httpGateway?: { requiresSecret(): boolean };
 }
 
+const plainOrigin: ConnectionOrigin = {
+  credentials: { jwt: "", user: "", password: "", token: "" },
+  forwardedAddress: "",
+  tls: null,
+};
+
 export function dashboardOrigin(requiresSecret: () => boolean): ConnectionOrigin {
-  const credentials = { jwt: "", user: "", password: "", token: "" };
-  return { credentials, forwardedAddress: "", tls: null, dashboard: { requiresSecret } };
+  return { ...plainOrigin, dashboard: { requiresSecret } };
+}
+
+export function httpGatewayOrigin(requiresSecret: () => boolean): ConnectionOrigin {
+  return { ...plainOrigin, httpGateway: { requiresSecret } };
 }
 
 export function withOfferedCredentials(

@@ -110,7 +110,7 @@ export function recordOf(
   client: ClientDetails,
   counters: SlotCounters,
 ): ConnectionRecord {
-  const isInternal = connection.kind === "in-process";
+  const isInternal = connection.kind === "in-process" && !connection.origin?.httpGateway;
   return {
     id: connection.cid,
     type: connection.kind === "websocket" ? "websocket" : "nats",

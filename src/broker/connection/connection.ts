@@ -398,7 +398,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #receive(chunk: Uint8Array, now: number): void {
     this.#trace?.received(chunk);
     const first = this.#decoder.ingest(this.slot, chunk, now);
-    if (this.socket.kind === "tcp" && this.#decoder.keepsChunks !== true) {
+    const ownsChunk = this.socket.kind === "tcp" || this.origin?.httpGateway !== undefined;
+    if (ownsChunk && this.#decoder.keepsChunks !== true) {
       freeChunk(chunk, minFreeableBytes);
     }
     this.#run(first);

@@ -343,7 +343,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   get connectionType(): ConnectionType {
     const { kind, origin } = this.connection;
-    return origin?.dashboard === undefined ? connectionTypes[kind] : "STANDARD";
+    return origin?.dashboard || origin?.httpGateway ? "STANDARD" : connectionTypes[kind];
   }
 
   isBelowConnectionLimit(account: Account): boolean {

@@ -76,7 +76,8 @@ function describe({ connection, session }: OpenClient): Requester {
     account,
     rttNanos: Math.max(0, Math.round(connection.roundTripMillis * 1_000_000)),
     startNanos: wallNanos(connection.startWallMillis),
-    host: connection.kind === "in-process" ? "" : connection.host,
+    host:
+      connection.kind === "in-process" && !connection.origin?.httpGateway ? "" : connection.host,
     cid: connection.cid,
     user,
     name,

@@ -45,6 +45,8 @@ type SimpleKind =
   | "fast-producer-stall"
   | "feature-flags"
   | "http-auth"
+  | "http-gateway"
+  | "http-origins-reduced"
   | "lame-duck"
   | "max-connect-line"
   | "max-connections"
@@ -87,6 +89,7 @@ export function changesBetween(
       ...otherChanges(old, next),
       ...featureFlagChanges(old.featureFlags, next.featureFlags),
       ...mqttChanges(old.mqtt, next.mqtt),
+      ...httpGatewayChanges(old, next),
       ...jetStreamChanges(old.jetStream, next.jetStream),
       ...links.changes,
     ],
@@ -335,6 +338,7 @@ function blocksThatStay(old: Options, next: Options): readonly string[] {
   });
   const blocks: readonly (readonly [string, ListenOptions | null, ListenOptions | null])[] = [
     ["Websocket", withoutTls(old.websocket), withoutTls(next.websocket)],
+    ["HTTPGateway", fixedHttpGatewayPart(old), fixedHttpGatewayPart(next)],
     ["MQTT", fixedMqttPart(old.mqtt), fixedMqttPart(next.mqtt)],
   ];
   return [
@@ -386,6 +390,42 @@ function mqttChanges(old: MqttOptions | null, next: MqttOptions | null): readonl
 function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
   const reloadable = Object.fromEntries(mqttSettings.map(([field]) => [field, 0]));
   return mqtt && { ...mqtt, ...reloadable, ...{ tls: null } };
+}
+
+function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[] {
+  const [before, after] = [old.httpGateway, next.httpGateway];
+  if (before === null || after === null) {
+    return [];
+  }
+  const changes: ConfigChange[] = [];
+  if (!sameValue(before.allowedOrigins, after.allowedOrigins)) {
+    const isReduced = before.allowedOrigins.some((one) => !after.allowedOrigins.includes(one));
+    changes.push({
+      kind: isReduced ? "http-origins-reduced" : "http-gateway",
+      text: set("http_gateway allowed_origins", after.allowedOrigins),
+    });
+  }
+  if (before.maxSessions !== after.maxSessions) {
+    changes.push({
+      kind: "http-gateway",
+      text: set("http_gateway max_sessions", after.maxSessions),
+    });
+  }
+  if (before.noAuthUser !== after.noAuthUser) {
+    changes.push({
+      kind: "no-auth-user",
+      text: set("http_gateway no_auth_user", after.noAuthUser ?? ""),
+    });
+  }
+  if (next.tls?.verifiesClients && !old.tls?.verifiesClients) {
+    // The gateway's anonymous callers are no longer allowed.
+    changes.push({ kind: "authorization", text: null });
+  }
+  return changes;
+}
+
+function fixedHttpGatewayPart({ httpGateway: block }: Options): ListenOptions | null {
+  return block && { host: block.host, port: block.port, ...{ tls: block.tls !== null } };
 }
 
 function isSameButForPort(before: ListenOptions | null, after: ListenOptions | null): boolean {

@@ -5,6 +5,7 @@ import type { GuaranteeRule } from "../../base/stream-guarantee.ts";
 import type { LogSettings } from "../../ports/log.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
+import type { HttpGatewayOptions } from "./http-gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
 import type { ListenOptions } from "./listen-options.ts";
 import type { MqttOptions } from "./mqtt-options.ts";
@@ -263,6 +264,8 @@ export interface Options {
   readonly websocket: WebsocketOptions | null;
   /** Null if there is no MQTT listener. */
   readonly mqtt: MqttOptions | null;
+  /** Null if the HTTP gateway is off. */
+  readonly httpGateway: HttpGatewayOptions | null;
   readonly maxControlLine: number;
   /** The limit for a client's CONNECT. With 0, it is derived from the other options. */
   readonly maxConnectLine: number;
@@ -424,6 +427,7 @@ export const defaultOptions: Options = {
   httpAuth: null,
   websocket: null,
   mqtt: null,
+  httpGateway: null,
   maxControlLine: 4096,
   maxConnectLine: 0,
   maxPayload: 1024 * 1024,

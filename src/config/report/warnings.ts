@@ -31,7 +31,7 @@ const looks: readonly (readonly [
 ])[] = [
   ["listen host net http https http_port https_port http_auth", ofMonitoring],
   [
-    "listen port http https http_port https_port websocket mqtt cluster gateway leafnodes",
+    "listen port http https http_port https_port websocket mqtt http_gateway cluster gateway leafnodes",
     samePorts,
   ],
   ["accounts authorization leafnodes oidc operator system_account", ofAccounts],
@@ -76,6 +76,7 @@ function* samePorts(options: Options, entries: ConfigEntries): Iterable<ConfigWa
     ["https https_port", https],
     ["websocket ws", websocket],
     ["mqtt", options.mqtt],
+    ["http_gateway", options.httpGateway],
     ["cluster", cluster?.listen],
     ["gateway", gateway?.listen],
     ["leafnodes leaf", leafnodes?.listen],

@@ -32,6 +32,7 @@ import {
   textsOf,
 } from "./expect.ts";
 import { readGateway } from "./gateway.ts";
+import { readHttpGateway } from "./http-gateway.ts";
 import { readJetStream, readStoreDir } from "./jetstream.ts";
 import { readLeafnodes } from "./leafnodes.ts";
 import { limitKeys } from "./limits.ts";
@@ -89,6 +90,7 @@ const readers: BlockKeys<Draft> = {
   oidc: section("oidc", decodeOidc),
   ...aliases("websocket ws", readWebsocket),
   mqtt: readMqtt,
+  http_gateway: readHttpGateway,
   cluster: readCluster,
   gateway: readGateway,
   ...aliases("leafnodes leaf", readLeafnodes),

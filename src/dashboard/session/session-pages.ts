@@ -11,7 +11,7 @@ import { DeadLetterStream } from "../../client/dead-letter-stream.ts";
 import { republish } from "../../client/republish.ts";
 import { StoredMessages, wholeMessage } from "../../client/stored-messages.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
-import { splitHostPort } from "../../formats/http-origin.ts";
+import { isDirectRequest } from "../../formats/http-origin.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../../ports/http.ts";
@@ -56,9 +56,6 @@ type Answer = (fields: Fields, request: HttpRequest) => Promise<HttpResponse>;
 type InSession = (fields: Fields, client: ClientConnection) => Promise<HttpResponse>;
 
 type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress">;
-
-const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
-const address = /^[\d.]+$|:/;
 
 export class SessionPages implements Disposable {
   readonly #deps: SessionPagesDeps;
@@ -310,19 +307,9 @@ export function crossSiteRefusal(request: CheckedRequest): string | null {
     : "cross-origin requests are not allowed";
 }
 
-/**
- * Returns why a login without credentials is rejected, or null if it is allowed. On a server without authentication, access
- * depends on reaching the client port, and the dashboard must not widen that: not for remote users of a server that listens on
- * loopback, not through a proxy, and not through DNS rebinding.
- */
+/** Returns why a login without credentials is rejected, or null if it is allowed. */
 export function openRefusal(request: CheckedRequest, clientHost: string): string | null {
-  const host = splitHostPort(request.header("host"), false)?.host ?? "";
-  const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
-  const isProxied = ["forwarded", "x-forwarded-for", "via"].some(
-    (name) => request.header(name) !== "",
-  );
-  const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
-  return isPlainHost && !isProxied && isNear
+  return isDirectRequest(request, clientHost)
     ? null
     : "without credentials, this is allowed only through the server's own address: configure users or http_auth";
 }

@@ -9,6 +9,8 @@ import type {
   HttpReply,
   HttpRequest,
   HttpResponse,
+  WebHandler,
+  WebListener,
 } from "../../ports/http.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
 import { loopScheduler } from "../bun-clock.ts";
@@ -19,6 +21,14 @@ import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 
 type RequestHandler = (request: HttpRequest) => HttpReply;
+
+interface Serving {
+  readonly limits?: { readonly idleTimeout: number; readonly maxRequestBodySize: number };
+  respond(request: Request, remoteAddress: string): Response | Promise<Response>;
+}
+
+/** A connection of `serveWeb` is closed if no byte has moved for this long. */
+const maxWebIdleSeconds = 75;
 
 /** The number of characters collected before they are sent as one chunk. */
 const partLength = 64 * 1024;
@@ -97,9 +107,10 @@ function serveOn(
   hostname: string,
   port: number,
   tls: TlsSettings | null,
-  handler: RequestHandler,
+  { limits, respond }: Serving,
 ): Bun.Server<undefined> {
   return Bun.serve({
+    ...limits,
     hostname,
     port,
     ...(tls === null ? {} : { tls: webTls(tls) }),
@@ -108,45 +119,69 @@ function serveOn(
     reusePort: false,
     fetch: (request, server) => {
       loneClient.onRead(server, 0);
-      return responseTo(request, plainAddress(server.requestIP(request)?.address), handler);
+      return respond(request, plainAddress(server.requestIP(request)?.address));
     },
     error: (error) => {
       // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
-      setImmediate(rethrowFatal, error);
+      if (error !== undefined) {
+        setImmediate(rethrowFatal, error);
+      }
       return new Response("internal error", { status: 500 });
     },
   });
 }
 
-class BunHttpListener implements HttpListener {
+class BunHttpListener implements WebListener {
   readonly host: string;
   readonly port: number;
-  readonly #handler: RequestHandler;
+  readonly #serving: Serving;
+  /** The replaced servers that still have requests. */
+  readonly #former: Set<Bun.Server<undefined>> = new Set();
   #server: Bun.Server<undefined>;
 
-  constructor({ host, port, tls }: HttpAddress, handler: RequestHandler) {
+  constructor({ host, port, tls }: HttpAddress, serving: Serving) {
     this.host = host;
-    this.#handler = handler;
-    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, handler));
+    this.#serving = serving;
+    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, serving));
     this.port = this.#server.port ?? port;
   }
 
   /** Bun cannot replace a server's certificates, so a new server takes over the port while the old one finishes its requests. */
   renewTls(settings: TlsSettings): void {
-    void this.#server.stop();
+    const former = this.#server;
+    this.#former.add(former);
+    void former.stop().then(() => this.#former.delete(former));
     this.#server = listenOn(this.host, this.port, (hostname) =>
-      serveOn(hostname, this.port, settings, this.#handler),
+      serveOn(hostname, this.port, settings, this.#serving),
     );
   }
 
+  stop(): void {
+    void this.#server.stop();
+  }
+
   [Symbol.dispose](): void {
-    void this.#server.stop(true);
+    for (const server of [this.#server, ...this.#former]) {
+      void server.stop(true);
+    }
   }
 }
 
 export class BunHttp implements Http {
   serve(address: HttpAddress, handler: RequestHandler): HttpListener {
-    return new BunHttpListener(address, handler);
+    return new BunHttpListener(address, {
+      respond: (request, remoteAddress) => responseTo(request, remoteAddress, handler),
+    });
+  }
+
+  serveWeb(address: HttpAddress, handler: WebHandler): WebListener {
+    return new BunHttpListener(address, {
+      limits: { idleTimeout: maxWebIdleSeconds, maxRequestBodySize: Number.MAX_SAFE_INTEGER },
+      respond: (request, remoteAddress) => {
+        const { path, query } = targetOf(request.url);
+        return handler({ request, path, query, remoteAddress });
+      },
+    });
   }
 }
 

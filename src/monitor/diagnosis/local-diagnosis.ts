@@ -68,6 +68,7 @@ const certificates: readonly (readonly [TlsListener, string])[] = [
   ["clients", "certificate"],
   ["websockets", "WebSocket certificate"],
   ["mqtt", "MQTT certificate"],
+  ["httpGateway", "HTTP gateway certificate"],
   ["routes", "cluster certificate"],
   ["gateways", "gateway certificate"],
   ["leafnodes", "leaf node certificate"],

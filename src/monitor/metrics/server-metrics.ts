@@ -45,6 +45,7 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
   yield* schedulerMetrics(scrape);
   yield* throttlingMetrics(scrape);
   yield* oidcMetrics(scrape);
+  yield* httpGatewayMetrics(scrape);
 }
 
 function oidcMetrics({ exposition, view, serverLabel }: Scrape): Generator<string> {
@@ -59,6 +60,29 @@ function oidcMetrics({ exposition, view, serverLabel }: Scrape): Generator<strin
     },
     view.oidcIssuers(),
     ({ issuer }) => `${serverLabel},${labelled({ issuer })}`,
+  );
+}
+
+function* httpGatewayMetrics(scrape: Scrape): Generator<string> {
+  const gateway = scrape.view.httpGateway();
+  if (gateway === null) {
+    return;
+  }
+  yield scrape.single(
+    "midge_http_gateway_sessions",
+    "Client connections of the HTTP gateway",
+    gateway.sessions,
+  );
+  yield scrape.single(
+    "midge_http_gateway_event_streams",
+    "Open event streams",
+    gateway.eventStreams,
+  );
+  yield* scrape.exposition.table(
+    "midge_http_gateway_",
+    { responses: ["Responses of the HTTP gateway", ([, count]) => count, "counter"] },
+    [...gateway.responses],
+    ([status]) => `${scrape.serverLabel},${labelled({ status: `${status}` })}`,
   );
 }
 

@@ -171,6 +171,7 @@ export class SimulatedHost implements Host {
   readonly checksumModule: WebAssembly.Module = checksumModule();
   readonly isAudited: boolean = true;
   /** Kept small so that many servers fit in one process. */
+  readonly newSha256: Host["newSha256"] = () => new Bun.CryptoHasher("sha256");
   readonly xxh64 = (bytes: Uint8Array): bigint => Bun.hash.xxHash64(bytes);
   readonly fabricBytes: number = 2 ** 28;
 

@@ -23,6 +23,10 @@ export class SimulatedHttp implements Http {
     this.#network = network;
   }
 
+  serveWeb(): never {
+    throw new NetworkError("ENOTSUP", "simulated machines cannot stream HTTP");
+  }
+
   serve(address: HttpAddress, answer: (request: HttpRequest) => HttpReply): HttpListener {
     if (address.tls !== null) {
       throw new NetworkError("ENOTSUP", "simulated machines have no TLS");

@@ -214,6 +214,10 @@ export class FakeView implements ServerView {
     return { port: 0, accounts: [] };
   }
 
+  httpGateway(): null {
+    return null;
+  }
+
   websocketPort(): number {
     return 8080;
   }

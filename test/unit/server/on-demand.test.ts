@@ -15,6 +15,7 @@ const fileOf = {
   s3: "src/host/s3/s3-bucket.ts",
   mqtt: "src/mqtt/mqtt-broker.ts",
   dashboard: "src/dashboard/dashboard.ts",
+  httpGateway: "src/http-gateway/http-failure.ts",
   operatorMode: "src/resolver/operator-mode.ts",
   oidc: "src/host/crypto/jose-keys.ts",
   syslog: "src/host/logging/syslog.ts",

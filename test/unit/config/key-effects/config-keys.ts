@@ -69,6 +69,7 @@ export const blocks: Readonly<Record<string, string>> = {
   "leafnodes.remotes.proxy": remote('proxy { url: "http://p:1", username: u, password: p, @ }'),
   proxies: "proxies { @ }",
   "proxies.trusted": `proxies { trusted: [{ key: ${userKey}, @ }] }`,
+  http_gateway: "http_gateway { @ }",
   mqtt: "mqtt { port: 1, @ }",
   websocket: "websocket { port: 1, @ }",
   "websocket.authorization": "websocket { port: 1, authorization { @ } }",

@@ -1,0 +1,23 @@
+// Defines the options of the http_gateway block.
+
+import type { ListenOptions } from "./listen-options.ts";
+import type { TlsOptions } from "./tls-options.ts";
+
+/** An empty host stands for the host of the client listener. */
+export interface HttpGatewayOptions extends ListenOptions {
+  readonly tls: TlsOptions | null;
+  /** The origins whose pages may call the gateway. Empty allows none. */
+  readonly allowedOrigins: readonly string[];
+  /** The user for callers without credentials, wherever they come from. */
+  readonly noAuthUser: string | null;
+  readonly maxSessions: number;
+}
+
+export const defaultHttpGatewayOptions: HttpGatewayOptions = {
+  host: "",
+  port: 8080,
+  tls: null,
+  allowedOrigins: [],
+  noAuthUser: null,
+  maxSessions: 10_000,
+};

@@ -1,0 +1,169 @@
+// Takes an HTTP request through the gateway: the origin check, routing, the login, the route's handler and the response.
+
+import { apiErrorCode } from "../client/api-request.ts";
+import { isDirectRequest, parseOrigin } from "../formats/http-origin.ts";
+import type { WebRequest } from "../ports/http.ts";
+import { Call } from "./call.ts";
+import { failureStatuses, HttpFailure, reasonHeader, shuttingDown } from "./http-failure.ts";
+import { openApiDescription } from "./openapi.ts";
+import { jsonReply, type Reply } from "./route.ts";
+import { type Match, matchRequest, methods } from "./router.ts";
+import { Sessions, type SessionsDeps } from "./sessions.ts";
+import { containedFailure, retryReply } from "./streamed-replies.ts";
+
+export interface HttpGatewayDeps extends SessionsDeps {
+  /** The address of the client listener. */
+  readonly clientHost: string;
+  allowedOrigins(): readonly string[];
+}
+
+/** A body is private, and a browser must treat it as data. */
+const bodyHeaders = {
+  "cache-control": "no-store",
+  "content-security-policy": "default-src 'none'; sandbox",
+  "x-content-type-options": "nosniff",
+};
+
+/** The wildcard does not cover Authorization. */
+const preflightReply: Reply = {
+  status: 204,
+  body: null,
+  headers: {
+    "access-control-allow-methods": methods.join(", "),
+    "access-control-allow-headers": "authorization, *",
+    "access-control-max-age": "600",
+  },
+};
+
+const rateLimited = new HttpFailure(429, "rate limit exceeded");
+const foreignOrigin = new HttpFailure(403, "the page's origin is not in allowed_origins");
+/** Synadia's client matches this reason. */
+const bucketNotFound = new HttpFailure(404, "bucket not found", {
+  code: apiErrorCode.noStream,
+  headers: { [reasonHeader]: "404 nats: bucket not found" },
+});
+
+export class HttpGateway {
+  readonly sessions: Sessions;
+  /** The number of responses by status. */
+  readonly responses: Map<number, number> = new Map();
+  readonly #deps: HttpGatewayDeps;
+
+  constructor(deps: HttpGatewayDeps) {
+    this.#deps = deps;
+    this.sessions = new Sessions(deps);
+  }
+
+  async respond(incoming: WebRequest): Promise<Response> {
+    const { request, path, query } = incoming;
+    const origin = request.headers.get("origin");
+    if (!this.#allows(origin, request)) {
+      return this.#response(failureReply(foreignOrigin, request, null), null);
+    }
+    if (request.method === "OPTIONS") {
+      return this.#response(preflightReply, origin);
+    }
+    if (request.method === "GET" && path === "/v1/openapi.json") {
+      return this.#response(jsonReply(openApiDescription()), origin);
+    }
+    let match: Match | null = null;
+    try {
+      match = matchRequest(request, path, query);
+      return this.#response(await this.#run(incoming, match), origin, match.route.status);
+    } catch (error) {
+      const failure = containedFailure(this.#deps.host, error);
+      return this.#response(failureReply(failure, request, match), origin);
+    }
+  }
+
+  /** Makes the readers of event streams reconnect, so that their origins are checked again. */
+  onOriginsReduced(): void {
+    this.sessions.endEventStreams(new HttpFailure(503, "allowed_origins has changed"));
+  }
+
+  #allows(origin: string | null, { headers }: Request): boolean {
+    if (origin === null) {
+      // An image, frame or link on another site sends no Origin.
+      const site = headers.get("sec-fetch-site");
+      return site !== "cross-site" && site !== "same-site";
+    }
+    const wanted = normalOrigin(origin);
+    return (
+      wanted !== null && this.#deps.allowedOrigins().some((one) => normalOrigin(one) === wanted)
+    );
+  }
+
+  async #run(
+    { request, remoteAddress }: WebRequest,
+    { route, given, authorization }: Match,
+  ): Promise<Reply> {
+    const { host, clientHost } = this.#deps;
+    const header = (name: string): string => request.headers.get(name) ?? "";
+    const isDirect = isDirectRequest({ header, remoteAddress }, clientHost);
+    const caller = { authorization, address: remoteAddress, isDirect };
+    const session = route.returns.includes("events")
+      ? this.sessions.openExclusive(caller)
+      : this.sessions.share(caller);
+    const call = new Call(host, request, given, session);
+    let reply: Reply | null = null;
+    try {
+      await session.loggedIn;
+      if (call.connection.isThrottled && !route.isUnmetered) {
+        throw rateLimited;
+      }
+      reply = await route.handle(call);
+      return reply;
+    } finally {
+      if (!(reply?.body instanceof ReadableStream)) {
+        call.end();
+      }
+    }
+  }
+
+  #response(reply: Reply, origin: string | null, usualStatus = 200): Response {
+    const { status = usualStatus, body } = reply;
+    const headers: Record<string, string> = reply.headers
+      ? { ...bodyHeaders, ...reply.headers }
+      : {};
+    if (origin !== null) {
+      headers["access-control-allow-origin"] = origin;
+      headers["access-control-expose-headers"] = "*";
+      headers["vary"] = "origin";
+    }
+    this.responses.set(status, (this.responses.get(status) ?? 0) + 1);
+    return new Response(body, { status, headers });
+  }
+}
+
+function normalOrigin(text: string): string | null {
+  const parsed = parseOrigin(text);
+  return parsed.ok ? `${parsed.value.scheme} ${parsed.value.host} ${parsed.value.port}` : null;
+}
+
+function failureReply(failure: HttpFailure, request: Request, match: Match | null): Reply {
+  const isEventSource =
+    match?.route.returns.includes("events") &&
+    request.headers.get("accept")?.includes("text/event-stream");
+  const isTemporary =
+    failure.status > 500 || (failure.status === 429 && match?.given.has("Last-Event-ID"));
+  const lacksBucket = failure.details.code === apiErrorCode.noStream && match?.given.has("bucket");
+  const reply =
+    isEventSource && isTemporary
+      ? retryReply(failure)
+      : errorReply(lacksBucket ? bucketNotFound : failure, request.method);
+  return failure === shuttingDown
+    ? { ...reply, headers: { ...reply.headers, connection: "close" } }
+    : reply;
+}
+
+function errorReply({ status, message, details, mayBeStored }: HttpFailure, method: string): Reply {
+  const body = { message, may_be_stored: mayBeStored && method !== "GET", err_code: details.code };
+  const headers = {
+    [reasonHeader]: failureStatuses[status],
+    // After a Basic challenge, a browser would store the password and add it to other pages' requests.
+    ...(status === 401 && { "www-authenticate": "Bearer" }),
+    ...((status === 429 || status === 503) && { "retry-after": "1" }),
+    ...details.headers,
+  };
+  return { ...jsonReply(body, headers), status };
+}

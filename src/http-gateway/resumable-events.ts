@@ -1,0 +1,56 @@
+// Sends the messages of a stream as events that any server can resume. An event's ID is the message's sequence and the stream's
+// creation time, which reveals a stream that was deleted and created again.
+
+import { parseGoTime } from "../formats/go-time.ts";
+import type { Call } from "./call.ts";
+import { callApi, fieldsAt } from "./jetstream-api.ts";
+import type { Delivery } from "./puller.ts";
+import type { Reply } from "./route.ts";
+import { type Selection, StreamReader } from "./stream-reader.ts";
+import { eventReply, eventText } from "./streamed-replies.ts";
+
+export interface Feed extends Pick<Selection, "stream" | "filter"> {
+  /** Applies if the request has no Last-Event-ID. */
+  readonly start: Selection["start"] | "new";
+  readonly event: string;
+  /** Returns null to omit the message. */
+  dataOf(delivery: Delivery): object | null;
+}
+
+export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
+  const { stream, filter, event, dataOf } = feed;
+  const { created, start, isReset } = await positionOf(call, feed);
+  const reader = await StreamReader.follow(call, { stream, filter, start });
+  const firstSequence = typeof start === "number" ? start : 0;
+  // With this ID, a caller that reconnects before the first message misses nothing.
+  const startId = firstSequence > 0 ? `${firstSequence - 1}-${created}` : "";
+  return eventReply(call, eventText(isReset ? "reset" : "ready", {}, startId), async () => {
+    let text = "";
+    for (const delivery of await reader.next()) {
+      // A consumer on a replica that is catching up can start before the requested sequence.
+      const data = delivery.sequence < firstSequence ? null : dataOf(delivery);
+      if (data !== null) {
+        text += eventText(event, data, `${delivery.sequence}-${created}`);
+      }
+    }
+    return text;
+  });
+}
+
+async function positionOf(
+  call: Call,
+  { stream, start }: Feed,
+): Promise<{ created: string; start: Selection["start"]; isReset: boolean }> {
+  const info = await callApi(call, `STREAM.INFO.${stream}`);
+  const created = String(parseGoTime(info.string("created", "")) ?? 0);
+  const lastSequence = fieldsAt(info, "state").number("last_seq", 0);
+  const [seen = "", seenCreated = created] = call.text("Last-Event-ID").split("-");
+  if (seen === "") {
+    return { created, start: start === "new" ? lastSequence + 1 : start, isReset: false };
+  }
+  // An unreplicated stream that ends before the event has lost messages. The info of a replicated one may just be stale.
+  const isRewound =
+    Number(seen) > lastSequence && fieldsAt(info, "config").number("num_replicas", 1) === 1;
+  const isReset = seenCreated !== created || isRewound;
+  return { created, start: isReset ? 1 : Number(seen) + 1, isReset };
+}

@@ -1,0 +1,46 @@
+// Defines a route, from which both the router and the OpenAPI description are built, and the replies that it can give.
+
+import type { Call } from "./call.ts";
+import type { HeaderName, QueryName } from "./parameters.ts";
+import type { SchemaName } from "./schemas.ts";
+
+export interface Route {
+  /** The operation's ID in OpenAPI. */
+  readonly id: string;
+  readonly summary: string;
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  /** Relative to /v1, with parameters in braces. */
+  readonly path: string;
+  readonly query?: readonly QueryName[];
+  readonly headers?: readonly HeaderName[];
+  readonly body?: "bytes" | SchemaName;
+  /** The status of a success. Default: 200. */
+  readonly status?: 201;
+  /** The forms of a successful response. */
+  readonly returns: readonly ("bytes" | "events" | SchemaName)[];
+  /** Rate limits do not hold this request back. */
+  readonly isUnmetered?: true;
+  handle(call: Call): Promise<Reply>;
+}
+
+export interface Reply {
+  /** Replaces the route's status. */
+  readonly status?: number;
+  /** A stream ends the call when it is complete. */
+  readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export const emptyReply: Reply = { body: null };
+
+export function jsonReply(value: unknown, headers: Reply["headers"] = {}): Reply {
+  return {
+    body: JSON.stringify(value),
+    headers: { "content-type": "application/json", ...headers },
+  };
+}
+
+/** The type is fixed, so that a browser never renders or runs a user's bytes. */
+export function bytesReply(body: Reply["body"], headers: Reply["headers"] = {}): Reply {
+  return { body, headers: { "content-type": "application/octet-stream", ...headers } };
+}

@@ -1,0 +1,86 @@
+// Implements the routes of core NATS: publish, request and subscribe.
+
+import type { Publication } from "../../client/client-connection.ts";
+import type { Call } from "../call.ts";
+import { Mailbox } from "../mailbox.ts";
+import { messageHeaders, messageJson } from "../messages.ts";
+import { defaultWaitMillis } from "../parameters.ts";
+import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
+import { eventReply, eventText } from "../streamed-replies.ts";
+
+const path = "/nats/subjects/{subject}";
+
+export const coreRoutes: readonly Route[] = [
+  {
+    id: "publish",
+    summary: "Publish a message, without waiting for a stream to store it",
+    method: "PUT",
+    path,
+    query: ["reply"],
+    headers: ["Idempotency-Key"],
+    body: "bytes",
+    returns: [],
+    handle: publish,
+  },
+  {
+    id: "request",
+    summary: "Send a request and return the first reply",
+    method: "POST",
+    path,
+    query: ["timeout"],
+    headers: ["Idempotency-Key"],
+    body: "bytes",
+    returns: ["bytes", "Message"],
+    handle: request,
+  },
+  {
+    id: "subscribe",
+    summary: "Subscribe; each event msg is a Message",
+    method: "GET",
+    path,
+    query: ["queue", "idleHeartbeat"],
+    returns: ["events"],
+    handle: subscribe,
+  },
+];
+
+async function messageOf(call: Call): Promise<Publication> {
+  return {
+    subject: call.literal("subject"),
+    headers: messageHeaders(call),
+    payload: await call.body(),
+  };
+}
+
+async function publish(call: Call): Promise<Reply> {
+  await call.connection.publish(await messageOf(call), call.literal("reply"));
+  return emptyReply;
+}
+
+async function request(call: Call): Promise<Reply> {
+  const millis = call.number("timeout") ?? defaultWaitMillis;
+  const reply = await call.connection.request(await messageOf(call), millis);
+  return call.wantsJson ? jsonReply(messageJson(reply)) : bytesReply(reply.payload);
+}
+
+async function subscribe(call: Call): Promise<Reply> {
+  const { connection } = call;
+  const mailbox = new Mailbox();
+  // A pause would also hold back the confirmation of the subscription.
+  let isConfirmed = false;
+  await connection.subscribe(call.text("subject"), call.text("queue"), {
+    add: (message) => {
+      if (isConfirmed && !mailbox.isAwaited) {
+        connection.pause();
+      }
+      mailbox.add(message);
+    },
+    fail: (failure) => mailbox.fail(failure),
+  });
+  isConfirmed = true;
+  return eventReply(call, "", async () => {
+    connection.resume();
+    const messages = await mailbox.take();
+    return messages.map((message) => eventText("msg", messageJson(message))).join("");
+  });
+}

@@ -1,0 +1,128 @@
+// Implements the routes of object stores.
+
+import { Fields } from "../../formats/json-fields.ts";
+import type { Call } from "../call.ts";
+import { HttpFailure } from "../http-failure.ts";
+import { fieldsAt } from "../jetstream-api.ts";
+import { parameters } from "../parameters.ts";
+import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
+import { type ObjectInfo, objectInfoOf, StoredObject } from "../stored-object.ts";
+import { downloadBody } from "../streamed-replies.ts";
+import { type BucketKind, bucketRoutes, headerText } from "./buckets.ts";
+
+const kind: BucketKind = {
+  name: "Object",
+  path: "/objm/buckets",
+  streamPrefix: "OBJ_",
+  configOf: (bucket, settings) => {
+    if (settings.has("history") || settings.has("max_value_size")) {
+      throw new HttpFailure(400, "an object store has no history or max_value_size");
+    }
+    return { subjects: [`$O.${bucket}.C.>`, `$O.${bucket}.M.>`] };
+  },
+  filterOf: (call) => {
+    if (!["", ">"].includes(call.text("filter"))) {
+      throw new HttpFailure(400, "object names cannot be filtered");
+    }
+    return `$O.${call.text("bucket")}.M.>`;
+  },
+  entryOf: (call, delivery) => {
+    const json = objectInfoOf(call.text("bucket"), delivery);
+    return json.name === "" ? null : { name: json.name, isDeleted: json.deleted, json };
+  },
+};
+
+function routesAt(
+  path: string,
+  suffix: string,
+  putResult: "Revision" | "ObjectInfo",
+): readonly Route[] {
+  const put = async (call: Call): Promise<Reply> => {
+    const info = await new StoredObject(call).write(call.number("previousRevision"));
+    return jsonReply(putResult === "Revision" ? info.revision : info);
+  };
+  return [
+    {
+      id: `getObject${suffix}`,
+      summary: "Download an object",
+      method: "GET",
+      path,
+      query: ["metaOnly"],
+      returns: ["bytes", "ObjectInfo"],
+      handle: get,
+    },
+    {
+      id: `putObject${suffix}`,
+      summary: "Upload an object",
+      method: "PUT",
+      path,
+      query: ["previousRevision"],
+      body: "bytes",
+      status: 201,
+      returns: [putResult],
+      handle: put,
+    },
+    {
+      id: `deleteObject${suffix}`,
+      summary: "Delete an object",
+      method: "DELETE",
+      path,
+      returns: [],
+      handle: (call) => new StoredObject(call).delete().then(() => emptyReply),
+    },
+  ];
+}
+
+export const objectRoutes: readonly Route[] = [
+  ...routesAt("/obj/{bucket}/{name}", "", "Revision"),
+  ...routesAt("/objm/buckets/{bucket}/keys/{name}", "InBucket", "ObjectInfo"),
+  ...bucketRoutes(kind),
+];
+
+async function get(call: Call): Promise<Reply> {
+  let object = new StoredObject(call);
+  let info = await object.info();
+  const link = linkOf(info);
+  const linkHeaders = link && {
+    "x-nats-obj-link-bucket": headerText(link.bucket),
+    "x-nats-obj-link-name": headerText(link.name),
+  };
+  if (call.flag("metaOnly")) {
+    return jsonReply(info, { ...headersOf(info), ...linkHeaders });
+  }
+  if (link !== null && parameters.bucket.accepts(link.bucket) && link.name !== "") {
+    object = new StoredObject(call, link.bucket, link.name);
+    info = await object.info();
+  }
+  if (linkOf(info) !== null) {
+    throw new HttpFailure(400, "the object is a link to a bucket or to another link");
+  }
+  return bytesReply(await downloadBody(call, object.read(info)), {
+    ...headersOf(info),
+    ...linkHeaders,
+  });
+}
+
+function linkOf({ options }: ObjectInfo): { bucket: string; name: string } | null {
+  const link = fieldsAt(new Fields(options), "link");
+  const bucket = link.string("bucket", "");
+  return bucket === "" ? null : { bucket, name: link.string("name", "") };
+}
+
+function headersOf(info: ObjectInfo): Record<string, string> {
+  const { name, bucket, nuid, size, chunks, digest, description, revision, mtime } = info;
+  const values = {
+    name,
+    bucket,
+    nuid,
+    size,
+    chunks,
+    digest,
+    description,
+    revision,
+    "mod-time": mtime,
+  };
+  return Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [`x-nats-obj-${key}`, headerText(`${value}`)]),
+  );
+}

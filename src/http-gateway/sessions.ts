@@ -1,0 +1,279 @@
+// Logs callers in, and keeps their connections. Requests with the same credentials and address share a session, so that they cost
+// one login and have one rate limit. An event stream has a session of its own.
+
+import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { Timer } from "../base/timer.ts";
+import { looksLikeJwt } from "../formats/compact-jwt.ts";
+import type { Host } from "../ports/host.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import { CallerConnection, type ClientFacts } from "./caller-connection.ts";
+import { asFailure, causedBy, HttpFailure, shuttingDown } from "./http-failure.ts";
+
+/** A shared session is closed after it has been unused for one to two of these intervals. */
+const idleSweepMillis = 15_000;
+const maxRequestsPerSession = 1024;
+const maxSessionBufferBytes: number = 64 * 1024 * 1024;
+const eventPipeBytes: number = 128 * 1024;
+const maxLoginFailures = 10;
+const failureMillis = 60_000;
+/** Failures are counted by this many hexadecimal digits of a digest, which bounds the table. */
+const failureKeyLength = 4;
+
+export interface Caller {
+  /** The value of the Authorization header, or "". */
+  readonly authorization: string;
+  readonly address: string;
+  /** The request names the server by its own address, and has passed no proxy. */
+  readonly isDirect: boolean;
+}
+
+export interface SessionsDeps {
+  readonly host: Host;
+  readonly clients: ClientFacts;
+  maxSessions(): number;
+  accept(socket: Socket, caller: Caller): SocketHandlers;
+  /** Whether a bearer value belongs in the `jwt` field of CONNECT. */
+  isUserJwt(token: string): boolean;
+}
+
+type Credentials = { user?: string; pass?: string; auth_token?: string; jwt?: string };
+
+export class Session {
+  readonly connection: CallerConnection;
+  /** Rejects with HttpFailure if the login fails. */
+  readonly loggedIn: Promise<void>;
+  /** "idle" has had no request since the last sweep. "last" closes when its requests have ended. */
+  #state: "used" | "idle" | "last" = "used";
+  #requests = 0;
+  #bufferedBytes = 0;
+
+  constructor(connection: CallerConnection, loggedIn: Promise<void>) {
+    this.connection = connection;
+    this.loggedIn = loggedIn;
+  }
+
+  get hasRequests(): boolean {
+    return this.#requests > 0;
+  }
+
+  beginRequest(): void {
+    if (this.#requests >= maxRequestsPerSession) {
+      throw new HttpFailure(429, `more than ${maxRequestsPerSession} concurrent requests`);
+    }
+    this.#requests += 1;
+    if (this.#state === "idle") {
+      this.#state = "used";
+    }
+  }
+
+  reserve(bytes: number): void {
+    if (this.#bufferedBytes + bytes > maxSessionBufferBytes) {
+      throw new HttpFailure(429, "the caller's concurrent requests hold too much data");
+    }
+    this.#bufferedBytes += bytes;
+  }
+
+  endRequest(reservedBytes: number): void {
+    this.#requests -= 1;
+    this.#bufferedBytes -= reservedBytes;
+    if (this.#state === "last") {
+      this.closeAfterRequests();
+    }
+  }
+
+  closeAfterRequests(): void {
+    this.#state = "last";
+    if (!this.hasRequests) {
+      this.connection.close();
+    }
+  }
+
+  sweep(): void {
+    if (this.#state === "idle") {
+      this.connection.close();
+    } else if (!this.hasRequests) {
+      this.#state = "idle";
+    }
+  }
+}
+
+export class Sessions {
+  readonly #deps: SessionsDeps;
+  /** The key contains a digest of the credentials, so that lookup timing reveals nothing about them. */
+  readonly #shared: Map<string, Session> = new Map();
+  readonly #exclusive: Set<Session> = new Set();
+  readonly #failures: Map<string, number> = new Map();
+  readonly #sweeping = new Timer();
+  readonly #forgetting = new Timer();
+  #drained: PromiseWithResolvers<void> | null = null;
+
+  constructor(deps: SessionsDeps) {
+    this.#deps = deps;
+  }
+
+  get size(): number {
+    return this.#shared.size + this.#exclusive.size;
+  }
+
+  get eventStreams(): number {
+    return this.#exclusive.size;
+  }
+
+  /** Begins a request in the caller's shared session. */
+  share(caller: Caller): Session {
+    this.#checkRunning();
+    const { authorization, address, isDirect } = caller;
+    const key = `${address} ${isDirect} ${authorization && this.#digest(authorization)}`;
+    let session = this.#shared.get(key);
+    if (session === undefined) {
+      // The session's limits on requests and buffers bound the pipe.
+      session = this.#open(caller, Number.POSITIVE_INFINITY, () => this.#shared.delete(key));
+      this.#shared.set(key, session);
+      this.#sweeping.repeat(this.#deps.host.timers, idleSweepMillis, () => this.#sweep());
+    }
+    session.beginRequest();
+    return session;
+  }
+
+  /** Begins the only request of a new session. */
+  openExclusive(caller: Caller): Session {
+    this.#checkRunning();
+    const session = this.#open(caller, eventPipeBytes, () => this.#exclusive.delete(session));
+    this.#exclusive.add(session);
+    session.beginRequest();
+    session.closeAfterRequests();
+    return session;
+  }
+
+  endEventStreams(reason: HttpFailure): void {
+    for (const { connection } of this.#exclusive) {
+      connection.close(reason);
+    }
+  }
+
+  /** Rejects new requests and ends the event streams. Resolves when the other requests have finished. */
+  drain(): Promise<void> {
+    this.#drained ??= Promise.withResolvers();
+    this.#sweeping.close();
+    this.#forgetting.close();
+    this.endEventStreams(shuttingDown);
+    for (const session of this.#shared.values()) {
+      session.closeAfterRequests();
+    }
+    this.#checkDrained();
+    return this.#drained.promise;
+  }
+
+  #checkDrained(): void {
+    if (this.size === 0) {
+      this.#drained?.resolve();
+    }
+  }
+
+  #checkRunning(): void {
+    if (this.#drained !== null) {
+      throw shuttingDown;
+    }
+  }
+
+  #open(caller: Caller, pipeBytes: number, forget: () => void): Session {
+    const { host, clients, accept, isUserJwt } = this.#deps;
+    const credentials = credentialsOf(caller.authorization, isUserJwt);
+    const failureKey = this.#failureKeyOf(caller.address, credentials);
+    this.#checkFailures(failureKey);
+    this.#makeSpace();
+    const connection = new CallerConnection({
+      host,
+      clients,
+      pipeBytes,
+      address: caller.address,
+      accept: (socket) => accept(socket, caller),
+      onClosed: () => {
+        forget();
+        this.#checkDrained();
+      },
+    });
+    const loggedIn = this.#logIn(connection, credentials, failureKey).catch((error: unknown) => {
+      connection.close();
+      throw error;
+    });
+    return new Session(connection, loggedIn);
+  }
+
+  async #logIn(
+    connection: CallerConnection,
+    credentials: Credentials,
+    failureKey: string | null,
+  ): Promise<void> {
+    const failure = await connection.logIn(credentials).then(() => null, asFailure);
+    // Concurrent guesses must not learn their results either.
+    this.#checkFailures(failureKey);
+    if (failure?.status === 401 && failureKey !== null) {
+      this.#failures.set(failureKey, (this.#failures.get(failureKey) ?? 0) + 1);
+      this.#forgetting.ensure(this.#deps.host.timers, failureMillis, () => this.#failures.clear());
+    }
+    if (failure !== null) {
+      throw failure;
+    }
+  }
+
+  /** Many users share the address of a proxy, so failures count per user name, and only for secrets that can be guessed. */
+  #failureKeyOf(address: string, { user = "", pass, auth_token }: Credentials): string | null {
+    const secret = pass ?? auth_token;
+    return secret === undefined || looksLikeJwt(secret)
+      ? null
+      : this.#digest(`${address} ${user}`).slice(0, failureKeyLength);
+  }
+
+  #checkFailures(key: string | null): void {
+    if (key !== null && (this.#failures.get(key) ?? 0) >= maxLoginFailures) {
+      const headers = { "retry-after": "60" };
+      throw new HttpFailure(429, "too many failed logins: try again in a minute", { headers });
+    }
+  }
+
+  #makeSpace(): void {
+    const max = this.#deps.maxSessions();
+    while (this.size >= max) {
+      const unused = this.#shared.values().find((session) => !session.hasRequests);
+      if (unused === undefined) {
+        throw new HttpFailure(429, `the gateway has reached max_sessions (${max})`);
+      }
+      unused.connection.close();
+    }
+  }
+
+  #sweep(): void {
+    for (const session of this.#shared.values()) {
+      session.sweep();
+    }
+    if (this.#shared.size === 0) {
+      this.#sweeping.stop();
+    }
+  }
+
+  #digest(text: string): string {
+    const hasher = this.#deps.host.newSha256();
+    hasher.update(utf8Bytes(text));
+    return hasher.digest().toHex();
+  }
+}
+
+/** Returns the fields of CONNECT. A value without a scheme is a token, because Synadia's client sends it that way. */
+function credentialsOf(authorization: string, isUserJwt: SessionsDeps["isUserJwt"]): Credentials {
+  if (authorization === "") {
+    return {};
+  }
+  if (!/^basic /i.test(authorization)) {
+    const token = authorization.replace(/^bearer +/i, "");
+    return isUserJwt(token) ? { jwt: token } : { auth_token: token };
+  }
+  // In a query string, an unescaped plus sign arrives as a space.
+  const encoded = authorization.slice("basic ".length).trimStart().replaceAll(" ", "+");
+  try {
+    const [user = "", ...rest] = utf8Text(Uint8Array.fromBase64(encoded)).split(":");
+    return { user, pass: rest.join(":") };
+  } catch (cause) {
+    throw causedBy(cause, 401, "the Basic credentials are not valid base64");
+  }
+}

@@ -1,0 +1,158 @@
+// Runs the HTTP gateway's listener, and connects its callers to the broker. The gateway's code is loaded only if it is configured.
+
+import { previewJwt } from "../auth/jwt/jwt.ts";
+import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
+import { httpGatewayOrigin } from "../broker/connection/connection-origin.ts";
+import { ClientSession } from "../broker/session/client-session.ts";
+import type { ConfigChange } from "../config/diff/changes.ts";
+import {
+  defaultHttpGatewayOptions,
+  type HttpGatewayOptions,
+} from "../config/options/http-gateway-options.ts";
+import { isLoopbackHost } from "../config/options/listen-options.ts";
+import { addressOf } from "../formats/address.ts";
+import type { ClientFacts } from "../http-gateway/caller-connection.ts";
+import type { HttpGateway } from "../http-gateway/http-gateway.ts";
+import type { Caller } from "../http-gateway/sessions.ts";
+import type { HttpGatewayStatus } from "../monitor/server-view.ts";
+import type { WebListener } from "../ports/http.ts";
+import type { Pending, ServerParts, Service } from "./service.ts";
+
+/** A stopping server waits this long for HTTP requests to finish. */
+const maxFinishMillis = 2000;
+
+export class HttpGatewayService implements Service {
+  /** Null unless the gateway has started. */
+  url: string | null = null;
+  readonly #deps: ServerParts;
+  #running: { readonly gateway: HttpGateway; readonly listener: WebListener } | null = null;
+  #finished: Pending = null;
+  #isDraining = false;
+
+  constructor(deps: ServerParts) {
+    this.#deps = deps;
+  }
+
+  get stats(): HttpGatewayStatus | null {
+    if (this.#running === null) {
+      return null;
+    }
+    const { sessions, responses } = this.#running.gateway;
+    return { sessions: sessions.size, eventStreams: sessions.eventStreams, responses };
+  }
+
+  start(): Pending {
+    return this.#deps.options.httpGateway === null ? null : this.#load();
+  }
+
+  reload({ kind }: ConfigChange): void {
+    if (kind === "http-origins-reduced") {
+      this.#running?.gateway.onOriginsReduced();
+    }
+  }
+
+  drain(): void {
+    this.#isDraining = true;
+    this.#deps.tls.httpGatewayListener = null;
+    this.#running?.listener.stop();
+    void this.#running?.gateway.sessions.drain();
+  }
+
+  leave(): Pending {
+    return this.stop();
+  }
+
+  stop(): Pending {
+    this.drain();
+    this.#finished ??= this.#running && this.#finish(this.#running.gateway);
+    return this.#finished;
+  }
+
+  /** The last responses are written at the end of this turn. */
+  close(): void {
+    const listener = this.#running?.listener;
+    if (listener !== undefined) {
+      this.#deps.host.timers.endOfTurn(() => listener[Symbol.dispose]());
+    }
+  }
+
+  get #options(): HttpGatewayOptions {
+    return this.#deps.options.httpGateway ?? defaultHttpGatewayOptions;
+  }
+
+  async #finish({ sessions }: HttpGateway): Promise<void> {
+    const late = Promise.withResolvers<void>();
+    using _timer = this.#deps.host.timers.after(maxFinishMillis, late.resolve);
+    await Promise.race([sessions.drain(), late.promise]);
+  }
+
+  async #load(): Promise<void> {
+    const loaded = await import("../http-gateway/http-gateway.ts");
+    if (this.#isDraining) {
+      return;
+    }
+    const { host, broker, options } = this.#deps;
+    this.#listen(
+      new loaded.HttpGateway({
+        host,
+        clientHost: options.client.host,
+        clients: clientFactsOf(this.#deps),
+        allowedOrigins: () => this.#options.allowedOrigins,
+        maxSessions: () => this.#options.maxSessions,
+        isUserJwt: (token) =>
+          options.operatorMode !== null && previewJwt("user", token, host.crypto).ok,
+        accept: (socket, caller) =>
+          broker.accept(
+            socket,
+            httpGatewayOrigin(() => this.#requiresSecret(caller)),
+          ),
+      }),
+    );
+  }
+
+  #listen(gateway: HttpGateway): void {
+    const { tls, options } = this.#deps;
+    const { http, log } = this.#deps.host;
+    const host = this.#options.host || options.client.host;
+    const address = { host, port: this.#options.port, tls: tls.httpGatewaySettings };
+    try {
+      this.#running = {
+        gateway,
+        listener: http.serveWeb(address, (request) => gateway.respond(request)),
+      };
+    } catch (failure) {
+      throw listenError(`Unable to start the HTTP gateway: ${messageOf(failure)}`, failure);
+    }
+    const { listener } = this.#running;
+    tls.httpGatewayListener = listener;
+    this.url = `${address.tls === null ? "http" : "https"}://${addressOf(host, listener.port)}`;
+    log.notice(`Listening for HTTP gateway requests on ${this.url}`);
+    if (address.tls === null && !isLoopbackHost(host)) {
+      log.warn("The HTTP gateway has no TLS, so credentials and messages travel in plaintext");
+    }
+  }
+
+  /** Unless the gateway has its own no_auth_user, an anonymous caller gets no access that the client port would not give it. */
+  #requiresSecret({ authorization, isDirect }: Caller): boolean {
+    const isInvited = authorization === "" && this.#options.noAuthUser !== null;
+    return this.#deps.options.tls?.verifiesClients === true || !(isInvited || isDirect);
+  }
+}
+
+function clientFactsOf(server: ServerParts): ClientFacts {
+  const sessionOf = (id: number): ClientSession | null => {
+    const session = server.broker.connections.findClient(id)?.session;
+    return session instanceof ClientSession ? session : null;
+  };
+  return {
+    maxControlLine: () => server.options.maxControlLine,
+    maxPayload: (id) => {
+      const session = sessionOf(id);
+      return session?.admission.slotLimitsIn(session.account).maxPayload ?? null;
+    },
+    allowedSubscriptions: (id) => sessionOf(id)?.identity?.permissions?.subscribe.allow ?? [],
+    wasThrottledSince: (id, millis) =>
+      sessionOf(id)?.connection.limited?.throttle.hasWaitedSince(millis) ?? false,
+  };
+}
