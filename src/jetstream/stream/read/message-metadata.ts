@@ -87,16 +87,13 @@ export class MessageMetadata {
 
   subject(bytes: Uint8Array, start: number, length: number): void {
     this.#append(subjectKey);
-    this.#append(bytes, start, length);
+    this.#range(bytes, start, length);
     this.#append(lineEnd);
   }
 
   subjectText(subject: string): void {
     this.#append(subjectKey);
-    this.#reserve(subject.length);
-    for (let at = 0; at < subject.length; at++) {
-      this.bytes[this.length++] = subject.charCodeAt(at);
-    }
+    this.#text(subject);
     this.#append(lineEnd);
   }
 
@@ -114,7 +111,7 @@ export class MessageMetadata {
 
   /** Adds a numeric header. `key` includes its colon and space. */
   line(key: string, value: number): void {
-    this.#append(utf8Bytes(key));
+    this.#text(key);
     this.#number(value);
     this.#append(lineEnd);
   }
@@ -124,7 +121,22 @@ export class MessageMetadata {
     return this.block;
   }
 
-  #append(bytes: Uint8Array, start = 0, length: number = bytes.length): void {
+  #append(bytes: Uint8Array): void {
+    this.#reserve(bytes.length);
+    this.bytes.set(bytes, this.length);
+    this.length += bytes.length;
+  }
+
+  #text(byteText: string): void {
+    this.#reserve(byteText.length);
+    const { bytes, length } = this;
+    for (let at = 0; at < byteText.length; at++) {
+      bytes[length + at] = byteText.charCodeAt(at);
+    }
+    this.length += byteText.length;
+  }
+
+  #range(bytes: Uint8Array, start: number, length: number): void {
     this.#reserve(length);
     const to = this.bytes;
     let at = this.length;
