@@ -18,7 +18,6 @@ const fileOf = {
   httpGateway: "src/http-gateway/http-failure.ts",
   operatorMode: "src/resolver/operator-mode.ts",
   oidc: "src/host/crypto/jose-keys.ts",
-  httpGateway: "src/http-gateway/http-gateway.ts",
   ocsp: "src/tls/ocsp/ocsp-verifier.ts",
   ocspParser: "src/host/tls/bun-ocsp.ts",
   syslog: "src/host/logging/syslog.ts",
