@@ -39,7 +39,14 @@ import {
   type Standalone,
 } from "./replica-registry.ts";
 import { demote, openDemoted, promote } from "./replica-scaling.ts";
-import { closeUnlisted, isOnlyCopy, isUnlisted, keepOnlyCopy } from "./retired-replicas.ts";
+import {
+  closeUngrouped,
+  closeUnlisted,
+  hasLostAssignment,
+  isOnlyCopy,
+  isUnlisted,
+  keepOnlyCopy,
+} from "./retired-replicas.ts";
 import { UnassignedStreams } from "./unassigned-streams.ts";
 
 /** The time that the other initial members get to open their replicas before the first one campaigns. */
@@ -402,6 +409,10 @@ export class LocalReplicas implements ReplicaHost {
     const { group } = state.replicated;
     if (isClosed(replica)) {
       this.#halt(replica, state);
+    } else if (group === null && hasLostAssignment(this.#deps, replica)) {
+      closeUngrouped(this.#registry, replica, state).catch((error: unknown) =>
+        this.#registry.fail(replica, `it cannot be closed: ${traceUnlessFatal(error)}`),
+      );
     } else if (group !== null && isUnlisted(this.#deps, group)) {
       closeUnlisted(this.#registry, replica, state, group.name).catch((error: unknown) =>
         this.#registry.fail(

@@ -61,6 +61,27 @@ export async function closeUnlisted(
   });
 }
 
+/** Opening can take several turns, during which the meta state may catch up. The replica then never gets its group. */
+export function hasLostAssignment(
+  { service }: LocalReplicasDeps,
+  { id, location }: Replica,
+): boolean {
+  const { replicas = [], leaving = [] } =
+    service().meta.state?.find(location.account, location.stream) ?? {};
+  return ![...replicas, ...leaving].includes(id);
+}
+
+/** Frees the stream's name. StoredReplicas decides about the files. */
+export async function closeUngrouped(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  { local }: Replicated,
+): Promise<void> {
+  replica.state = { kind: "erasing" };
+  await replica.account.host.close(local, "leadership");
+  registry.settle(replica, null);
+}
+
 /** A stream is copied only through a Raft group, so the messages of a replica that has none were never passed on. */
 export function isOnlyCopy({ markers }: LocalReplicasDeps, id: ReplicaId): boolean {
   const location = markers.locationOf(id);
