@@ -158,7 +158,7 @@ async function fill(
     await releaseAbsent(deps.target, moves).catch(messageOrRethrow);
     throw failure;
   }
-  await each(uncommitted(moves), (move) => move.unreserve());
+  await each(uncommitted(moves), (move) => move.liftLimits());
   deps.report(`copying ${plural(uncommitted(moves).length, "stream")}`);
   await each(uncommitted(moves), async (move) => {
     await move.catchUp();

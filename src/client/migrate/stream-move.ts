@@ -101,16 +101,20 @@ export class StreamMove implements Disposable {
       const skipped =
         hasCopy && copy.last > 0 ? 0 : Math.max(0, Math.min(stream.first, stream.last) - 1);
       this.#feed = new MirrorFeed(target, this.name, this.#marker.id, skipped);
-      await target.api(
-        `STREAM.${hasCopy ? "UPDATE" : "CREATE"}.${this.name}`,
-        this.#copyConfig(!hasCopy),
-      );
+      if (hasCopy) {
+        await target.update(this.#copyConfig());
+      } else {
+        // nats-server removes the messages of later consumers without acknowledgements only if the stream was created with its retention.
+        const { retention } = this.#config;
+        await target.api(`STREAM.CREATE.${this.name}`, { ...this.#copyConfig(true), retention });
+      }
     }
   }
 
-  /** Lifts `max_bytes` while the copy fills. */
-  async unreserve(): Promise<void> {
-    if (this.#feed !== null && this.#liftsMaxBytes) {
+  /** Lifts `max_bytes` and interest retention while the copy fills. */
+  async liftLimits(): Promise<void> {
+    const isLimited = this.#liftsMaxBytes || this.#config["retention"] === "interest";
+    if (this.#feed !== null && isLimited) {
       await this.#deps.target.update(this.#copyConfig());
     }
   }

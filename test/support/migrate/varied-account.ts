@@ -102,6 +102,7 @@ async function fill(side: Deployment): Promise<void> {
   });
   await addStream(side, "JOBS", { retention: "workqueue", max_msgs: 10, discard: "new" });
   await addStream(side, "NEWS", { retention: "interest" });
+  await addStream(side, "TICKS", { retention: "interest" });
   await addStream(side, "MEMORY", {
     storage: "memory",
     max_msgs: 5,
@@ -246,6 +247,10 @@ async function requirePositions(
   assert.deepEqual(await consume(to, "NEWS", "worker", "++"), [3, 5]);
   await reached(to, "NEWS", "messages", 5);
   await reached(to, "JOBS", "messages", 8);
+  await addConsumer(to, "TICKS", "reader", { ack_policy: "none" });
+  await publishMany(to, 3, () => "TICKS.a");
+  assert.deepEqual(await consume(to, "TICKS", "reader", "--"), [1, 2]);
+  await reached(to, "TICKS", "messages", 1);
 }
 
 export async function moveVariedAccount(
