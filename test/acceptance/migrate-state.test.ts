@@ -273,6 +273,13 @@ test("a mirror of a work queue in another domain cannot move", async () => {
   expect(await migrate(from, to, "plan")).toContain("S cannot move: it consumes the messages");
 });
 
+test("a sealed stream that accepts no update is refused before anything closes", async () => {
+  await addStream(from, "S", { subject_delete_marker_ttl: 60e9 });
+  const { config } = await from.session.require("STREAM.INFO.S");
+  await from.session.require("STREAM.UPDATE.S", { ...config, sealed: true });
+  expect(await migrate(from, to, "plan")).toContain("S cannot move: it is sealed");
+});
+
 async function addExhausted(): Promise<void> {
   await addStream(from, "S", { retention: "interest" });
   await addConsumer(from, "S", "worker", { max_deliver: 1 });

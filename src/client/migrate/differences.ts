@@ -25,6 +25,7 @@ export interface Difference {
     | "repeated_jobs"
     | "delivery_counts"
     | "last_messages"
+    | "retained_messages"
     | "expiring_consumer"
     | "duplicate_ids"
     | "source_rereads"
@@ -124,6 +125,15 @@ export function consumerDifferences(
   if (policy === "last_per_subject" && stream.config["max_msgs_per_subject"] !== 1 && count > 0) {
     const text = `the target chooses the last message of each subject again, so up to ${plural(count, "pending message")} may differ`;
     found.push({ kind: "last_messages", count, text });
+  }
+  // nats-server sets up this removal only when it loads a stream, and the copy is created with the retention "limits".
+  if (
+    target.isNatsServer &&
+    stream.config["retention"] === "interest" &&
+    config["ack_policy"] === "none"
+  ) {
+    const text = "the stream keeps the messages that it receives until the target is restarted";
+    found.push({ kind: "retained_messages", text });
   }
   const seconds = Number(JSON.stringify(config["inactive_threshold"])) / nanosPerSecond;
   if (!target.keepsState && seconds > 0 && seconds < switchSeconds) {

@@ -415,6 +415,10 @@ function settingErrors(
       "it has sources and removes finished messages, so it would read them all again",
     ],
     [
+      config["sealed"] && (config["subject_delete_marker_ttl"] || config["allow_msg_schedules"]),
+      "it is sealed and has delete markers or schedules, so the origin rejects the update that closes it",
+    ],
+    [
       inputs.some((input) => input["consumer"]),
       "it reads through a durable consumer, which the two sides would share",
     ],
