@@ -73,6 +73,10 @@ export async function streamDifferences(
   if (config["first_seq"] && !target.isNatsServer && !keepsFirstSequence(target, stream)) {
     found.push(settingDifference("first_seq", "is no longer reported"));
   }
+  // nats-server clears it whenever it loads a mirror's configuration: at a restart, and in a cluster at once.
+  if (target.isNatsServer && isMirror(config) && config["duplicate_window"]) {
+    found.push(settingDifference("duplicate_window", "may be cleared"));
+  }
   for (const mirrored of isMirror(config) ? localInputNames(config) : []) {
     const isDirect = Boolean((await origin.stream(mirrored)).config["allow_direct"]);
     if (isDirect !== Boolean(config["mirror_direct"])) {
