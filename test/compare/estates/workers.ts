@@ -66,7 +66,12 @@ export class Worker {
   async returnOpenJobs(session: ApiSession): Promise<void> {
     for (const [seq, reply] of this.#open) {
       const { message } = await session.api(`STREAM.MSG.GET.${this.#stream}`, { seq });
-      await this.#respond(session, reply, message ? "-NAK" : "+ACK");
+      const { ack_floor, delivered } = await session.require(`CONSUMER.INFO.${this.#path}`);
+      // nats-server ignores a NAK whose consumer sequence is not above its ack floor, which can pass a job that is still open.
+      const tokens = reply.split(".");
+      const isPassed = Number(tokens.at(-3)) <= ack_floor.consumer_seq;
+      const subject = isPassed ? tokens.with(-3, `${delivered.consumer_seq}`).join(".") : reply;
+      await this.#respond(session, subject, message ? "-NAK" : "+ACK");
     }
   }
 
