@@ -9,7 +9,7 @@ const executable: string = process.env["MIDGE_PREVIOUS"] ?? "";
 
 /** The releases from which a rolling upgrade must work: commits, or only the executable that MIDGE_PREVIOUS names. */
 export const previousReleases: readonly string[] =
-  executable === "" ? ["6f5ed1f", "8ef10403", "350c2c8a"] : [executable];
+  executable === "" ? ["6f5ed1f", "8ef10403", "350c2c8a", "562eb900"] : [executable];
 
 export interface PreviousRelease extends Disposable {
   readonly command: readonly string[];
