@@ -42,9 +42,11 @@ export class Device {
         device.isSessionPresent = replies[2] === "\x01";
         device.onData = () => undefined;
         const isAccepted = replies[3] === "\0" && replies[8] !== "\x80";
-        isAccepted
-          ? resolve(device)
-          : reject(new Error(`${id} was rejected: ${bytesOf(replies).toHex()}`));
+        if (isAccepted) {
+          resolve(device);
+        } else {
+          reject(new Error(`${id} was rejected: ${bytesOf(replies).toHex()}`));
+        }
       }
     };
     await Bun.connect({

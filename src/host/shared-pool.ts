@@ -13,7 +13,11 @@ const jobs: Map<unknown, number> = new Map();
 export function occupyingThread<T>(job: Promise<T>, key: unknown = job): Promise<T> {
   const release = (): void => {
     const left = (jobs.get(key) ?? 0) - 1;
-    left > 0 ? jobs.set(key, left) : jobs.delete(key);
+    if (left > 0) {
+      jobs.set(key, left);
+    } else {
+      jobs.delete(key);
+    }
   };
   jobs.set(key, (jobs.get(key) ?? 0) + 1);
   job.then(release, release);

@@ -675,7 +675,9 @@ export function flushAll(
   onFlushed?: () => void,
 ): ReadonlySet<unknown> {
   const awaited = new Set(links);
-  links.length === 0 && onFlushed?.();
+  if (links.length === 0) {
+    onFlushed?.();
+  }
   for (const link of [...awaited]) {
     link.flush(() => awaited.delete(link) && awaited.size === 0 && onFlushed?.());
   }

@@ -476,7 +476,9 @@ export class ReplicaGroup {
 
   /** Reports that a member is down. A leader may step down now, so it first appends the changes that it has accepted. */
   silent(id: MemberId, mayReturn = false): void {
-    this.isLeading && this.#flushState(false);
+    if (this.isLeading) {
+      this.#flushState(false);
+    }
     this.withNode((node) => node.silent(id, mayReturn && this.state.electionGrace?.begin(id)));
   }
 

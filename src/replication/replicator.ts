@@ -670,7 +670,11 @@ export class Replicator {
   #work(group: ReplicaGroup, storesFirst: boolean): void {
     if (this.#has(group)) {
       const volatile = this.#volatile.get(group.name);
-      volatile === undefined ? group.work(this.#journal.isBusy, storesFirst) : volatile.work();
+      if (volatile === undefined) {
+        group.work(this.#journal.isBusy, storesFirst);
+      } else {
+        volatile.work();
+      }
       this.#updateTracking(group);
     }
   }

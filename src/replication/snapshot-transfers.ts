@@ -213,7 +213,11 @@ export class SnapshotTransfers {
   /** The receiver writes a chunk to its files, so the entries that the chunk reflects must be synced here first. */
   #post({ state: { caching } }: ReplicaGroup, item: SnapshotChunk | SnapshotStatus): void {
     const post = (): void => this.#owner.post(item.to, item);
-    caching === undefined ? post() : caching.whenStored(post);
+    if (caching === undefined) {
+      post();
+    } else {
+      caching.whenStored(post);
+    }
   }
 
   #awaitsDisk(snapshot: OutgoingSnapshot, group: ReplicaGroup): boolean {

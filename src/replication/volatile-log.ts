@@ -116,7 +116,11 @@ export class VolatileLog {
     group.work(false);
     if (group.error === null) {
       this.#copyTerm = group.applied >= this.#copyEnd ? 0 : this.#copyTerm;
-      this.#isOutdated ? this.#write() : this.#report();
+      if (this.#isOutdated) {
+        this.#write();
+      } else {
+        this.#report();
+      }
     }
   }
 

@@ -105,7 +105,11 @@ export class HoldingService implements Service {
     const { timers } = this.#deps.host;
     const isWanted = (): boolean => !(this.#resources.disposed || client?.isClosed);
     const run = (): void => timers.scheduler.recovery.run("failover", work, isWanted);
-    millis === 0 ? run() : this.#timers.add(timers, millis, run);
+    if (millis === 0) {
+      run();
+    } else {
+      this.#timers.add(timers, millis, run);
+    }
   };
 
   start(): void {
@@ -115,11 +119,15 @@ export class HoldingService implements Service {
     const { leafnodes } = this.#deps.leafnodes;
     const watchPulls = watchLinkedPulls({ ...this.#deps.host, broker, later: this.#later });
     leafnodes.onJoined = (link): void => {
-      link.account && watchPulls(broker.internalClient(link.account));
+      if (link.account) {
+        watchPulls(broker.internalClient(link.account));
+      }
       this.holding.onLinkJoined(link);
     };
     leafnodes.onLeft = (link): void => {
-      this.#resources.disposed || this.holding.leaves.onUnlinked(link);
+      if (!this.#resources.disposed) {
+        this.holding.leaves.onUnlinked(link);
+      }
       this.#repeatGets(link);
     };
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");

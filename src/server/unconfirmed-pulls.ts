@@ -81,9 +81,13 @@ class UnconfirmedPulls {
     // A dead leader keeps its subscription interest, so its successor has got this request too.
     if (this.#pulls.size < maxUnconfirmedPulls && !(mayBeLost && this.#hasOtherWay(pull, ""))) {
       this.#pulls.add(pull);
-      this.#needsPing || this.#deps.timers.endOfTurn(this.#ping);
+      if (!this.#needsPing) {
+        this.#deps.timers.endOfTurn(this.#ping);
+      }
       this.#needsPing = true;
-      this.#isPolling || this.#pollLater();
+      if (!this.#isPolling) {
+        this.#pollLater();
+      }
     }
   }
 
@@ -103,14 +107,18 @@ class UnconfirmedPulls {
         break;
       }
       pull.untilMillis = Math.min(pull.untilMillis, untilMillis);
-      pull.mayBeLost || this.#pulls.delete(pull);
+      if (!pull.mayBeLost) {
+        this.#pulls.delete(pull);
+      }
     }
     this.#ping();
   };
 
   #pollLater(): void {
     this.#isPolling = this.#pulls.size > 0;
-    this.#isPolling && this.#deps.later(pollMillis, this.#review());
+    if (this.#isPolling) {
+      this.#deps.later(pollMillis, this.#review());
+    }
   }
 
   *#review(): Gradual<void> {

@@ -167,7 +167,11 @@ describe("a client that reads slowly", () => {
         "every message",
         () => {
           isReading = !isReading;
-          isReading ? slow.readAgain() : slow.stopReading();
+          if (isReading) {
+            slow.readAgain();
+          } else {
+            slow.stopReading();
+          }
           return slow.isClosed || messagesOf(slow) >= count;
         },
         patienceMillis,

@@ -454,7 +454,11 @@ export class PlainFabric implements Fabric {
   watchInterest(account: AccountIndex, isWatched: boolean): void {
     this.#state.account(account);
     const { watched } = this.#state.interest.feed;
-    isWatched ? watched.add(account) : watched.delete(account);
+    if (isWatched) {
+      watched.add(account);
+    } else {
+      watched.delete(account);
+    }
   }
 
   takeInterestChange(): InterestChange | null {

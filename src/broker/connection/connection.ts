@@ -551,7 +551,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #setPaused(isPaused: boolean): void {
     if (this.#isPaused !== isPaused) {
       this.#isPaused = isPaused;
-      isPaused ? this.socket.pause() : this.socket.resume();
+      if (isPaused) {
+        this.socket.pause();
+      } else {
+        this.socket.resume();
+      }
     }
   }
 

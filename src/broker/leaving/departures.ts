@@ -67,7 +67,9 @@ export class Departures implements Disposable {
       return;
     }
     broker.fabric.setAvoided(connection.slot, isSupportedByPeers());
-    this.#leaving.size === 0 && this.#tickLater();
+    if (this.#leaving.size === 0) {
+      this.#tickLater();
+    }
     this.#leaving.set(connection.cid, {
       opened,
       inboxes: new Set(),
@@ -95,7 +97,9 @@ export class Departures implements Disposable {
         now = clock.monotonicMillis();
       }
     }
-    this.#leaving.size > 0 && this.#tickLater();
+    if (this.#leaving.size > 0) {
+      this.#tickLater();
+    }
   }
 
   /** Returns whether the connection has entered its next phase. */
@@ -122,7 +126,9 @@ export class Departures implements Disposable {
         return false;
       }
       departure.phase = "reading";
-      isHalfClosed && this.#takeSubscriptions(departure, true);
+      if (isHalfClosed) {
+        this.#takeSubscriptions(departure, true);
+      }
     } else if (waited < closeWaitOf(departure) + roundTrip) {
       return false;
     } else {

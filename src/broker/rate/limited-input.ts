@@ -128,7 +128,11 @@ export class LimitedInput implements Decoder, LimitedClient {
   /** Charges a message that is not a frame of the input. If it has to wait, holds the connection instead and returns true. */
   holdsFor(bytes: number): boolean {
     this.#isHolding = !this.throttle.admit(bytes);
-    this.#isHolding ? this.connection.hold() : this.throttle.charge(1, bytes);
+    if (this.#isHolding) {
+      this.connection.hold();
+    } else {
+      this.throttle.charge(1, bytes);
+    }
     return this.#isHolding;
   }
 
@@ -267,9 +271,11 @@ export class LimitedInput implements Decoder, LimitedClient {
     const { isFull, endOffset } = this.#backlog;
     if (isFull !== this.isFull) {
       this.isFull = isFull;
-      isFull
-        ? this.#late.uploads.onPaused(endOffset, nowMillis)
-        : this.#late.uploads.onResumed(nowMillis);
+      if (isFull) {
+        this.#late.uploads.onPaused(endOffset, nowMillis);
+      } else {
+        this.#late.uploads.onResumed(nowMillis);
+      }
     }
     if (isFull) {
       this.deliveries?.onPaused();

@@ -154,7 +154,11 @@ export function startFileCall<Name extends keyof Calls>(
   onDone: (cause: unknown, result: ReturnType<Calls[Name]>) => void,
 ): void {
   const job = { name, values, onDone };
-  poolHasStorageThreads() ? runInPool(job) : threads.add(job);
+  if (poolHasStorageThreads()) {
+    runInPool(job);
+  } else {
+    threads.add(job);
+  }
 }
 
 /** Rejects with the system error. */

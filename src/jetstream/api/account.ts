@@ -51,7 +51,11 @@ export function purgeAccount(call: ApiCall): void {
   const onDone = (error: ApiError | null): void => {
     failure ??= error;
     if (--waiting === 0) {
-      failure === null ? call.answer({ initiated: true }) : call.refuse(failure);
+      if (failure === null) {
+        call.answer({ initiated: true });
+      } else {
+        call.refuse(failure);
+      }
     }
   };
   for (const stream of streams) {

@@ -39,14 +39,22 @@ type AdminHandler = (call: ApiCall, admin: ClusterAdmin) => void;
 function refusedIfStandalone(handler: AdminHandler): Serve {
   return (call) => {
     const { admin } = call.context.catalog;
-    admin === null ? call.refuse(apiErrors.clusterRequired) : handler(call, admin);
+    if (admin === null) {
+      call.refuse(apiErrors.clusterRequired);
+    } else {
+      handler(call, admin);
+    }
   };
 }
 
 function ignoredIfStandalone(handler: AdminHandler): Serve {
   return (call) => {
     const { admin } = call.context.catalog;
-    admin === null ? call.drop() : handler(call, admin);
+    if (admin === null) {
+      call.drop();
+    } else {
+      handler(call, admin);
+    }
   };
 }
 
@@ -135,7 +143,11 @@ export const moveReplica: Serve = refusedIfStandalone((call, admin) => {
 /** `SERVER.REBALANCE.PROGRESS.<account>.<stream>` */
 export const moveProgress: Serve = refusedIfStandalone((call, admin) => {
   const progress = admin.rebalancing.progress(call.token(3), call.token(4));
-  progress === null ? call.refuse(apiErrors.streamNotFound) : call.answer(progress);
+  if (progress === null) {
+    call.refuse(apiErrors.streamNotFound);
+  } else {
+    call.answer(progress);
+  }
 });
 
 /** `META.RESCUE`: every server executes it and replies. */

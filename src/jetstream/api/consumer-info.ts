@@ -33,7 +33,11 @@ export function withConsumerInfo(
       call.refuse(apiErrors.clusterNotAvail);
     }
   };
-  consumer.whenCounted === undefined ? onCounted(false) : consumer.whenCounted(onCounted);
+  if (consumer.whenCounted === undefined) {
+    onCounted(false);
+  } else {
+    consumer.whenCounted(onCounted);
+  }
 }
 
 export function consumerInfoJson(

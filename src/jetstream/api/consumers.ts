@@ -83,7 +83,11 @@ function whenAllCounted(
     }
   };
   for (const consumer of consumers) {
-    consumer.whenCounted === undefined ? done(false) : consumer.whenCounted(done);
+    if (consumer.whenCounted === undefined) {
+      done(false);
+    } else {
+      consumer.whenCounted(done);
+    }
   }
   done(false);
 }

@@ -75,7 +75,9 @@ export function forwardPulls(
   let early: Pick<KeptMessage, "subject" | "reply" | "headers" | "body">[] = [];
   const retry = (): void => {
     early = early.filter((one) => client.publish(one.subject, one.body, one) === 0 && isStarting());
-    early.length > 0 && timer.start(timers, retryMillis, retry);
+    if (early.length > 0) {
+      timer.start(timers, retryMillis, retry);
+    }
   };
   const deliver = (message: PassingMessage): void => {
     if (isOnlyDelayed(message, liveServers)) {

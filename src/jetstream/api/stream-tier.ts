@@ -272,7 +272,11 @@ function report(call: ApiCall, id: string, { progress, ended }: RestoreJob): voi
   void ended.then((failure) => {
     timer[Symbol.dispose]();
     if (!call.isEnded) {
-      failure === null ? answer(true) : call.refuse(apiErrors.streamRestore(failure));
+      if (failure === null) {
+        answer(true);
+      } else {
+        call.refuse(apiErrors.streamRestore(failure));
+      }
     }
   });
 }

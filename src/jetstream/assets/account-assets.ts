@@ -120,7 +120,11 @@ export class AccountAssets implements ApiAccount {
       const checked = this.#checkedNew(wanted, isPedantic);
       const existing = this.stream(wanted.name);
       if (!checked.ok || existing !== null) {
-        checked.ok ? done(null, existing) : done(checked.refusal, null);
+        if (checked.ok) {
+          done(null, existing);
+        } else {
+          done(checked.refusal, null);
+        }
         return;
       }
       const createdNanos = inheritedCreationNanos(wanted.metadata) ?? this.#deps.clock.wallNanos();

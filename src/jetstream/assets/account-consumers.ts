@@ -196,18 +196,22 @@ export class AccountConsumers implements ConsumerChanges {
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void {
     this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#running.get(name);
-      consumer === undefined
-        ? done(apiErrors.consumerNotFound)
-        : this.#change(consumer, config, done);
+      if (consumer === undefined) {
+        done(apiErrors.consumerNotFound);
+      } else {
+        this.#change(consumer, config, done);
+      }
     });
   }
 
   remove(name: string, reason: DeleteReason, onDone: OnApiDone): void {
     this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#byName.get(name);
-      consumer === undefined
-        ? done(apiErrors.consumerNotFound)
-        : this.#remove(consumer, reason, done);
+      if (consumer === undefined) {
+        done(apiErrors.consumerNotFound);
+      } else {
+        this.#remove(consumer, reason, done);
+      }
     });
   }
 

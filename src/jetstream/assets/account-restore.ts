@@ -185,7 +185,11 @@ export class AccountRestore implements StreamRestore {
     const { onEnd, complete } = this.#options;
     this.#account.advisories.stream(local.name, "create");
     onEnd(true);
-    complete === undefined ? onDone(null, local) : complete(local, onDone);
+    if (complete === undefined) {
+      onDone(null, local);
+    } else {
+      complete(local, onDone);
+    }
   }
 
   #fail(local: AccountStream, failure: ApiError, onDone: OnStream): void {

@@ -192,9 +192,14 @@ export class LeaderConsumers implements ConsumerHost {
     const { consumers, log } = leadership;
     const proceed = (): void => {
       if (leadership.onHandedOver === onSent && leadership === this.#leadership) {
-        consumers.hasUnsent || (log.reporter.isStarting && this.replica?.stream.failure === null)
-          ? this.replica?.stream.timers.after(unsentPollMillis, proceed)
-          : log.reporter.handOver(onSent);
+        if (
+          consumers.hasUnsent ||
+          (log.reporter.isStarting && this.replica?.stream.failure === null)
+        ) {
+          this.replica?.stream.timers.after(unsentPollMillis, proceed);
+        } else {
+          log.reporter.handOver(onSent);
+        }
       }
     };
     leadership.onHandedOver = onSent;

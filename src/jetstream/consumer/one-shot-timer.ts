@@ -48,9 +48,11 @@ export class OneShotTimer {
       this.due = Number.POSITIVE_INFINITY;
       const { fence, clock } = this.#deps;
       if (fence?.isClosed !== true) {
-        isSuspended(this.#deps)
-          ? this.at(clock.monotonicMillis() + suspendedMillis, action)
-          : action();
+        if (isSuspended(this.#deps)) {
+          this.at(clock.monotonicMillis() + suspendedMillis, action);
+        } else {
+          action();
+        }
       }
     });
   }

@@ -104,7 +104,11 @@ export class StreamIndex {
     for (const group of this.#staleGroups) {
       const placed = state?.streams.get(group);
       const stream = placed === undefined ? null : decodedStream(placed);
-      stream === null ? this.#remove(group) : this.#add(group, stream);
+      if (stream === null) {
+        this.#remove(group);
+      } else {
+        this.#add(group, stream);
+      }
     }
     this.#staleGroups.clear();
   }

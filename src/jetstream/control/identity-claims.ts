@@ -41,9 +41,11 @@ export class IdentityClaims implements Disposable {
     this.#resources.use(
       systemClient.watchInterest(({ subject }) => {
         if (subject.startsWith(prefix) && subject !== this.#subject) {
-          systemClient.hasListener(subject)
-            ? this.#send(subject, false)
-            : this.#made.delete(subject);
+          if (systemClient.hasListener(subject)) {
+            this.#send(subject, false);
+          } else {
+            this.#made.delete(subject);
+          }
         }
       }),
     );

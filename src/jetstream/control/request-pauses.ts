@@ -39,7 +39,11 @@ export class RequestPauses {
     const key = keyOf(stream);
     const count = (this.#running.get(key) ?? 0) + change;
     assert(count >= 0, "only a running request ends");
-    count === 0 ? this.#running.delete(key) : this.#running.set(key, count);
+    if (count === 0) {
+      this.#running.delete(key);
+    } else {
+      this.#running.set(key, count);
+    }
   }
 
   has(stream: StreamLocation): boolean {
@@ -76,7 +80,11 @@ export class RequestPauses {
 
   #poll(): void {
     for (const [key, pause] of this.#pauses) {
-      pause.isWanted() ? this.#review(key, pause) : this.#pauses.delete(key);
+      if (pause.isWanted()) {
+        this.#review(key, pause);
+      } else {
+        this.#pauses.delete(key);
+      }
     }
     if (this.#pauses.size === 0) {
       this.#timer.stop();

@@ -67,7 +67,9 @@ export class Failovers {
   *#run(batch: Failover[]): Gradual<void> {
     for (const [account, due] of Map.groupBy(batch.splice(0), ({ stream }) => stream.account)) {
       const client = this.#deps.clientOf(account);
-      client && this.#deps.later(0, makeUp(due, client, this.#deps), client);
+      if (client) {
+        this.#deps.later(0, makeUp(due, client, this.#deps), client);
+      }
       yield;
     }
   }
@@ -96,7 +98,9 @@ function* makeUp(failovers: Failover[], client: InternalClient, deps: HoldingDep
     const { stream } = failover;
     if (publish.reply.startsWith(mqttAckPrefix) || isMqttStream(stream.name)) {
       // The server of an MQTT client repeats its messages itself.
-      log.responseTo(publish) || failPublish(client, stream, publish.reply);
+      if (!log.responseTo(publish)) {
+        failPublish(client, stream, publish.reply);
+      }
     } else if (lost.has(failover)) {
       lost.get(failover)?.push(publish);
     } else if (stream.acknowledges && !log.responseTo(publish)) {

@@ -130,7 +130,9 @@ export class Holding implements NoticeListener, Disposable {
     }
     this.led.serving(stream);
     const hold = this.#deps.holds.get("mesh", idOf(stream));
-    hold?.isReopening && hold.forward();
+    if (hold?.isReopening) {
+      hold.forward();
+    }
   }
 
   /**
@@ -142,7 +144,9 @@ export class Holding implements NoticeListener, Disposable {
       const known = this.known.get(idOf(stream));
       timer[Symbol.dispose]();
       if ((this.led.stateOf(idOf(stream)) ?? "reopening") === "reopening") {
-        known?.hold?.isReopening && known.forget();
+        if (known?.hold?.isReopening) {
+          known.forget();
+        }
         this.led.stopped(stream, false, true);
       }
     };
@@ -206,9 +210,11 @@ export class Holding implements NoticeListener, Disposable {
       }
     };
     const isLocal = scope !== "domain" && from.id === this.#deps.self().id;
-    later.length === 0 || isLocal
-      ? proceed()
-      : this.#deps.flushLinks(scope === "domain" ? scope : from, proceed);
+    if (later.length === 0 || isLocal) {
+      proceed();
+    } else {
+      this.#deps.flushLinks(scope === "domain" ? scope : from, proceed);
+    }
   }
 
   /** Returns the steps that follow the flush, if any. */
@@ -226,16 +232,24 @@ export class Holding implements NoticeListener, Disposable {
       case "deposed":
         if (known?.isLedBy(from.id)) {
           known.failed("replaced");
-          from.id === this.#deps.self().id && known.hold?.keepStrays();
+          if (from.id === this.#deps.self().id) {
+            known.hold?.keepStrays();
+          }
         }
         return response(notice.id, notice.round);
       case "suspect": {
         const agree = response(notice.id, notice.round);
-        known?.isLedBy(notice.former, notice.tenure) ? known.suspected(agree) : agree();
+        if (known?.isLedBy(notice.former, notice.tenure)) {
+          known.suspected(agree);
+        } else {
+          agree();
+        }
         return null;
       }
       case "takeover":
-        known?.isLedBy(notice.former, notice.tenure) && known.failed("replaced");
+        if (known?.isLedBy(notice.former, notice.tenure)) {
+          known.failed("replaced");
+        }
         return response(notice.id, notice.round);
       case "asking": {
         const isShared = this.#deps.hubLinksOf(notice.account).every((link) => link.takesMoves);

@@ -54,7 +54,11 @@ export class Holds {
   /** Call before the account is closed. Without an argument, it applies to all accounts. */
   dropAccount(closing?: Account): void {
     for (const hold of this.#open.values()) {
-      closing && hold.spec.account !== closing.name ? hold.dropFrom(closing.index) : hold.abandon();
+      if (closing && hold.spec.account !== closing.name) {
+        hold.dropFrom(closing.index);
+      } else {
+        hold.abandon();
+      }
     }
   }
 }

@@ -161,7 +161,11 @@ export class KnownStream {
       this.failed("silent");
       const loss = this.#loss;
       const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
-      loss?.onRead ? loss.onRead.push(respond) : respond();
+      if (loss?.onRead) {
+        loss.onRead.push(respond);
+      } else {
+        respond();
+      }
     }
   }
 
@@ -270,9 +274,11 @@ export class KnownStream {
       isSettled: () => tenure.isSettled || this.#deps.known.get(this.#id) !== this,
       repeat: (ack, sentMillis) => {
         const ageMillis = this.#deps.clock.monotonicMillis() - sentMillis;
-        this.hold === null
-          ? this.#client?.release(repeatedAck(ack, ageMillis), holdKeyOf(stream), false)
-          : this.hold.repeatAck(ack, sentMillis);
+        if (this.hold === null) {
+          this.#client?.release(repeatedAck(ack, ageMillis), holdKeyOf(stream), false);
+        } else {
+          this.hold.repeatAck(ack, sentMillis);
+        }
       },
       onDone: (publishes, areRepeatable) => {
         Object.assign(loss, { publishes, areRepeatable, onRead: null });
@@ -305,8 +311,9 @@ export class KnownStream {
       this.#isFar && (loss?.publishes || (this.pulls && loss && loss.cause !== "closed"));
     const client = this.#client;
     outage.isRecovering = true;
-    client &&
+    if (client) {
       this.#deps.later(mustWait ? graceMillis : 0, this.#recover(client, isCurrent), client);
+    }
   }
 
   *#recover(client: InternalClient, isCurrent: () => boolean): Gradual<void> {
@@ -319,7 +326,9 @@ export class KnownStream {
       this.#endLoss();
       yield* this.pulls?.resume(holdKeyOf(this.stream), failure, this.#isFar) ?? [];
       // The fabric counts only deliveries from other servers.
-      this.#isLedHere && this.pulls?.clear();
+      if (this.#isLedHere) {
+        this.pulls?.clear();
+      }
     }
     if (isCurrent()) {
       this.#outage.isRecovering = false;
@@ -341,7 +350,9 @@ export class KnownStream {
     loss.publishes = null;
     if (publishes && (isReplaced || sinceMillis >= noticedMillis)) {
       const repeats = yield* publishes(this.#deps, client, mayRepeat ? sinceMillis : never);
-      this.#loss === loss && this.hold?.repeatPublishes(repeats, leader.id);
+      if (this.#loss === loss) {
+        this.hold?.repeatPublishes(repeats, leader.id);
+      }
     }
   }
 

@@ -100,7 +100,9 @@ export class LeafHolds {
       { scope: "hub", notice: (round) => ({ kind: "leaving", ...held, round }) },
       ({ outcome }) => {
         announced.rounds--;
-        outcome === "agreed" && respond(true);
+        if (outcome === "agreed") {
+          respond(true);
+        }
       },
     );
   }

@@ -147,9 +147,11 @@ export class LedStreams {
       return led.leaving;
     };
     this.review();
-    this.#isSupported
-      ? finish("mesh", yield { scope: "mesh", notice }, hubs)
-      : onDone("unsupported");
+    if (this.#isSupported) {
+      finish("mesh", yield { scope: "mesh", notice }, hubs);
+    } else {
+      onDone("unsupported");
+    }
   }
 
   *#releaseInDomain({ id }: Led): Steps {

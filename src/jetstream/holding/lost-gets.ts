@@ -47,7 +47,9 @@ export class LostGets {
   }
 
   *#makeUp(log: LogReader, losses: Losses, waits = 0): Gradual<void> {
-    waits === 0 && this.#losses.delete(log.client);
+    if (waits === 0) {
+      this.#losses.delete(log.client);
+    }
     const now = this.#deps.clock.monotonicMillis();
     const oldestMillis = now - repeatedMillis(this.#deps);
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
@@ -55,7 +57,9 @@ export class LostGets {
     yield* forEachInBatches(log.requests, stepEntries, (get) => {
       const { sinceMillis = 0, until = 0 } = losses.get(get.link) ?? {};
       const kind = get.millis >= sinceMillis && get.position < until && this.#kindOf(get);
-      kind && gets[kind].push(get);
+      if (kind) {
+        gets[kind].push(get);
+      }
     });
     const isRecent = (get: LoggedMessage): boolean =>
       now - (log.responseTo(get)?.millis ?? 0) < quietMillis;
@@ -78,14 +82,20 @@ export class LostGets {
     const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
     const next = new LogReader(log.client, log.client.logPosition);
     const millis = maxBatchPauseMillis + this.#deps.maxRoundTripMillis();
-    open.length > 0 && this.#deps.later(millis, this.#endStalled(next, open), log.client);
+    if (open.length > 0) {
+      this.#deps.later(millis, this.#endStalled(next, open), log.client);
+    }
   }
 
   *#endStalled(log: LogReader, batches: readonly LoggedMessage[]): Gradual<void> {
     yield* log.update();
     const active: LoggedMessage[] = [];
     for (const get of batches) {
-      log.responseTo(get) ? active.push(get) : sendNoResponders(log.client, get.reply);
+      if (log.responseTo(get)) {
+        active.push(get);
+      } else {
+        sendNoResponders(log.client, get.reply);
+      }
     }
     this.#watch(log, active);
   }

@@ -56,7 +56,9 @@ export class Notices implements Disposable {
     const scope = channel === "isolated" ? "hub" : channel === "takeover" ? "mesh" : channel;
     const deliver = ({ body }: { readonly body: Uint8Array }): void => {
       const message = decode(codec, body);
-      message && this.#listener.onNotices(scope, message.from, message.notices);
+      if (message) {
+        this.#listener.onNotices(scope, message.from, message.notices);
+      }
     };
     if (this.#client !== null && !this.#joined.has(channel)) {
       this.#joined.add(channel);
@@ -70,7 +72,11 @@ export class Notices implements Disposable {
       const isThere = server !== this.#deps.self().id && this.#hasJoined(scope, server);
       if (isThere && !others.has(server)) {
         others.add(server);
-        scope === "mesh" ? this.#listener.onJoined(server) : this.join(scope);
+        if (scope === "mesh") {
+          this.#listener.onJoined(server);
+        } else {
+          this.join(scope);
+        }
       } else if (!isThere && others.delete(server)) {
         this.#listener.onLost(server, scope);
       }
@@ -101,9 +107,11 @@ export class Notices implements Disposable {
     const usual = "former" in notice ? "takeover" : scope;
     const channel = isIsolated && this.isSupported("isolated") ? "isolated" : usual;
     for (const server of servers) {
-      server === self.id
-        ? this.#listener.onNotices(scope, self, [notice])
-        : this.#queue(channel, notice, server);
+      if (server === self.id) {
+        this.#listener.onNotices(scope, self, [notice]);
+      } else {
+        this.#queue(channel, notice, server);
+      }
     }
   }
 
@@ -113,9 +121,11 @@ export class Notices implements Disposable {
     }
     const messages = this.#unsent.getOrInsert(server, []);
     const last = messages.at(-1);
-    last?.channel === channel && last.notices.length < formats[channel].maxNotices
-      ? last.notices.push(notice)
-      : messages.push({ channel, notices: [notice] });
+    if (last?.channel === channel && last.notices.length < formats[channel].maxNotices) {
+      last.notices.push(notice);
+    } else {
+      messages.push({ channel, notices: [notice] });
+    }
   }
 
   #flush(): void {

@@ -116,14 +116,18 @@ export class OrphanedPulls implements PullCluster {
 
   #add(orphans: Orphans): void {
     const id = idOf(orphans.stream);
-    this.#orphans.has(id) || this.#deps.later(minPollMillis, this.#poll(id, minPollMillis));
+    if (!this.#orphans.has(id)) {
+      this.#deps.later(minPollMillis, this.#poll(id, minPollMillis));
+    }
     this.#orphans.getOrInsert(id, new Set()).add(orphans);
   }
 
   /** Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery would be acknowledged with the unsent ones. */
   onLeading(stream: StreamName): void {
     for (const orphans of this.#orphans.get(idOf(stream)) ?? []) {
-      orphans.notices && this.#review(orphans, false);
+      if (orphans.notices) {
+        this.#review(orphans, false);
+      }
     }
   }
 
@@ -133,7 +137,11 @@ export class OrphanedPulls implements PullCluster {
     const isHeld = (): boolean => this.#holds.get("mesh", id) !== null;
     yield* forEachInBatches(all, stepPulls, (orphans) => this.#review(orphans, isHeld()));
     const millis = Math.min(1.25 * waitedMillis, maxPollMillis);
-    all.size > 0 ? this.#deps.later(millis, this.#poll(id, millis)) : this.#orphans.delete(id);
+    if (all.size > 0) {
+      this.#deps.later(millis, this.#poll(id, millis));
+    } else {
+      this.#orphans.delete(id);
+    }
   }
 
   /** After a restart, the account may not be loaded yet. */

@@ -94,7 +94,11 @@ export class Rounds implements Disposable {
     if (round?.awaited.delete(party) && (round.awaited.size === 0 || !agrees)) {
       const end = (): unknown => timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
       const isFar = round.clusters.values().some((one) => one !== self().cluster);
-      agrees && isFar ? flushLinks("cluster", end) : end();
+      if (agrees && isFar) {
+        flushLinks("cluster", end);
+      } else {
+        end();
+      }
     }
   }
 

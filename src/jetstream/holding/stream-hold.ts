@@ -156,7 +156,9 @@ export class StreamHold implements Backlog {
     assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
     this.#state = state;
     for (const name of state === "holding" ? [] : this.#gates.keys()) {
-      lastingGates[state]?.includes(name) || this.closeGates(name);
+      if (!lastingGates[state]?.includes(name)) {
+        this.closeGates(name);
+      }
     }
     if (state === "forwarding" || state === "ended") {
       this.takeStrays();
@@ -262,7 +264,9 @@ export class StreamHold implements Backlog {
   #take(kind: HeldKind, passing: PassingMessage): void {
     if (!this.spec.skips?.(passing)) {
       this.#add(this.#heldOf(kind, asPublished(passing)));
-      this.isHigh && this.#client.slowPublisher(this);
+      if (this.isHigh) {
+        this.#client.slowPublisher(this);
+      }
     }
   }
 
@@ -340,12 +344,18 @@ export class StreamHold implements Backlog {
     }
     this.#waitedMillis += tickMillis;
     if (this.#state === "refusing") {
-      this.#waitedMillis >= maxPlannedHoldMillis && this.takeStrays();
+      if (this.#waitedMillis >= maxPlannedHoldMillis) {
+        this.takeStrays();
+      }
       this.#work();
     } else if (this.#waitedMillis < this.#limitMillis) {
       this.#coverGets();
     } else if (scope !== "mesh") {
-      this.#waitedMillis < maxHoldMillis + maxLateHoldMillis ? this.forward() : this.abandon();
+      if (this.#waitedMillis < maxHoldMillis + maxLateHoldMillis) {
+        this.forward();
+      } else {
+        this.abandon();
+      }
     } else {
       const count = this.#queue.size;
       if (count > 0) {
@@ -399,7 +409,11 @@ export class StreamHold implements Backlog {
       }
     }
     if (this.#bytes === 0) {
-      this.#state === "forwarding" ? this.#enter("ended") : this.#queue.clear();
+      if (this.#state === "forwarding") {
+        this.#enter("ended");
+      } else {
+        this.#queue.clear();
+      }
     } else if (!this.#client.mustWait(() => this.#schedule())) {
       this.#schedule();
     }
@@ -425,7 +439,9 @@ export class StreamHold implements Backlog {
     const { kind, message, sinceMillis } = held;
     const pull = kind === "pull" ? readPull(message, sinceMillis) : null;
     const isExpired = pull?.wanted.expiresMillis === 0 && expiryOf(pull, now) <= now;
-    isExpired && endPull(this.#client, pull);
+    if (isExpired) {
+      endPull(this.#client, pull);
+    }
     const receivers = isExpired ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.
@@ -433,7 +449,9 @@ export class StreamHold implements Backlog {
     }
     if (receivers === 0 && kind === "publish") {
       this.#limitMillis = maxHoldMillis;
-      this.#state === "forwarding" && this.#enter("holding");
+      if (this.#state === "forwarding") {
+        this.#enter("holding");
+      }
       return false;
     }
     this.#shift();

@@ -98,7 +98,11 @@ export class SystemTransport implements PeerTransport, Disposable {
     const isThere = this.#client.hasListener(subject);
     if (isThere && !this.#peers.has(peer)) {
       this.#peers.set(peer, subject);
-      this.#isNear(peer) ? this.#near.add(peer) : this.#near.delete(peer);
+      if (this.#isNear(peer)) {
+        this.#near.add(peer);
+      } else {
+        this.#near.delete(peer);
+      }
       listener.connected(peer);
     } else if (!isThere && this.#peers.delete(peer)) {
       this.#missed.add(peer);

@@ -45,7 +45,9 @@ export class ElectionGrace {
     let isWaived = false;
     this.askToWaive(() => {
       isWaived = true;
-      group.term === term && group.withNode((node) => node.abandonSilentLeader());
+      if (group.term === term) {
+        group.withNode((node) => node.abandonSilentLeader());
+      }
     });
     return !isWaived;
   }

@@ -43,7 +43,11 @@ export class ReceiverCopy {
     this.#term = term;
     this.#serial = serial;
     for (const { id, state } of changes) {
-      state === null ? this.#states.delete(id) : this.#states.set(id, state);
+      if (state === null) {
+        this.#states.delete(id);
+      } else {
+        this.#states.set(id, state);
+      }
     }
   }
 

@@ -148,7 +148,9 @@ export class ReceiverReporter implements Reporter {
   }
 
   reportBefore(item: Reportable, link: PassingMessage["origin"]): void {
-    this.#arrived.push(item) === 1 && this.#deps.wantTurnEnd();
+    if (this.#arrived.push(item) === 1) {
+      this.#deps.wantTurnEnd();
+    }
     this.#deps.stream.accountClient.writeOrder?.flushLast(link);
   }
 
@@ -196,16 +198,22 @@ export class ReceiverReporter implements Reporter {
       const { stream, clock } = this.#deps;
       const waitMillis = this.#nextReportAt - clock.monotonicMillis();
       this.#isScheduled = true;
-      waitMillis > 0 ? stream.timers.after(waitMillis, this.#awaitFlush) : this.#awaitFlush();
+      if (waitMillis > 0) {
+        stream.timers.after(waitMillis, this.#awaitFlush);
+      } else {
+        this.#awaitFlush();
+      }
     }
   }
 
   readonly #awaitFlush = (): void => {
     const { stream } = this.#deps;
     const { writeOrder } = stream.accountClient;
-    writeOrder
-      ? writeOrder.whenFlushed(stream.guarded(this.#run))
-      : stream.timers.endOfTurn(this.#run);
+    if (writeOrder) {
+      writeOrder.whenFlushed(stream.guarded(this.#run));
+    } else {
+      stream.timers.endOfTurn(this.#run);
+    }
   };
 
   readonly #run = (): void => {

@@ -208,9 +208,11 @@ export class ReplicaReads implements ReadGate {
     const conclude = (isAssigned: boolean): void =>
       onDone(isAssigned && this.#isServing && stream.isAlive);
     const assignments = stream.assignments();
-    assignments === null
-      ? conclude(true)
-      : assignments.confirm(stream, this.#queue.group, size, conclude);
+    if (assignments === null) {
+      conclude(true);
+    } else {
+      assignments.confirm(stream, this.#queue.group, size, conclude);
+    }
   }
 
   get #isUnfit(): boolean {

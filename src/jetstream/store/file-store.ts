@@ -307,7 +307,11 @@ export class FileStore implements MessageStore {
 
   resumeWrites(writesNow: boolean): void {
     this.#log.isSuspended = false;
-    writesNow ? this.#log.flush() : this.#deps.group.markLater(this.#log);
+    if (writesNow) {
+      this.#log.flush();
+    } else {
+      this.#deps.group.markLater(this.#log);
+    }
   }
 
   // --- writing

@@ -87,7 +87,11 @@ function confirmErasure(target: RemovalTarget, sequence: number, onDone: OnStrea
       finish(isErased ? null : "the message was removed but not erased");
     }
   };
-  store.whenErased === undefined ? conclude(true) : store.whenErased(sequence, conclude);
+  if (store.whenErased === undefined) {
+    conclude(true);
+  } else {
+    store.whenErased(sequence, conclude);
+  }
 }
 
 /** A large purge is spread over several turns. */

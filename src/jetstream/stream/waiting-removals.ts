@@ -38,7 +38,11 @@ export class WaitingRemovals {
 
   /** Calls back when the messages that wait now have been removed, which may be at once. */
   whenRemoved(onRemoved: () => void): void {
-    this.#waiting.size === 0 ? onRemoved() : this.#callbacks.add(this.#lastTicket, onRemoved);
+    if (this.#waiting.size === 0) {
+      onRemoved();
+    } else {
+      this.#callbacks.add(this.#lastTicket, onRemoved);
+    }
   }
 
   /** Removes all waiting messages, with blocking reads. */

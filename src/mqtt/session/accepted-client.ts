@@ -323,7 +323,11 @@ export class AcceptedClient implements Device, ConnectedClient {
       }
       case packetType.pingreq:
         reader.end();
-        this.#publisher === null ? connection.write(pingResponse) : this.#publisher.onPing();
+        if (this.#publisher === null) {
+          connection.write(pingResponse);
+        } else {
+          this.#publisher.onPing();
+        }
         return null;
       default:
         this.#onDisconnect(reader);

@@ -357,9 +357,11 @@ export class MqttAccount implements Disposable {
       onChanged: (session) => this.clients.get(session.client)?.onStoredChange(),
       onReplaced: () => {
         for (const client of [...this.clients.values()]) {
-          client.stored === null
-            ? client.onStoredChange()
-            : client.end(reasonCode.serverUnavailable);
+          if (client.stored === null) {
+            client.onStoredChange();
+          } else {
+            client.end(reasonCode.serverUnavailable);
+          }
         }
       },
       mayRetain: (subject) =>
@@ -391,7 +393,11 @@ export class MqttAccount implements Disposable {
       this.isSettled = true;
       this.#afterImporters(store.formerWillSubjects, () => {
         store.detachFormer();
-        deps.hasImportedStore ? this.#inherit(store, onLoaded) : onLoaded();
+        if (deps.hasImportedStore) {
+          this.#inherit(store, onLoaded);
+        } else {
+          onLoaded();
+        }
       });
     });
   }

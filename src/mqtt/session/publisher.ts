@@ -517,7 +517,11 @@ export class Publisher {
       (count > 0 && isStoreBusy);
     if (mustPause !== this.#isPaused) {
       this.#isPaused = mustPause;
-      mustPause ? session.wait() : session.resume();
+      if (mustPause) {
+        session.wait();
+      } else {
+        session.resume();
+      }
     }
   }
 }

@@ -184,7 +184,11 @@ export class SharedGroups implements Disposable {
           remote.delete(server);
         }
       }
-      local.size > 0 ? this.#onChanged(queue) : this.#closeIfEmpty(queue);
+      if (local.size > 0) {
+        this.#onChanged(queue);
+      } else {
+        this.#closeIfEmpty(queue);
+      }
     }
   }
 

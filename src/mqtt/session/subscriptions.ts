@@ -278,11 +278,19 @@ export class SmallMap<Key, Value extends object> {
       this.#map = new Map([[this.#key, this.#value]]);
       this.#setOnly(null, undefined);
     }
-    this.#map === null ? this.#setOnly(key, value) : this.#map.set(key, value);
+    if (this.#map === null) {
+      this.#setOnly(key, value);
+    } else {
+      this.#map.set(key, value);
+    }
   }
 
   delete(key: Key): void {
-    this.#key === key ? this.#setOnly(null, undefined) : this.#map?.delete(key);
+    if (this.#key === key) {
+      this.#setOnly(null, undefined);
+    } else {
+      this.#map?.delete(key);
+    }
   }
 
   /** In the order of insertion. */

@@ -164,7 +164,11 @@ describe("interest changes that are never polled", () => {
         change !== null;
         change = here.fabric.takeInterestChange()
       ) {
-        change.isIncomplete ? missing++ : told++;
+        if (change.isIncomplete) {
+          missing++;
+        } else {
+          told++;
+        }
       }
       expect([told, missing]).toEqual([70_000 - 65_536, 1]);
       client.send("UNSUB 1\r\n");

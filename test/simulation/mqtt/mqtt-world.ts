@@ -94,7 +94,11 @@ export class Wire {
     for (let extent = extentOf(this.#input); extent !== null; extent = extentOf(this.#input)) {
       const received = this.#input.slice(0, extent.whole);
       this.#input = this.#input.slice(extent.whole);
-      this.onPacket === null ? this.#packets.push(received) : this.onPacket(received);
+      if (this.onPacket === null) {
+        this.#packets.push(received);
+      } else {
+        this.onPacket(received);
+      }
     }
   }
 

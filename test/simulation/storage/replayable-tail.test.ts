@@ -81,7 +81,11 @@ function changeAhead(
   for (let turns = 20 + random.below(80); turns > 0; turns--) {
     append(store, random.below(random.isOne(10) ? 9000 : 900));
     const sequence = store.state.lastSequence - random.below(6);
-    random.isOne(15) ? store.removeBelow(Math.max(1, sequence)) : store.remove(sequence, false);
+    if (random.isOne(15)) {
+      store.removeBelow(Math.max(1, sequence));
+    } else {
+      store.remove(sequence, false);
+    }
     if (random.isOne(3)) {
       const [write, sequences] = [store.closeBatch?.(), readableIn(store)];
       closed.push(() => {

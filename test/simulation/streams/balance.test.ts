@@ -70,7 +70,11 @@ function elections(cluster: StreamCluster, at = 0): string[] {
 }
 
 async function restart(cluster: StreamCluster, at: number, isKilled = false): Promise<void> {
-  isKilled ? cluster.kill(at) : await cluster.stop(at);
+  if (isKilled) {
+    cluster.kill(at);
+  } else {
+    await cluster.stop(at);
+  }
   await cluster.pause(2000);
   cluster.start(at);
   await untilHealthy(cluster);

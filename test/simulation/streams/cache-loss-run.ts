@@ -196,7 +196,11 @@ export class CacheLossRun {
     const { disk } = cluster.machine(at);
     this.tornOverlaps += disk.overwriting.length > 1 ? 1 : 0;
     // A killed process leaves all of the stream's writes, but not the journal's queue.
-    random.isOne(3) ? cluster.kill(at) : cluster.losePower(at);
+    if (random.isOne(3)) {
+      cluster.kill(at);
+    } else {
+      cluster.losePower(at);
+    }
     this.tornRecycledFiles += disk.tornRecycledFiles;
   }
 

@@ -131,7 +131,11 @@ test.each(["kill", "freeze"])(
         get("$JS.API.DIRECT.GET.S");
         await cluster.pause(2);
         if (at === 70) {
-          fault === "kill" ? cluster.kill(follower) : cluster.machine(follower).freeze();
+          if (fault === "kill") {
+            cluster.kill(follower);
+          } else {
+            cluster.machine(follower).freeze();
+          }
         }
       }
       await cluster.pause(fault === "kill" ? 1000 : 4000);

@@ -329,7 +329,9 @@ for (const hasGrace of [true, false]) {
       play(new StreamCluster(seed), {}, async (cluster, leader) => {
         const client = cluster.client((leader + 1) % 3);
         const creation = JSON.stringify({ stream_name: "S", action: "create", config: {} });
-        hasGrace && client.publish("s.a", "");
+        if (hasGrace) {
+          client.publish("s.a", "");
+        }
         await cluster.pause(200);
         const outage = event(cluster, leader, hasGrace ? 3700 : 2500);
         const responses = await Promise.all(
@@ -433,7 +435,9 @@ test.each(distantRuns)(
         await cluster.pause(6000);
         cluster.client(leader).publish("s.a", "");
         for (let step = 0; step < 40; step++) {
-          step === 20 && cluster.machine(leader).freeze("running");
+          if (step === 20) {
+            cluster.machine(leader).freeze("running");
+          }
           for (const client of clientsAt(cluster, othersOf(cluster, leader))) {
             responses.push(...subjects.map((one) => client.request(one, "", "", timeoutMillis)));
           }

@@ -226,7 +226,11 @@ test.each([
       await cluster.pause(2000);
       await api(cluster, "STREAM.PURGE.COPY");
       const before = await states();
-      kind === "quota" ? exhaust(cluster, "EDQUOT") : fill(cluster, 0, 0);
+      if (kind === "quota") {
+        exhaust(cluster, "EDQUOT");
+      } else {
+        fill(cluster, 0, 0);
+      }
       expect(await ledger.publish(1)).toBe(false);
       await cluster.pause(3000);
       expect(await states()).toEqual(before);

@@ -332,7 +332,11 @@ test.each([71, 72, 73, 74].flatMap((seed) => [1500, 3000, 0].map((millis) => [mi
         await cluster.pause(100);
         const received = listen(cluster.client((leader + 2) % 3), "in");
         await cluster.pause(millis);
-        millis === 0 ? cluster.kill(leader) : cluster.machine(leader).thaw();
+        if (millis === 0) {
+          cluster.kill(leader);
+        } else {
+          cluster.machine(leader).thaw();
+        }
         await cluster.pause(8000);
         await publish(scene, ..."abcde");
         expect(textsOf(received)).toEqual([..."ab"]);

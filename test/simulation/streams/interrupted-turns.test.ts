@@ -50,8 +50,12 @@ class Workers {
         const left = isStatus(message) ? 0 : (this.owed.get(inbox) ?? 0) - 1;
         const next = (): unknown => this.isPulling && this.pull(at, [inbox][random.below(2)]);
         this.owed.set(inbox, left);
-        message.reply && client.publish(message.reply, "+ACK");
-        left === 0 && void cluster.pause(random.below(4)).then(next);
+        if (message.reply) {
+          client.publish(message.reply, "+ACK");
+        }
+        if (left === 0) {
+          void cluster.pause(random.below(4)).then(next);
+        }
       });
     }
     this.owed.set(inbox, 1 + random.below(2));
@@ -117,7 +121,9 @@ test.each([0, 1, 2, 3, 4].flatMap((writes) => [false, true].map((one) => [writes
         producer.publish("s.a", "job");
         await cluster.pause(50);
         worker.inOneWrite(() => {
-          completesOther && worker.publish(first[0] ?? "", "-NAK");
+          if (completesOther) {
+            worker.publish(first[0] ?? "", "-NAK");
+          }
           worker.publish("$JS.API.CONSUMER.MSG.NEXT.S.w", "1", "second");
         });
         await crashAfter(cluster, leader, writes);

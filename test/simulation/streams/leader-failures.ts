@@ -14,7 +14,9 @@ export async function play(
   delayMillis?: number,
 ): Promise<void> {
   // Links measure their round trip when they open.
-  delayMillis && cluster.delayAll(delayMillis);
+  if (delayMillis) {
+    cluster.delayAll(delayMillis);
+  }
   await cluster.play(async () => {
     clientsAt(cluster, cluster.alive);
     await prepare(cluster, config);

@@ -18,7 +18,9 @@ async function pullAll(cluster: StreamCluster, name = ""): Promise<readonly stri
   for (const [at, responses] of all.entries()) {
     client.subscribe(`_INBOX.${name}${at}`, (message) => {
       responses.push(isStatus(message) ? message.headers : message.body);
-      message.reply && client.publish(message.reply, "+ACK");
+      if (message.reply) {
+        client.publish(message.reply, "+ACK");
+      }
     });
     client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", `_INBOX.${name}${at}`);
     await cluster.pause(pullMillis);

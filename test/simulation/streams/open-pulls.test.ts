@@ -55,7 +55,11 @@ class PullRun {
     while (!outcome.isOver) {
       if (this.senders.length > 0) {
         const at = random.pick(this.senders);
-        random.below(2) === 0 ? this.#pull(at) : this.#publish(at);
+        if (random.below(2) === 0) {
+          this.#pull(at);
+        } else {
+          this.#publish(at);
+        }
       }
       await this.cluster.pause(random.pick([1, 3, 20, 90]));
     }

@@ -89,9 +89,11 @@ test.each(seeds(3))(
         message,
       ) {
         const copy = structuredClone(message);
-        this.isLeading && message.term > this.term
-          ? cluster.simulation.time.after(5, () => receiveMessage.call(this, from, copy))
-          : receiveMessage.call(this, from, message);
+        if (this.isLeading && message.term > this.term) {
+          cluster.simulation.time.after(5, () => receiveMessage.call(this, from, copy));
+        } else {
+          receiveMessage.call(this, from, message);
+        }
       });
       cluster.delayAll(10);
       const failed = await publishDuring(cluster, [leader], async () => {

@@ -39,7 +39,9 @@ class Run {
         this.received.push(`${inbox} ${message.body} ${deliveries} ${consumerSequence}`);
         this.lastAckSubject = message.reply;
         onJob?.(message.reply);
-        response === "" || worker.publish(message.reply, response);
+        if (response !== "") {
+          worker.publish(message.reply, response);
+        }
       }
     });
   }

@@ -123,7 +123,11 @@ async function interruptCopy(cluster: StreamCluster, failed: readonly number[]):
   expect(copied()).toBeWithin(2, 9);
   for (const at of failed) {
     // A kill leaves the copied messages in the files.
-    at === 2 ? cluster.kill(at) : cluster.losePower(at);
+    if (at === 2) {
+      cluster.kill(at);
+    } else {
+      cluster.losePower(at);
+    }
   }
   cluster.simulation.network.healAll();
   if (failed.includes(2)) {

@@ -31,7 +31,9 @@ async function drain(
     const sequence = Number(reply.split(".").at(-4));
     if (sequence > 0) {
       sequences.push(sequence);
-      isAcked(sequence) && client.publish(reply, "+ACK");
+      if (isAcked(sequence)) {
+        client.publish(reply, "+ACK");
+      }
     }
   });
   const pull = JSON.stringify({ batch: 1000, expires: 1e9 });

@@ -362,7 +362,11 @@ export class TierFaults {
 
   #repair(at: number, { isPartition, repair }: PartialFailure): void {
     this.note("repair");
-    isPartition ? this.#heal(at) : repair();
+    if (isPartition) {
+      this.#heal(at);
+    } else {
+      repair();
+    }
   }
 
   get #hasTwoUploaders(): boolean {

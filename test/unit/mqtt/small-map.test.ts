@@ -12,7 +12,11 @@ test("a SmallMap behaves like a Map", () => {
     for (let step = 0; step < 8; step++) {
       const [key, isSet] = [dice.below(3), dice.onceIn(2)];
       const [actual, expected] = maps.map((map) => {
-        isSet ? map.set(key, { step }) : map.delete(key);
+        if (isSet) {
+          map.set(key, { step });
+        } else {
+          map.delete(key);
+        }
         return [map.size, [...map.values()], [0, 1, 2].map((one) => map.get(one))];
       });
       expect(actual).toEqual(expected);

@@ -266,9 +266,11 @@ export class AckHandler {
     // The ack floor also passes the later messages that were acknowledged in that way.
     const isLast =
       pending.size === 1 && pending.find(sequence) !== -1 && core.ledger.exceeded.size === 0;
-    isLast && sequence < deliveredStream
-      ? core.acknowledge(sequence)
-      : this.#acknowledgeAll(sequence, consumerSequence);
+    if (isLast && sequence < deliveredStream) {
+      core.acknowledge(sequence);
+    } else {
+      this.#acknowledgeAll(sequence, consumerSequence);
+    }
   }
 
   #hasUnsentBefore(sequence: number): boolean {

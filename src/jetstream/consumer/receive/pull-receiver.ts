@@ -184,7 +184,11 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
   }
 
   dequeue(request: PullRequest): void {
-    request.isQueued ? this.#queue.remove(request) : this.#parked?.remove(request);
+    if (request.isQueued) {
+      this.#queue.remove(request);
+    } else {
+      this.#parked?.remove(request);
+    }
   }
 
   close(request: PullRequest): void {

@@ -223,7 +223,9 @@ export class LeadershipTransfer {
       const count = attempts.get(local) ?? 0;
       const isRunning = count > 0 && this.#handovers.get(local)?.term === replicated.group?.term;
       const hasBegun = !isRunning && count < maxStopTransfers && this.begin(replica);
-      hasBegun && attempts.set(local, count + 1);
+      if (hasBegun) {
+        attempts.set(local, count + 1);
+      }
       return isRunning || hasBegun;
     };
     const { holding } = this.#deps;
@@ -256,6 +258,10 @@ export class LeadershipTransfer {
 
   #while(isWaiting: () => unknown, maxMillis: number, onDone: () => void): void {
     const again = (): void => this.#while(isWaiting, maxMillis - pollMillis, onDone);
-    isWaiting() && maxMillis > 0 ? this.#deps.timers.after(pollMillis, again) : onDone();
+    if (isWaiting() && maxMillis > 0) {
+      this.#deps.timers.after(pollMillis, again);
+    } else {
+      onDone();
+    }
   }
 }

@@ -342,7 +342,11 @@ export class LocalReplicas implements ReplicaHost {
 
   prepareToLeave(id: ReplicaId, onReady: () => void): void {
     const replica = this.withGroup(id);
-    replica === null ? onReady() : this.#transfer.whenQuiet(replica, onReady);
+    if (replica === null) {
+      onReady();
+    } else {
+      this.#transfer.whenQuiet(replica, onReady);
+    }
   }
 
   /** A memory stream keeps its group of one, because its messages are in the group's files. */
@@ -516,7 +520,11 @@ export class LocalReplicas implements ReplicaHost {
       } else {
         storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);
       }
-      replica === null ? registry.deps.onChanged() : registry.settle(replica, null);
+      if (replica === null) {
+        registry.deps.onChanged();
+      } else {
+        registry.settle(replica, null);
+      }
     };
     if (replica !== null) {
       replica.state = { kind: "erasing" };

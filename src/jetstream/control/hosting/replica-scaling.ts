@@ -43,9 +43,11 @@ export async function promote(
     if (opened !== null && !isCopied) {
       await account.host.close(opened.local, "leadership");
     }
-    isCopied
-      ? registry.settle(replica, opened)
-      : registry.fail(replica, "its messages cannot be copied to disk");
+    if (isCopied) {
+      registry.settle(replica, opened);
+    } else {
+      registry.fail(replica, "its messages cannot be copied to disk");
+    }
     return;
   }
   const origins = local.stream === null ? [] : originEntries(local.stream);
@@ -83,7 +85,11 @@ function copy(
   return new Promise((resolve) => {
     registry.deps.accountDeps.longWork.add("scaling", () => {
       const piece = snapshot?.next() ?? null;
-      piece === null ? target.finish(resolve) : target.add(piece);
+      if (piece === null) {
+        target.finish(resolve);
+      } else {
+        target.add(piece);
+      }
       return piece !== null;
     });
   });
@@ -126,7 +132,11 @@ export async function openDemoted(
         // The directory may lack the last update, and older limits would remove messages.
         (await completion((done) => stores.describeStream(location, description, done))) ??
         (await completion((done) => markers.write(location, { id, isShared: false }, done))));
-  failure === null ? reopenStandalone(registry, replica) : registry.fail(replica, failure);
+  if (failure === null) {
+    reopenStandalone(registry, replica);
+  } else {
+    registry.fail(replica, failure);
+  }
 }
 
 function completion(begin: (done: OnDone) => void): Promise<string | null> {

@@ -191,7 +191,11 @@ export class ArchiveDeletions implements Disposable {
         `JetStream cannot yet delete ${directory} from the bucket, and keeps trying: ${problem}`,
       );
     }
-    problem === null ? this.#problems.delete(owner) : this.#problems.set(owner, problem);
+    if (problem === null) {
+      this.#problems.delete(owner);
+    } else {
+      this.#problems.set(owner, problem);
+    }
     const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
     const again = (): void => this.#enqueue(entry, timer, sweeps + 1);
     this.#timers.set(owner, timer);

@@ -112,7 +112,11 @@ function check({ refusal }: ArchiveRestoreDeps): void {
 function synced(store: MessageStore): Promise<void> {
   return new Promise((resolve) => {
     store.onFailed = (): void => resolve();
-    store.failure === null ? store.whenSynced(resolve) : resolve();
+    if (store.failure === null) {
+      store.whenSynced(resolve);
+    } else {
+      resolve();
+    }
   });
 }
 

@@ -326,9 +326,11 @@ export class Publishing implements Backlog {
 
   #reject(to: Uint8Array, error: ApiError, isRepeat: boolean): void {
     const { proposed, inFlight } = this.#stream.committer;
-    isRepeat
-      ? this.#queue.refuseRepeated(proposed, to, error)
-      : this.#queue.refuse(proposed, to, error, inFlight !== null);
+    if (isRepeat) {
+      this.#queue.refuseRepeated(proposed, to, error);
+    } else {
+      this.#queue.refuse(proposed, to, error, inFlight !== null);
+    }
     this.#releaseIdle();
   }
 

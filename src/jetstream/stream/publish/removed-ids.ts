@@ -182,7 +182,11 @@ export class RemovedIds {
     if (ids.length > 1 || this.#isStale) {
       this.checkpointIndex = index;
       this.#append(this.#marked(ids));
-      this.#isSuspended ? this.#settleBelow(lastSequence + 1) : this.#settle();
+      if (this.#isSuspended) {
+        this.#settleBelow(lastSequence + 1);
+      } else {
+        this.#settle();
+      }
     }
     const { checkpointIndex } = this;
     this.#whenDurable(() => onDone(checkpointIndex));
@@ -235,7 +239,11 @@ export class RemovedIds {
 
   resumeWrites(): void {
     this.#isSuspended = false;
-    this.#isSettleDue ? this.#settle() : this.#write();
+    if (this.#isSettleDue) {
+      this.#settle();
+    } else {
+      this.#write();
+    }
   }
 
   async close(): Promise<void> {

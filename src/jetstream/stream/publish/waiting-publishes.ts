@@ -143,7 +143,11 @@ export class WaitingPublishes {
     [this.isLoading, this.isHigh] = [false, false];
     const draft = new MessageDraft();
     for (const waiting of left) {
-      "proceed" in waiting ? waiting.proceed(false) : this.#deps.reject(fill(draft, waiting));
+      if ("proceed" in waiting) {
+        waiting.proceed(false);
+      } else {
+        this.#deps.reject(fill(draft, waiting));
+      }
     }
     for (const onEmpty of this.#awaitingEmpty.splice(0)) {
       onEmpty();
@@ -245,7 +249,11 @@ export class WaitingPublishes {
   #proceed(first: Waiting, draft: MessageDraft): void {
     this.#front.pop();
     this.bytes -= sizeOf(first);
-    "proceed" in first ? first.proceed(true) : this.#deps.publish(fill(draft, first));
+    if ("proceed" in first) {
+      first.proceed(true);
+    } else {
+      this.#deps.publish(fill(draft, first));
+    }
   }
 }
 

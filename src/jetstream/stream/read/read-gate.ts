@@ -54,9 +54,11 @@ export function unreplicatedGate(stream: ReadStream & { readonly store: MessageS
     wait: (size, onDone) => {
       const cluster = stream.assignments();
       const isOutdated = keepsExpired(stream);
-      cluster === null || isOutdated
-        ? onDone(!isOutdated)
-        : cluster.confirm(stream, null, size, onDone);
+      if (cluster === null || isOutdated) {
+        onDone(!isOutdated);
+      } else {
+        cluster.confirm(stream, null, size, onDone);
+      }
     },
   };
 }

@@ -116,7 +116,11 @@ export class Origins {
 
   /** Calls back once the positions of the applied entries are durable. */
   whenDurable(onDurable: () => void): void {
-    this.#journal === null ? onDurable() : this.#journal.whenDurable(onDurable);
+    if (this.#journal === null) {
+      onDurable();
+    } else {
+      this.#journal.whenDurable(onDurable);
+    }
   }
 
   /** Observes each applied entry, because it may contain sourced messages. */

@@ -474,7 +474,11 @@ export class SourceReader implements Subscriber {
     const isReading = this.#subscription !== null && this.#retry === null;
     if (isReading && contact.isOverdue(contact.lastSeenAt ?? 0, maxMillis)) {
       // The messages may be queued beyond this server's link. They then arrive before the response, which ends the search.
-      this.#isDurable ? this.#reconnect() : this.#seek();
+      if (this.#isDurable) {
+        this.#reconnect();
+      } else {
+        this.#seek();
+      }
     }
   }
 

@@ -328,5 +328,9 @@ export class StreamTiering implements Disposable {
 export function keepUploadedIds({ store, ids }: StreamCore, onDone: () => void): void {
   const uploaded = store.tier?.uploadedSequence ?? 0;
   const lastId = uploaded === store.state.lastSequence ? ids.lastId.text : "";
-  ids.gone === null ? onDone() : ids.gone.keepUploaded(uploaded, lastId, onDone);
+  if (ids.gone === null) {
+    onDone();
+  } else {
+    ids.gone.keepUploaded(uploaded, lastId, onDone);
+  }
 }

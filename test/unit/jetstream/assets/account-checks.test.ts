@@ -31,7 +31,11 @@ function refusal(
   const existing = new ConfigIndex();
   const pending: StreamConfig[] = [];
   for (const config of all) {
-    existing.configs.has(config.name) ? pending.push(config) : existing.set(config.name, config);
+    if (existing.configs.has(config.name)) {
+      pending.push(config);
+    } else {
+      existing.set(config.name, config);
+    }
   }
   const scope = {
     resources: new AccountResources(server, { ...noAccountLimits, ...limits }),

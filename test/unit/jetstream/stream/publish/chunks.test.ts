@@ -122,7 +122,11 @@ test.each(seeds(40))("the limits on buffered publishes count every message: seed
       rig.isHolding = isHolding;
       rig.time.turn();
       if (!isHolding) {
-        rig instanceof HeldRig ? rig.commit() : rig.release();
+        if (rig instanceof HeldRig) {
+          rig.commit();
+        } else {
+          rig.release();
+        }
       }
     }
     expect(ofChunked()).toEqual(ofSingle());

@@ -15,7 +15,9 @@ test("the table behaves like a map while it grows to several pages and shrinks, 
       plain.set(last, time);
     } else if (random.isOne(3)) {
       times.update(sequence, time, -time);
-      plain.has(sequence) && plain.set(sequence, time);
+      if (plain.has(sequence)) {
+        plain.set(sequence, time);
+      }
     } else {
       const found = times.firstFrom(sequence);
       times.remove(found);
