@@ -17,6 +17,7 @@ export interface DiscoveryFilesDeps extends ServerParts {
   readonly monitorPort: number;
   readonly websocketPort: number;
   readonly cluster: { readonly port: number };
+  readonly httpGateway: { readonly port: number };
 }
 
 /** A file that cannot be written is logged and does not stop the server. */
@@ -78,7 +79,7 @@ export class DiscoveryFiles implements Service {
   #writePorts(directory: string, options: Options): void {
     const { disk, process } = this.#deps.host;
     const { clientPort, monitorPort, websocketPort } = this.#deps;
-    const { client, tls, allowsNonTls, http, https, websocket, cluster } = options;
+    const { client, tls, allowsNonTls, http, https, websocket, cluster, httpGateway } = options;
     const pages = http ?? https;
     const clientScheme = tls !== null && !allowsNonTls ? "tls" : "nats";
     const websocketScheme = websocket?.tls ? "wss" : "ws";
@@ -97,6 +98,13 @@ export class DiscoveryFiles implements Service {
           cluster.tls ? "tls" : "nats",
           cluster.listen.host,
           this.#deps.cluster.port,
+        ),
+      }),
+      ...(httpGateway && {
+        http_gateway: this.#urls(
+          httpGateway.tls ? "https" : "http",
+          httpGateway.host || client.host,
+          this.#deps.httpGateway.port,
         ),
       }),
     };

@@ -11,6 +11,7 @@ import {
   type HttpGatewayOptions,
 } from "../config/options/http-gateway-options.ts";
 import { isLoopbackHost } from "../config/options/listen-options.ts";
+import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { ClientFacts } from "../http-gateway/caller-connection.ts";
 import type { HttpGateway } from "../http-gateway/http-gateway.ts";
@@ -32,6 +33,11 @@ export class HttpGatewayService implements Service {
 
   constructor(deps: ServerParts) {
     this.#deps = deps;
+  }
+
+  /** 0 unless the gateway has started. */
+  get port(): number {
+    return this.#running?.listener.port ?? 0;
   }
 
   get stats(): HttpGatewayStatus | null {
@@ -105,7 +111,7 @@ export class HttpGatewayService implements Service {
         accept: (socket, caller) =>
           broker.accept(
             socket,
-            httpGatewayOrigin(() => this.#requiresSecret(caller)),
+            httpGatewayOrigin(() => httpCallerNeedsSecret(this.#deps.options, caller)),
           ),
       }),
     );
@@ -132,12 +138,15 @@ export class HttpGatewayService implements Service {
       log.warn("The HTTP gateway has no TLS, so credentials and messages travel in plaintext");
     }
   }
+}
 
-  /** Unless the gateway has its own no_auth_user, an anonymous caller gets no access that the client port would not give it. */
-  #requiresSecret({ authorization, isDirect }: Caller): boolean {
-    const isInvited = authorization === "" && this.#options.noAuthUser !== null;
-    return this.#deps.options.tls?.verifiesClients === true || !(isInvited || isDirect);
-  }
+/** Unless the gateway has its own no_auth_user, an anonymous caller gets no access that the client port would not give it. */
+export function httpCallerNeedsSecret(
+  { tls, httpGateway }: Options,
+  { authorization, isDirect }: Pick<Caller, "authorization" | "isDirect">,
+): boolean {
+  const isInvited = authorization === "" && httpGateway !== null && httpGateway.noAuthUser !== null;
+  return tls?.verifiesClients === true || !(isInvited || isDirect);
 }
 
 function clientFactsOf(server: ServerParts): ClientFacts {

@@ -16,6 +16,7 @@ import { goQuote } from "../formats/go-quote.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { connectDefaults } from "../protocol/connect-options.ts";
+import { httpCallerNeedsSecret } from "./http-gateway-service.ts";
 
 export interface OpenListener {
   /** The top-level configuration keys that can define the listener, separated by spaces. */
@@ -34,6 +35,7 @@ interface Endpoint {
   readonly listen: ListenOptions | null;
   /** Null if a peer can connect without TLS. */
   readonly tls: TlsOptions | null;
+  readonly isHttpGateway?: boolean;
 }
 
 export function* openListeners(
@@ -43,13 +45,14 @@ export function* openListeners(
 ): Iterable<OpenListener> {
   const names = ["", ...namesWithoutPassword(options)];
   const reported = new Set<string>();
-  for (const { keys, type, peer, listen, tls } of entrancesOf(options)) {
+  for (const endpoint of entrancesOf(options)) {
+    const { keys, peer, listen, tls } = endpoint;
     if (!isReachable(listen, tls) || reported.has(keys)) {
       continue;
     }
     const access =
       options.operatorMode === null
-        ? accessWithoutSecret(authenticator, type, names)
+        ? accessWithoutSecret(authenticator, endpoint, names)
         : accessBySentinel(options.operatorMode, crypto);
     if (access !== null) {
       reported.add(keys);
@@ -87,7 +90,21 @@ function entrancesOf(options: Options): readonly Endpoint[] {
     endpoint("websocket ws", "WEBSOCKET", "WebSocket client", websocket, websocket?.tls),
     endpoint("websocket ws", "MQTT_WS", "MQTT client", mqtt && websocket, websocket?.tls),
     endpoint("websocket ws", "LEAFNODE_WS", "leaf node", leafListen && websocket, websocket?.tls),
+    {
+      ...endpoint("http_gateway", "STANDARD", "HTTP client", anonymousHttpListener(options)),
+      isHttpGateway: true,
+    },
   ];
+}
+
+/** Returns null if the HTTP gateway is off, or demands a secret from every caller on another machine. */
+function anonymousHttpListener(options: Options): ListenOptions | null {
+  const { httpGateway, client } = options;
+  const remoteCaller = { authorization: "", isDirect: isExposed(client) };
+  if (httpGateway === null || httpCallerNeedsSecret(options, remoteCaller)) {
+    return null;
+  }
+  return { host: httpGateway.host || client.host, port: httpGateway.port };
 }
 
 /** Whether a peer on another machine gets as far as authentication without a client certificate. */
@@ -118,10 +135,10 @@ function namesWithoutPassword({
 
 function accessWithoutSecret(
   authenticator: Authenticator,
-  type: ConnectionType,
+  endpoint: Endpoint,
   names: readonly string[],
 ): string | null {
-  const logins = names.values().map((name) => loginWithoutSecret(authenticator, type, name));
+  const logins = names.values().map((name) => loginWithoutSecret(authenticator, endpoint, name));
   const identity = logins.find((one) => one !== null);
   return identity ? accessOf(identity) : null;
 }
@@ -151,14 +168,14 @@ function accessBySentinel(
 /** Returns null if the login is rejected, or if the result depends on a password hash or an auth callout service. */
 function loginWithoutSecret(
   authenticator: Authenticator,
-  connectionType: ConnectionType,
+  { type: connectionType, isHttpGateway = false }: Endpoint,
   user: string,
 ): Identity | null {
   const transport = { id: 0, host: "", nonce: "", connectionType, tls: null, certificate: null };
   const waiting = new AbortController();
   const result = authenticator.authenticate(
     { ...connectDefaults, user },
-    { ...transport, isProbe: true },
+    { ...transport, isHttpGateway, isProbe: true },
     waiting.signal,
   );
   if (result instanceof Promise) {

@@ -35,6 +35,11 @@ describe("config check --strict", () => {
       `${users}websocket { port: 8080, no_tls: true, no_auth_user: a }`,
       'port 8080 can use account "A"',
     ],
+    [
+      `${users}http_gateway { no_auth_user: a }`,
+      'any HTTP client that can reach port 8080 can use account "A"',
+    ],
+    [`${local}${users}http_gateway { listen: "0.0.0.0:8080", no_auth_user: a }`, "any HTTP client"],
     [`${local}leafnodes { port: 7422 }`, "any leaf node that can reach port 7422 has full access"],
     [
       `${local}leafnodes { listen: "127.0.0.1:7422" }
@@ -54,6 +59,9 @@ describe("config check --strict", () => {
     local,
     `${secured}${mqtt}${websocket}leafnodes { port: 7422 }`,
     users + mqtt + websocket,
+    `${users}http_gateway { listen: 8080 }`,
+    `${local}${users}http_gateway { no_auth_user: a }`,
+    `${local}http_gateway { listen: "0.0.0.0:8080" }`,
     `${local}leafnodes { port: 7422, authorization { user: l, password: ${hash} } }`,
     `${local}gateway { name: c, port: 7222, authorization { user: g, password: ${hash} } }`,
   ])("passes %j", async (config) => {
@@ -86,5 +94,9 @@ test("a required client certificate closes a listener, unless plaintext is allow
   expect(openOf(tls("verify: false"))).toHaveLength(1);
   expect(openOf(`${tls("verify: true")}, allow_non_tls: true`)).toHaveLength(1);
   expect(openOf(`${tls("verify: true")}\n${mqtt}`)).toEqual(["mqtt"]);
+  expect(openOf(`${tls("verify: true")}\nhttp_gateway { listen: 8080 }`)).toEqual([]);
+  expect(openOf(`${tls("verify: false")}\nhttp_gateway { listen: 8080 }`)).toContain(
+    "http_gateway",
+  );
   expect(openOf(`${local}cluster { name: c, port: 6222, ${tls("")} }`)).toEqual([]);
 });
