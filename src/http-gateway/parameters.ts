@@ -92,7 +92,7 @@ export const parameters: Readonly<Record<ParameterName, Parameter>> = {
   ack: matching("Identifies a delivery.", "the ack field of a fetched message", /^[\w-]+$/),
 
   "Idempotency-Key": matching(
-    "Becomes Nats-Msg-Id.",
+    "Becomes Nats-Msg-Id. In a bucket, it applies to each key separately.",
     "1 to 256 printable ASCII characters",
     /^[ -~]{1,256}$/,
   ),

@@ -55,13 +55,16 @@ export function matchRequest({ method, headers }: Request, path: string, query: 
       given.set(name, checked(name, value));
     }
   }
-  checkConditions(route, headers);
+  checkWriteHeaders(route, headers);
   const inQuery = query === "" ? "" : readQuery(route, query, given);
   return { route, given, authorization: headers.get("authorization") ?? inQuery };
 }
 
-/** A write must not ignore its condition. */
-function checkConditions(route: Route, headers: Headers): void {
+/** A write must not ignore its condition, or store the rest of a resumed upload as the whole value. */
+function checkWriteHeaders(route: Route, headers: Headers): void {
+  if (route.body !== undefined && headers.has("content-range")) {
+    throw new HttpFailure(400, "Content-Range is not supported: send the whole body");
+  }
   for (const name of ["If-Match", "If-None-Match"] as const) {
     if (route.method !== "GET" && headers.has(name) && !route.headers?.includes(name)) {
       throw new HttpFailure(400, `this route does not support ${name}`);

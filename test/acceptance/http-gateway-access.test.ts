@@ -294,6 +294,7 @@ test("settings that the gateway cannot honour are rejected", async () => {
       "tls { cert_file: c, key_file: k, verify_and_map: true }",
       "cannot verify client certificates",
     ],
+    ["tls { cert_file: c, key_file: k, ocsp_peer: true }", "requires TLS verify"],
     ['allowed_origins: ["*"]', "unable to parse allowed origin"],
     ["no_auth_user: ann", "no_auth_user"],
   ] as const) {

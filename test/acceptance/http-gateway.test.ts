@@ -1,7 +1,10 @@
 // Tests the routes of the HTTP gateway beside the official client.
 
 import { expect, test } from "bun:test";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { connect as dial } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
@@ -136,6 +139,38 @@ test("keys have revisions, ETags and conditions", async () => {
   expect((await gateway.call("GET /kvm/buckets/b/keys?filter=*")).json).toEqual(["a/b"]);
   await gateway.call("DELETE /kvm/buckets/b/purge");
   expect([await bucket.get("gone"), (await bucket.get("a/b"))?.revision]).toEqual([null, 4]);
+});
+
+test("an Idempotency-Key does not discard a write to another key", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  const put = async (key: string): Promise<unknown> =>
+    (await gateway.call(`PUT /kv/b/${key}`, { "idempotency-key": "event-1" }, key)).json;
+  expect([await put("x"), await put("y"), await put("x")]).toEqual([1, 2, 1]);
+  expect((await gateway.call("GET /kv/b/y")).text).toBe("y");
+});
+
+test.each(["kv", "obj"])("a resumed upload to /%s does not replace the value", async (kind) => {
+  await using gateway = await TestGateway.start();
+  await gateway.call(`POST /${kind}m/buckets/b`);
+  await gateway.call(`PUT /${kind}/b/k`, {}, "whole");
+  expect(await gateway.status(`PUT /${kind}/b/k`, { "content-range": "bytes 3-4/5" }, "le")).toBe(
+    400,
+  );
+  expect((await gateway.call(`GET /${kind}/b/k`)).text).toBe("whole");
+});
+
+test("the ports file has the gateway's URL", async () => {
+  await using stack = new AsyncDisposableStack();
+  const directory = mkdtempSync(join(tmpdir(), "midge-ports-"));
+  stack.defer(() => rmSync(directory, { recursive: true }));
+  const { server } = stack.use(
+    await TestGateway.start(`ports_file_dir: ${JSON.stringify(directory)}`, false),
+  );
+  const files = readdirSync(directory).map((name) =>
+    JSON.parse(readFileSync(join(directory, name), "utf8")),
+  );
+  expect(files).toMatchObject([{ http_gateway: [server.httpGatewayUrl] }]);
 });
 
 test("a stream deduplicates, resumes after an event, and reports that it was created again", async () => {

@@ -192,10 +192,13 @@ async function write(
   expected: number | null,
   own: Readonly<Record<string, string>> = {},
 ): Promise<Reply> {
-  const headers = messageHeaders(
-    call,
-    expected === null ? own : { ...own, [expectedRevisionHeader]: `${expected}` },
-  );
+  const id = call.text("Idempotency-Key");
+  const headers = messageHeaders(call, {
+    ...own,
+    ...(expected !== null && { [expectedRevisionHeader]: `${expected}` }),
+    // A stream deduplicates across subjects, so the bare ID would discard a write to another key.
+    ...(id !== "" && { "Nats-Msg-Id": `${call.text("key")}:${id}` }),
+  });
   const { seq } = await store(call, streamOf(kind, call), {
     subject: subjectOf(call),
     headers,
