@@ -185,7 +185,10 @@ export class LeadershipTransfer {
 
   /** Lets this server serve the held messages before their clients time out, and tries again later. */
   #abandon(replica: LocalReplica, handover: Handover): void {
-    const mustFinish = this.#isLeaving || handover.attempt === maxAttempts;
+    const { group } = replica.replicated;
+    // In a partial partition, a server whose gateway ends beyond the cut cannot confirm in a later attempt either.
+    const isPartitioned = !handover.isOptional && group?.paths.missesServers(group.id) === true;
+    const mustFinish = this.#isLeaving || isPartitioned || handover.attempt === maxAttempts;
     if (mustFinish || handover.stage !== "preparing" || !this.#isCurrent(replica, handover)) {
       return;
     }
