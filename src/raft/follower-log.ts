@@ -2,7 +2,8 @@
 
 import { entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
-import type { Append, EntryPosition } from "./message.ts";
+import type { MemberId } from "./members.ts";
+import type { Append, EntryPosition, Message } from "./message.ts";
 
 /**
  * Whether a log that has this term at this index lacks an entry that the member has committed. Raft rules that out for a leader's log,
@@ -15,6 +16,28 @@ export function isContradiction(store: MemberStore, index: number, term: number)
   }
   const isConflict = index <= log.lastIndex && log.termAt(index) !== term;
   return isConflict && (index <= store.committed || store.hasApplied(index));
+}
+
+/**
+ * Whether a member that takes itself for the only voter is an old copy of a group that has grown: another leader has committed
+ * entries that it lacks. Terms cannot decide this, because a sole voter wins every election.
+ */
+export function isOutgrown(store: MemberStore, self: MemberId, message: Message): boolean {
+  const { log } = store;
+  const { voters, leaving } = log.members;
+  if (voters.length !== 1 || voters[0] !== self || leaving.length > 0 || !store.isWhole) {
+    return false;
+  }
+  const lacks = (index: number, term: number): boolean =>
+    index > log.lastIndex || isContradiction(store, index, term);
+  if (message.kind === "installSnapshot") {
+    return lacks(message.snapshotPoint.index, message.snapshotPoint.term);
+  }
+  return (
+    message.kind === "append" &&
+    message.previousIndex <= message.committed &&
+    lacks(message.previousIndex, message.previousTerm)
+  );
 }
 
 /**

@@ -9,7 +9,7 @@ import { Election } from "./election.ts";
 import { ElectionTimeout } from "./election-timeout.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { firstTermOfNewEra } from "./era.ts";
-import { acceptEntries, hintFor, isContradiction } from "./follower-log.ts";
+import { acceptEntries, hintFor, isContradiction, isOutgrown } from "./follower-log.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
@@ -366,6 +366,8 @@ export class RaftNode {
       if (message.snapshotPoint !== null && this.log.damaged > 0) {
         this.#requestSnapshot(from, message.snapshotPoint);
       }
+    } else if (isOutgrown(this.#store, this.id, message)) {
+      this.diverge();
     } else if (this.#isOfThisTerm(from, message)) {
       this.#handle(from, message);
     }

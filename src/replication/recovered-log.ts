@@ -27,7 +27,12 @@ export function withoutLog(
   { state, log }: SavedMember,
   initialMembers: readonly MemberId[],
 ): SavedMember {
-  const members = { voters: initialMembers, leaving: [], learners: [] };
+  // A sole initial member would elect itself. The log of its group has the later memberships.
+  const members = {
+    voters: initialMembers.length > 1 ? initialMembers : [],
+    leaving: [],
+    learners: [],
+  };
   return {
     state: { term: state.term, vote: state.vote, lostTerm: Math.max(state.lostTerm, log.lastTerm) },
     log: new RaftLog({ index: 0, term: 0, members }),

@@ -69,7 +69,8 @@ export class ClusterView implements ClusterStatus {
     }
     // A new replica has not learned the members, so it assumes those from before the change that added it.
     const origin = this.#deps.meta.state?.streams.get(group.name)?.origin;
-    const voters = group.members.voters.length > 0 ? group.members.voters : (origin?.replicas ?? []);
+    const voters =
+      group.members.voters.length > 0 ? group.members.voters : (origin?.replicas ?? []);
     const wiped = voters
       .filter((id) => group.log.deadMembers.includes(id))
       .map((id) => this.registeredName(peerOf(id)) ?? this.nameOf(id));

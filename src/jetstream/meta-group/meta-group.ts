@@ -52,6 +52,8 @@ const groupNameLength = 12;
 const repeatTicks = 5;
 /** The server tries to join one group for this many ticks before it may try another. */
 const joinTicks = 50;
+/** A voter waits this many Raft ticks for an election before it asks to join. An old copy of the first server would admit it, and replace its state. */
+const electionTicks = 30;
 /** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
 const currentTicks = 2;
 
@@ -624,9 +626,15 @@ export class MetaGroup {
       return;
     }
     const entry = { kind: "server", server: this.#self } as const;
+    const awaitsElection =
+      group.isWhole &&
+      group.members.voters.includes(group.id) &&
+      group.leaderlessTicks < electionTicks;
     for (const peer of this.#peers) {
       this.#send(peer, { kind: "report", group: group.name, entry });
-      this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+      if (!awaitsElection) {
+        this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+      }
     }
   }
 

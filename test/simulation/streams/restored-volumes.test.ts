@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { required } from "../../../src/base/assert.ts";
 import { seeds } from "../../support/seeds.ts";
 import { ip } from "../cluster/configured-servers.ts";
-import { three } from "./diagnosed-cluster.ts";
+import { memberConfig, three } from "./diagnosed-cluster.ts";
 import { VolumeCluster } from "./volume-cluster.ts";
 import { VolumeRun } from "./volume-run.ts";
 
@@ -95,6 +95,37 @@ test("a copy with later terms cannot win an election against what was acknowledg
   expect(await world.becomesHealthy()).toBe(true);
   await world.expectConsistent();
 });
+
+test.each([[[0]], [[0, 1, 2]]])(
+  "a copy from when s0 was alone yields to the grown cluster when %p restart",
+  async (restarted) => {
+    const world = new VolumeCluster();
+    world.registerNames();
+    world.start(0, memberConfig("", []));
+    await world.run(1000);
+    await world.request(0, "$JS.API.STREAM.CREATE.SCALED", { name: "SCALED" });
+    const copy = world.volumeOf(0);
+    world.start(1, memberConfig());
+    world.start(2, memberConfig());
+    expect(await world.becomesHealthy()).toBe(true);
+    await world.scale(0, 3);
+    await world.createStreams();
+    await world.run(2000);
+    expect(await world.publish(0, 2)).toBe(true);
+    for (const index of restarted) {
+      world.kill(index);
+    }
+    world.mount(0, copy);
+    await world.run(3000);
+    for (const index of restarted) {
+      world.start(index);
+    }
+    await world.run(3000);
+    expect(await world.becomesHealthy()).toBe(true);
+    await world.expectConsistent();
+    expect([...setAside(world, 1), ...setAside(world, 2)]).toEqual([]);
+  },
+);
 
 test("a meta state that contradicts the meta leader is rebuilt", async () => {
   const world = await restored(async (before) => {

@@ -31,8 +31,7 @@ export async function rebuild(
     return;
   }
   if (group !== undefined) {
-    // The log of a stream that began with one replica starts with a snapshot, which has the members.
-    replicator.discardLog(group, initialMembers.length > 1 ? initialMembers : []);
+    replicator.discardLog(group, initialMembers);
     meta.state?.changed.add(name);
   }
   const { account, stream } = replica.location;
