@@ -67,12 +67,16 @@ export class ClusterView implements ClusterStatus {
     if (group?.leader !== "") {
       return null;
     }
+    const { state } = this.#deps.meta;
     // A new replica has not learned the members, so it assumes those from before the change that added it.
-    const origin = this.#deps.meta.state?.streams.get(group.name)?.origin;
+    const origin = state?.streams.get(group.name)?.origin;
     const voters =
       group.members.voters.length > 0 ? group.members.voters : (origin?.replicas ?? []);
+    const isWiped = (id: ReplicaId): boolean => group.log.deadMembers.includes(id);
+    // The remaining voters continue without those of removed servers, unless none remains.
+    const areAllLost = voters.every((id) => isWiped(id) || state?.left.has(peerOf(id)));
     const wiped = voters
-      .filter((id) => group.log.deadMembers.includes(id))
+      .filter((id) => areAllLost || isWiped(id))
       .map((id) => this.registeredName(peerOf(id)) ?? this.nameOf(id));
     return wiped.length * 2 > voters.length ? { wiped: wiped.sort(), voters: voters.length } : null;
   }
