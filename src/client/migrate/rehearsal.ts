@@ -16,6 +16,7 @@ import {
 import { batchBytesOf, temporaryStream } from "./mirror-feed.ts";
 import { type ApiReply, eachConcurrently, type Side, type StreamInfo } from "./side.ts";
 import { isRestoredWhole, originalConfig, ownMetadata, subjectPrefix } from "./stream-configs.ts";
+import { guardName, guardReplicas, hasGuard } from "./subject-guard.ts";
 
 /** The limits of a server or account can fill in these settings of a consumer. */
 const defaultedSettings: readonly string[] = ["max_ack_pending", "max_batch", "inactive_threshold"];
@@ -31,8 +32,16 @@ function isWaiting({ stage, errors }: PlannedStream): boolean {
 
 /** Adds what trial streams at the target reveal. No other command may be working there, because they take its space. */
 export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
-  if (plan.errors.length > 0) {
+  if (plan.errors.length > 0 || !plan.streams.some(isWaiting)) {
     return plan;
+  }
+  // Trials that cannot be deleted would keep their reservations.
+  const deletion = await target.attempt(`STREAM.DELETE.${temporaryStream(target).name}`);
+  if (!deletion.ok && deletion.refusal.description.startsWith("Permissions Violation")) {
+    return {
+      ...plan,
+      errors: ["the target's user may not delete streams, which trials and the move need"],
+    };
   }
   const errors = new Set(await storeErrors(target, plan.streams.filter(isWaiting)));
   await using rehearsal = new Rehearsal(target);
@@ -47,6 +56,14 @@ export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
       };
     }
   });
+  if (plan.createsGuards && !(await hasGuard(target))) {
+    const configs = streams.filter(isWaiting).map(({ stream }) => originalConfig(stream.config));
+    if (!(await fitsGuard(rehearsal, configs))) {
+      errors.add(
+        `the reservations leave the target no byte for the stream ${guardName}: raise the limit, or use --no-guard`,
+      );
+    }
+  }
   const batched = streams
     .filter((one) => isWaiting(one) && one.needsMaxBytes && !isRestoredWhole(one.stream.config))
     .sort((one, other) => other.stream.bytes - one.stream.bytes);
@@ -61,6 +78,18 @@ export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
     }
   }
   return { ...plan, streams, errors: [...errors] };
+}
+
+async function fitsGuard(rehearsal: Rehearsal, configs: readonly JsonObject[]): Promise<boolean> {
+  const replicas = guardReplicas(configs);
+  if (replicas === 0) {
+    return true;
+  }
+  let error = await rehearsal.trySpace("file", replicas, 1);
+  if (error !== null && configs.every((config) => config["storage"] === "memory")) {
+    error = await rehearsal.trySpace("memory", replicas, 1);
+  }
+  return !error?.includes("insufficient");
 }
 
 /** Checks the servers' stores for the streams that reserve nothing. In a cluster, only the largest is known to need one server. */
