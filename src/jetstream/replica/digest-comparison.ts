@@ -286,23 +286,24 @@ export class DigestComparison {
     const others = inventories.map((one) => (one === null ? null : new HashCursor(one)));
     let [replaced, undecided] = [0, 0];
     const theirs: (number | undefined)[] = [];
-    const isLikeFirst = (hash: number | undefined): boolean => hash === theirs[0];
+    const quorum = Math.floor((others.length + 1) / 2) + 1;
+    const isOfQuorum = (hash: number | undefined): boolean =>
+      hash !== undefined && theirs.filter((one) => one === hash).length >= quorum;
     eachHash(own, (sequence, hash) => {
       for (let at = 0; at < others.length; at++) {
         theirs[at] = others[at]?.hashOf(sequence);
       }
-      const areAgreed = theirs.every(isLikeFirst);
-      if (theirs.includes(hash) || (areAgreed && theirs[0] === undefined)) {
+      if (theirs.every((one) => one === hash || one === undefined)) {
         return;
       }
-      if (theirs.length > 1 && areAgreed) {
+      if (theirs.some((one) => one !== hash && isOfQuorum(one))) {
         this.#context.integrity.discard(sequence);
         replaced++;
-      } else {
+      } else if (!theirs.includes(hash)) {
         undecided++;
       }
     });
-    this.#report(replaced, "differ from those of all other replicas; replacing them");
+    this.#report(replaced, "differ from those of a quorum; replacing them");
     this.#report(undecided, "differ between replicas, and no majority shows which one is right");
   }
 

@@ -435,7 +435,7 @@ test("a message with a valid checksum but different contents is replaced", async
     await expectRepaired(cluster);
     const complaints = [0, 1, 2].flatMap((at) => cluster.complaintsOf(at));
     expect(complaints.filter((line) => line.includes("replica comparison"))).toEqual([
-      expect.stringContaining("1 messages differ from those of all other replicas"),
+      expect.stringContaining("1 messages differ from those of a quorum"),
     ]);
   });
 });
