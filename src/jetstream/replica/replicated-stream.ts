@@ -57,7 +57,7 @@ import {
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { hasMessageOf, hasRemovalOf, lastSequenceIn } from "./stored-effects.ts";
+import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./stored-effects.ts";
 import { type ReplayRule, StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot, termsIn, termsRecord } from "./stream-snapshot.ts";
 import { uncommittedPublishes } from "./uncommitted-publishes.ts";
@@ -506,9 +506,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   isAheadOf(lastIndex: number, entries: readonly CommittedEntry[]): boolean {
-    const { messages, lastSequence } = this.stream.store.state;
-    const isUnlogged =
-      messages > 0 && lastSequence > Math.max(this.#storedSequence, lastSequenceIn(entries));
+    const isUnlogged = hasUnloggedSequence(this.stream.store, entries, this.#storedSequence);
     // A replica that halted while it was being opened has not read its progress.
     return this.stream.failure !== haltReason && (this.#stored > lastIndex || isUnlogged);
   }

@@ -31,6 +31,23 @@ export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
   return 0;
 }
 
+/** Whether the store has passed a sequence that neither the log nor the progress file, which ends at `savedSequence`, accounts for. */
+export function hasUnloggedSequence(
+  store: MessageStore,
+  entries: readonly CommittedEntry[],
+  savedSequence: number,
+): boolean {
+  const { messages, lastSequence } = store.state;
+  const logged = lastSequenceIn(entries);
+  if (lastSequence <= Math.max(savedSequence, logged)) {
+    return false;
+  }
+  // An empty stream can also be there because of its `first_seq`, or of a purge beyond its end.
+  const isSkipping = (change: StreamEntry): boolean =>
+    change.kind === "purge" && change.below > lastSequence;
+  return messages > 0 || (logged > 0 && !changesIn(entries).some(isSkipping));
+}
+
 /** Whether the store has reached the first message of these entries. */
 export function hasMessageOf(store: MessageStore, entries: readonly CommittedEntry[]): boolean {
   const first = changesIn(entries).find((change) => change.kind === "append");
