@@ -186,6 +186,7 @@ export class RaftNode {
     | "isDeferring"
     | "isAppliedByAll"
     | "transfereeOf"
+    | "commitAgreed"
     | "commitTogether"
     | "neededIndex"
     | "lagOf"

@@ -348,7 +348,7 @@ export class ReplicaGroup {
   lowerQuorum(needed: number): void {
     if (this.log.loweredQuorum !== needed) {
       this.log.loweredQuorum = needed;
-      this.#owner.touch(this);
+      this.withNode((node) => node.followers?.commitAgreed());
     }
   }
 

@@ -37,8 +37,7 @@ export class VolumeRun implements SeededRun {
         const hasQuorum = present.length > 1 && new Set(present).size === present.length;
         // The exception is a stream that was being scaled down to the volume that is lost.
         const hasLostStream =
-          present.length < 3 &&
-          (await world.doctor(0)).some(({ advice }) => advice.includes("nats stream rm SCALED"));
+          present.length < 3 && (await this.#isAdvised("nats stream rm SCALED"));
         expect(hasQuorum && !hasLostStream, "a cluster with a quorum stays unhealthy").toBe(false);
         await this.#followAdvice();
       }
@@ -123,6 +122,15 @@ export class VolumeRun implements SeededRun {
       await steps[name]?.();
     }
     await world.run(this.#random.pick([0, 200, 1500]));
+  }
+
+  async #isAdvised(command: string): Promise<boolean> {
+    for (const index of three) {
+      if ((await this.#world.doctor(index)).some(({ advice }) => advice.includes(command))) {
+        return true;
+      }
+    }
+    return false;
   }
 
   /** Does only what the doctor's advice says. */
