@@ -52,8 +52,6 @@ const groupNameLength = 12;
 const repeatTicks = 5;
 /** The server tries to join one group for this many ticks before it may try another. */
 const joinTicks = 50;
-/** A voter waits this many Raft ticks for an election before it asks to join. An old copy of the first server would admit it, and replace its state. */
-const electionTicks = 30;
 /** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
 const currentTicks = 2;
 
@@ -110,6 +108,8 @@ export class MetaGroup {
   readonly #peers: Set<PeerId> = new Set();
   readonly currency: StateCurrency;
   readonly divergedData: DivergedData;
+  /** This process has set aside a meta state, whose replicas may have messages that the present ones lack. */
+  wasRebuilt = false;
 
   /** Throws DiskError. */
   constructor(deps: MetaGroupDeps) {
@@ -401,6 +401,7 @@ export class MetaGroup {
       return;
     }
     this.divergedData.report({ subject: "meta state", directory: aside });
+    this.wasRebuilt = true;
     replicator.discardLog(group, begun?.id === name ? begun.replicas : []);
     this.currency.restart();
     this.#open(name, begun, false);
@@ -524,7 +525,7 @@ export class MetaGroup {
   }
 
   #onMessage(from: PeerId, message: MetaMessage | null): void {
-    if (message?.kind === "join" || message?.kind === "report") {
+    if (message?.kind === "join" || message?.kind === "report" || message?.kind === "voter") {
       if (this.#group?.name === message.group) {
         this.#onMemberMessage(this.#group, from, message);
       }
@@ -548,6 +549,10 @@ export class MetaGroup {
   }
 
   #onMemberMessage(group: ReplicaGroup, from: PeerId, message: MemberMessage): void {
+    if (message.kind === "voter") {
+      this.#onOtherVoter(group);
+      return;
+    }
     if (message.kind === "join" && peerOf(message.replica) === from) {
       this.#announcements.noteReplica(from, message.replica);
     } else if (
@@ -626,15 +631,24 @@ export class MetaGroup {
       return;
     }
     const entry = { kind: "server", server: this.#self } as const;
-    const awaitsElection =
-      group.isWhole &&
-      group.members.voters.includes(group.id) &&
-      group.leaderlessTicks < electionTicks;
     for (const peer of this.#peers) {
-      this.#send(peer, { kind: "report", group: group.name, entry });
-      if (!awaitsElection) {
-        this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+      if (group.members.voters.includes(group.id) && group.log.lastIndex > 0) {
+        this.#send(peer, { kind: "voter", group: group.name });
       }
+      this.#send(peer, { kind: "report", group: group.name, entry });
+      this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+    }
+  }
+
+  /**
+   * Another server has been a voter of this group. If this server leads the group alone and has no record of any other server, its
+   * store is a copy from before the cluster grew. Admitting that voter would replace the cluster's state with the copy's.
+   */
+  #onOtherVoter(group: ReplicaGroup): void {
+    const { state } = this;
+    const hasAlwaysBeenAlone = state !== null && state.servers.size <= 1 && state.left.size === 0;
+    if (this.isLeading && hasAlwaysBeenAlone && group.members.voters.length === 1) {
+      group.halt(diverged);
     }
   }
 

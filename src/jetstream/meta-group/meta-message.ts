@@ -20,6 +20,8 @@ import { encodeMetaEntry, type MetaEntry, readMetaEntry } from "./meta-entry.ts"
 export type MemberMessage =
   /** The sender has a replica of the group and asks to become a member. */
   | { readonly kind: "join"; readonly group: string; readonly replica: ReplicaId }
+  /** Precedes a `join` if the sender's log lists it as a voter. Earlier releases ignore it. */
+  | { readonly kind: "voter"; readonly group: string }
   | { readonly kind: "report"; readonly group: string; readonly entry: MetaEntry };
 
 export type MetaMessage = BootstrapMessage | MemberMessage;
@@ -52,6 +54,7 @@ const messageCodec = variants<MetaMessage>({
   voided: [6, { id: name() }],
   join: [100, { group: name(), replica: name() }],
   report: [101, { group: name(), entry: nestedEntry }],
+  voter: [102, { group: name() }],
 });
 
 export function encodeMetaMessage(message: MetaMessage): Uint8Array {

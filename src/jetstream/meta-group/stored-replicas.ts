@@ -190,10 +190,11 @@ export class StoredReplicas {
   /** Frees the directory of a closed replica. `onEnded` is also called after a failure, which is logged. */
   dispose(
     { location, id }: Pick<Unconfirmed, "location" | "id">,
-    isRedundant: boolean,
+    isReplaced: boolean,
     onEnded?: () => void,
   ): void {
-    const { stores, storage, directory, replicator, markers } = this.#deps;
+    const { stores, storage, directory, replicator, markers, meta } = this.#deps;
+    const isRedundant = isReplaced && !meta.wasRebuilt;
     const aside = `${directory}/aside/${id || replicator.newReplica()}`;
     const onDone = (failure: string | null): void => {
       if (failure !== null) {

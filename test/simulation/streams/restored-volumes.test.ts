@@ -96,7 +96,7 @@ test("a copy with later terms cannot win an election against what was acknowledg
   await world.expectConsistent();
 });
 
-test.each([[[0]], [[0, 1, 2]]])(
+test.each([[[0]], [[0, 1, 2]], [[1, 0, 2]]])(
   "a copy from when s0 was alone yields to the grown cluster when %p restart",
   async (restarted) => {
     const world = new VolumeCluster();
@@ -119,8 +119,8 @@ test.each([[[0]], [[0, 1, 2]]])(
     await world.run(3000);
     for (const index of restarted) {
       world.start(index);
+      await world.run(5000);
     }
-    await world.run(3000);
     expect(await world.becomesHealthy()).toBe(true);
     await world.expectConsistent();
     expect([...setAside(world, 1), ...setAside(world, 2)]).toEqual([]);
