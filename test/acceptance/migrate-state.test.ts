@@ -152,6 +152,18 @@ test("the plan creates no trials that its user may not delete", async () => {
   expect((await session.require("STREAM.NAMES")).total).toBe(0);
 });
 
+test("the plan refuses consumers that its user may not reset", async () => {
+  const config = `
+    jetstream { store_dir: "store" }
+    authorization { users: [{ user: a, password: a, permissions: { publish: { deny: "$JS.API.CONSUMER.RESET.>" } } }] }`;
+  await using server = await ServerProcess.start({ config });
+  const target = { ...to, url: `nats://a:a@127.0.0.1:${server.port}` };
+  await addStream(from, "S");
+  await requireMigrate(from, target, "plan");
+  await addConsumer(from, "S", "worker");
+  expect(await migrate(from, target, "plan")).toMatch(/may not reset consumers.*exit 1/s);
+});
+
 test("a reader in another account is named if the creation time cannot move, and cannot read a copy", async () => {
   await addStream(from, "S");
   await publishMany(from, 3, () => "S.a");

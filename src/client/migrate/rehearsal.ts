@@ -30,6 +30,10 @@ function isWaiting({ stage, errors }: PlannedStream): boolean {
   return (stage === "new" || stage === "copying") && errors.length === 0;
 }
 
+function isDenied(reply: ApiReply): boolean {
+  return !reply.ok && reply.refusal.description.startsWith("Permissions Violation");
+}
+
 /** Adds what trial streams at the target reveal. No other command may be working there, because they take its space. */
 export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
   if (plan.errors.length > 0 || !plan.streams.some(isWaiting)) {
@@ -37,7 +41,7 @@ export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
   }
   // Trials that cannot be deleted would keep their reservations.
   const deletion = await target.attempt(`STREAM.DELETE.${temporaryStream(target).name}`);
-  if (!deletion.ok && deletion.refusal.description.startsWith("Permissions Violation")) {
+  if (isDenied(deletion)) {
     return {
       ...plan,
       errors: ["the target's user may not delete streams, which trials and the move need"],
@@ -164,7 +168,12 @@ class Rehearsal implements AsyncDisposable {
           : "";
       result.errors.push(`the target rejects its settings${together}: ${error}`);
     } else if (this.#held.has(trial.name)) {
+      const resets = this.#target.keepsState || config["retention"] !== "workqueue";
       await this.#tryConsumers(trial.name, consumers, result);
+      const [first] = consumers;
+      if (resets && first !== undefined && result.errors.length === 0) {
+        await this.#tryReset(trial.name, first.name, result);
+      }
     }
     if (growth <= 0) {
       await this.#delete(trial.name);
@@ -241,6 +250,15 @@ class Rehearsal implements AsyncDisposable {
           result.differences.push({ ...difference, consumer: name });
         }
       }
+    }
+  }
+
+  /** Only the permission is checked, because the move recreates a consumer whose settings allow no reset. */
+  async #tryReset(stream: string, consumer: string, result: TrialResult): Promise<void> {
+    if (isDenied(await this.#target.attempt(`CONSUMER.RESET.${stream}.${consumer}`))) {
+      result.errors.push(
+        `the target's user may not reset consumers: allow ${this.#target.prefix}.CONSUMER.RESET.>`,
+      );
     }
   }
 
