@@ -182,6 +182,23 @@ function resultOf(stream: string, { error, seq, duplicate, val }: Json): object 
   return error ? { stream, error: error.err_code } : { stream, seq, duplicate, val };
 }
 
+/**
+ * Waits until all inputs of a stream have responded after `since` and have no lag. `untilStored` takes repeated messages for new ones,
+ * so traffic would otherwise run ahead of an input that is still reconnecting, whose limits may then remove unread messages.
+ */
+export function untilCaughtUp(session: ApiSession, name: string, since: number): Promise<void> {
+  return eventually(async () => {
+    const elapsedNanos = (performance.now() - since) * 1e6;
+    const { sources, mirror } = await session.require(`STREAM.INFO.${name}`);
+    for (const input of sources ?? [mirror]) {
+      assert.ok(
+        input.active >= 0 && input.active < elapsedNanos && input.lag === 0 && !input.error,
+        `${name} has not caught up with ${JSON.stringify(input)}`,
+      );
+    }
+  });
+}
+
 function untilStored(
   session: ApiSession,
   name: string,

@@ -17,7 +17,7 @@ import {
   type Snapshot,
   takeSnapshot,
 } from "./snapshot.ts";
-import { eventually, Traffic } from "./traffic.ts";
+import { eventually, Traffic, untilCaughtUp } from "./traffic.ts";
 import { isWorkable, Worker } from "./workers.ts";
 
 interface WorkerPair {
@@ -184,11 +184,13 @@ export class Trial {
     const before = await this.#snapshots("A", "B", "leaf");
     await this.#requireMigrate("cutover");
     await this.#servers.switchOver();
+    const switched = performance.now();
     estate.live = this.#servers.target;
     this.#traffic.hasMoved = true;
     for (const [stream, snapshot] of before) {
       if (named.rereads(stream) > 0) {
         this.#traffic.rereading.add(stream);
+        await untilCaughtUp(estate.live[stream.account], stream.name, switched);
       }
       await eventually(
         async () =>
