@@ -33,6 +33,7 @@ export class AccountRestore implements StreamRestore {
   createdNanos: bigint | null = null;
   readonly consumers: RestoredConsumer[] = [];
   origins: Uint8Array = new Uint8Array(0);
+  sourcesStartMicros = 0;
   onPersisted: () => string | null = () => null;
   onRemoved: () => void = () => undefined;
   readonly #account: HostAccount & { readonly host: StreamHost };
@@ -118,12 +119,14 @@ export class AccountRestore implements StreamRestore {
     this.#isOpened = true;
     if (this.origins.length > 0) {
       local.stream?.origins.applied(decodeOrigins(this.origins));
+    } else if (this.sourcesStartMicros > 0) {
+      local.stream?.origins.restoredWithoutPositions(this.sourcesStartMicros);
     }
     host.persist(description, (failure) => {
       const reason = failure ?? this.onPersisted();
       if (reason !== null) {
         this.#fail(local, apiErrors.streamStoreFailed(reason), onDone);
-      } else if (this.origins.length > 0 && local.stream !== null) {
+      } else if (local.stream !== null) {
         local.stream.origins.whenDurable(() => this.#restoreConsumers(local, onDone));
       } else {
         this.#restoreConsumers(local, onDone);

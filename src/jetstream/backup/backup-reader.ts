@@ -4,9 +4,18 @@ import { ByteQueue } from "../../base/byte-queue.ts";
 import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { archiveMagic } from "../../formats/archive-head.ts";
 import { type ArchiveEntry, ArchiveError, ArchiveReader } from "../../formats/archive-reader.ts";
-import { decodeText, flag, integer, sequence, shape } from "../../formats/json-kinds.ts";
+import {
+  decodeText,
+  flag,
+  integer,
+  maybe,
+  sequence,
+  shape,
+  timeNanos,
+} from "../../formats/json-kinds.ts";
 import { S2Error } from "../../formats/s2-block.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import { backedUpOriginsKind, restoredOrigins } from "../stream/source/carried-positions.ts";
@@ -27,6 +36,10 @@ const consumerPrefix = "consumers/";
 
 /** The interface of the readers for both backup versions. */
 interface FormatReader {
+  /** Whether the backup records the stream's positions in its mirror or sources. */
+  readonly hasPositions?: boolean;
+  /** The recorded time of the stream's last message, which may have been removed. */
+  readonly lastMicros?: number;
   write(bytes: Uint8Array): void;
   /** Throws BackupError if the backup is incomplete. */
   end(): Gradual<void>;
@@ -61,6 +74,11 @@ export class BackupReader {
     for (const _ of this.#format.end()) {
       yield;
       this.#check();
+    }
+    const { hasPositions = false, lastMicros = 0 } = this.#format;
+    if (!hasPositions) {
+      const { lastTimeMicros } = this.#restore.store.state;
+      this.#restore.sourcesStartMicros = Math.max(lastMicros, lastTimeMicros);
     }
   }
 
@@ -99,13 +117,16 @@ function asBackupError(action: () => void): void {
 const stateKind = shape("server.StreamState", {
   first_seq: sequence,
   last_seq: sequence,
+  last_ts: timeNanos,
   consumer_count: integer,
   midge_passed_acked: flag,
-  midge_origins: backedUpOriginsKind,
+  midge_origins: maybe(backedUpOriginsKind),
 });
 
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
 class ArchiveBackup implements FormatReader {
+  hasPositions = false;
+  lastMicros = 0;
   readonly #restore: RestoreTarget;
   readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
   readonly #messages: RestoredMessages;
@@ -167,11 +188,10 @@ class ArchiveBackup implements FormatReader {
     this.#consumersLeft = Math.max(0, state.value.consumer_count);
     this.#lastSequence = state.value.last_seq;
     this.#passedAreAcked = state.value.midge_passed_acked;
-    const origins = restoredOrigins(
-      state.value.midge_origins,
-      this.#restore.config,
-      this.#lastSequence,
-    );
+    this.lastMicros = Number((state.value.last_ts ?? 0n) / bigNanosPerMicro);
+    const carried = state.value.midge_origins;
+    this.hasPositions = carried !== null;
+    const origins = carried && restoredOrigins(carried, this.#restore.config, this.#lastSequence);
     if (origins !== null) {
       this.#restore.origins = encodeOrigins(origins);
     }

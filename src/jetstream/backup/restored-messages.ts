@@ -36,6 +36,8 @@ export interface RestoreTarget {
   createdNanos: bigint | null;
   /** The stream's positions in its mirror or sources, as in its `origins` journal. Empty if they are unknown. */
   origins: Uint8Array;
+  /** Positive only if the backup does not record positions: the time of the stream's last message. */
+  sourcesStartMicros?: number;
   /** The consumers that were added, until the restore is finished. */
   readonly consumers: readonly RestoredConsumer[];
   addConsumer(consumer: RestoredConsumer): void;

@@ -1,6 +1,7 @@
 // Tests backup and restore of replicated streams. A failed restore must leave nothing on any server.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { Origins } from "../../../src/jetstream/stream/source/source-origins.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -207,6 +208,64 @@ test.each([
         first_seq: 2,
         last_seq: 4,
       });
+    });
+  },
+  60_000,
+);
+
+/** Like a backup by nats-server or by Midge before 1.5. */
+async function backUpWithoutPositions(cluster: StreamCluster): Promise<Backup> {
+  using _omitted = spyOn(Origins.prototype, "backedUp").mockReturnValue(undefined);
+  return await backUp(cluster, 0);
+}
+
+test.each([0, 1, 3])(
+  "without positions in the backup or in headers, a source starts at the last message (%d replicas in a cluster)",
+  async (replicas) => {
+    const cluster = replicas === 0 ? StreamCluster.standalone(3) : new StreamCluster(3);
+    await cluster.play(async () => {
+      const api = (subject: string, body: object | string = ""): Promise<string> =>
+        cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success);
+      const sourceOf = (name: string): object => ({
+        name,
+        subject_transforms: [{ src: `${name}.*`, dest: "s.{{wildcard(1)}}" }],
+      });
+      const expectLast = async (sequence: number): Promise<void> => {
+        await cluster.pause(20_000);
+        const { message } = JSON.parse(await api("MSG.GET.S", { last_by_subj: "s.limit" }));
+        expect(atob(message.data)).toBe("500");
+        expect(JSON.parse(await api("INFO.S")).state.last_seq).toBe(sequence);
+      };
+      const replaceWith = async (saved: Backup): Promise<void> => {
+        await api("DELETE.S");
+        await restore(cluster, 0, saved);
+      };
+      for (const name of ["replaced", "kept", "added"]) {
+        await api(`CREATE.${name}`, { name, subjects: [`${name}.*`] });
+      }
+      const sources = ["replaced", "kept"].map(sourceOf);
+      const config = { ...stream, num_replicas: replicas, max_msgs_per_subject: 1, sources };
+      await api("CREATE.S", config);
+      for (const subject of ["added.a", "replaced.limit", "kept.b"]) {
+        await cluster.ask(0, subject, "10", success);
+        await cluster.pause(3000);
+      }
+      await cluster.ask(0, "s.limit", "500", success);
+      const backup = await backUpWithoutPositions(cluster);
+      await replaceWith(backup);
+      for (const at of cluster.alive) {
+        cluster.losePower(at);
+        cluster.start(at);
+      }
+      await expectLast(3);
+      expect(JSON.parse(await api("INFO.S")).sources).toMatchObject([{ seq: 1 }, { seq: 1 }]);
+      await replaceWith(await backUp(cluster, 0));
+      await expectLast(3);
+      await cluster.ask(0, "replaced.c", "after the backup", success);
+      await replaceWith(backup);
+      await expectLast(4);
+      await api("UPDATE.S", { ...config, sources: [...sources, sourceOf("added")] });
+      await expectLast(5);
     });
   },
   60_000,

@@ -2,6 +2,7 @@
 // come from a client, so they are validated here.
 
 import { readableText } from "../../../base/byte-text.ts";
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import {
   decodeText,
@@ -13,7 +14,7 @@ import {
   subjectText,
 } from "../../../formats/json-kinds.ts";
 import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
-import type { StreamConfig } from "../config/stream-config.ts";
+import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { sourceKind } from "../config/stream-config-json.ts";
 import { mirrorState } from "./mirror.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
@@ -32,6 +33,7 @@ export interface BackedUpOrigins {
     readonly seq: number;
     readonly identity: string;
     readonly seen_ms: number;
+    readonly start_us: number;
   }[];
 }
 
@@ -43,6 +45,7 @@ export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("midge.Origins",
       seq: sequence,
       identity: plainText,
       seen_ms: sequence,
+      start_us: sequence,
     }),
   ),
 });
@@ -53,8 +56,14 @@ const migratedKind = shape("midge.Sources", {
 });
 
 export function backedUpSource(indexName: string, position: Position): object {
-  const { sequence: seq, identity, seenMillis = 0 } = position;
-  return { name: readableText(indexName), seq, identity, seen_ms: omitEmpty(seenMillis) };
+  const { sequence: seq, identity, seenMillis = 0, startMicros = 0 } = position;
+  return {
+    name: readableText(indexName),
+    seq,
+    identity,
+    seen_ms: omitEmpty(seenMillis),
+    start_us: omitEmpty(startMicros),
+  };
 }
 
 /** Returns null if the backup has no position that applies to this configuration. */
@@ -69,12 +78,34 @@ export function restoredOrigins(
       : null;
   }
   const positions = new Map<string, Position>();
-  for (const { name, seq, identity, seen_ms: seenMillis } of sources) {
-    if (identityForm.test(identity) && Number.isSafeInteger(seq) && seenMillis < timeRangeMillis) {
-      positions.set(name, { sequence: seq, identity, seenMillis });
+  for (const { name, seq, identity, seen_ms: seenMillis, start_us: startMicros } of sources) {
+    if (
+      identityForm.test(identity) &&
+      [seq, startMicros].every(Number.isSafeInteger) &&
+      seenMillis < timeRangeMillis
+    ) {
+      positions.set(name, { sequence: seq, identity, seenMillis, startMicros });
     }
   }
   return positions.size > 0 ? positionsState(positions, lastSequence) : null;
+}
+
+/**
+ * The time at which a restored source without any position starts, or 0 for its configured start. The stream may have removed
+ * all messages of that source, so nats-server starts at the stream's last message under the same conditions.
+ */
+export function restoredStartMicros(
+  { optStartSequence, optStartTimeNanos }: StreamSourceConfig,
+  firstSequence: number,
+  lastMicros: number,
+): number {
+  if (optStartSequence > 0n || !Number.isSafeInteger(lastMicros)) {
+    return 0;
+  }
+  if (optStartTimeNanos !== null) {
+    return optStartTimeNanos < BigInt(lastMicros) * bigNanosPerMicro ? lastMicros : 0;
+  }
+  return firstSequence > 1 ? lastMicros : 0;
 }
 
 /** The positions from which the copy of a migration reads its sources when it opens. Null unless its metadata has them. */

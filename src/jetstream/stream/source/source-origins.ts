@@ -9,13 +9,13 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import { migratedOrigins } from "./carried-positions.ts";
+import { migratedOrigins, restoredStartMicros } from "./carried-positions.ts";
 import { isCopyIn, Mirror, positionIn } from "./mirror.ts";
 import { encodeOrigins, OriginJournal } from "./origin-journal.ts";
-import { parseSourceHeader } from "./source-header.ts";
+import { parseSourceHeader, sourceIndexName } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
 import type { SourceReader, SourceStatus } from "./source-reader.ts";
-import { Sources } from "./sources.ts";
+import { nameInHeaders, Sources } from "./sources.ts";
 
 type OriginDeps = Pick<StreamDeps, "hashOf" | "openOrigins">;
 
@@ -80,6 +80,20 @@ export class Origins {
     this.#positions?.replaced(state);
   }
 
+  /** Called before `start` if a backup has no positions. `lastMicros` is the time of the backed-up stream's last message. */
+  restoredWithoutPositions(lastMicros: number): void {
+    const { config, store } = this.#core;
+    const starts = new Map(
+      config.sources.map((source) => [
+        sourceIndexName(source, this.#deps.hashOf),
+        restoredStartMicros(source, store.state.firstSequence, lastMicros),
+      ]),
+    );
+    if (starts.size > 0) {
+      this.#openPositions().startUnknownAt(starts, nameInHeaders);
+    }
+  }
+
   /** Returns the state for an `origins` entry, based on the applied entries. Null if there is nothing to record. */
   state(): readonly unknown[] | null {
     const { mirror, sources, metadata } = this.#core.config;
@@ -96,7 +110,8 @@ export class Origins {
       return offset > 0 ? { mirror_offset: offset } : undefined;
     }
     const sources = this.#sources?.backedUp() ?? [];
-    return sources.length > 0 ? { sources } : undefined;
+    // An empty list distinguishes sources that have delivered nothing from a backup that does not record positions.
+    return sources.length > 0 || this.#core.config.sources.length > 0 ? { sources } : undefined;
   }
 
   /** Like `state`, on the leader and in the journal's format. Also null while the positions are being recovered. */

@@ -30,6 +30,8 @@ export interface Position {
   identity: string;
   /** From a restore until the origin responds: the wall time at which the backed-up stream last heard from it. Otherwise 0 or absent. */
   seenMillis?: number;
+  /** After the restore of a backup without positions: the time from which the origin is read while `sequence` is 0. Otherwise 0 or absent. */
+  startMicros?: number;
 }
 
 /** A search for the last header of each source. It may take many attempts, if the messages have to be downloaded. */
@@ -111,6 +113,23 @@ export class SourcePositions {
     return isWhole;
   }
 
+  /** Gives a start time to those of these sources that no stored header names. The sources must not have been started. */
+  startUnknownAt(
+    starts: ReadonlyMap<string, number>,
+    streamOf: (indexName: string) => string,
+  ): void {
+    if (this.recover([...starts.keys()], streamOf)) {
+      for (const [name, startMicros] of starts) {
+        if (startMicros > 0 && this.of(name) === 0) {
+          this.#positions.set(name, { sequence: 0, identity: "", startMicros });
+        }
+      }
+      this.#journal.replace(this.state);
+    }
+    this.#isDirty = false;
+    this.stop();
+  }
+
   #searchFor(indexNames: readonly string[]): HeaderSearch {
     const wanted = JSON.stringify(indexNames);
     if (this.#search?.wanted === wanted) {
@@ -145,13 +164,19 @@ export class SourcePositions {
     return (this.#ahead ?? this.#positions).get(indexName)?.seenMillis ?? 0;
   }
 
+  startMicrosOf(indexName: string): number {
+    return (this.#ahead ?? this.#positions).get(indexName)?.startMicros ?? 0;
+  }
+
   /** The positions according to the applied entries, by index name. */
   get applied(): ReadonlyMap<string, Position> {
     return this.#positions;
   }
 
   moved(indexName: string, sequence: number): void {
-    this.#touch(indexName).sequence = sequence;
+    const position = this.#touch(indexName);
+    position.sequence = sequence;
+    position.startMicros = 0;
     this.#writeLater();
   }
 
@@ -245,14 +270,17 @@ export class SourcePositions {
       return 0;
     }
     for (const entry of positions) {
-      const [name, sequence, identity = "", seen]: unknown[] = Array.isArray(entry) ? entry : [];
+      const [name, sequence, identity = "", seen, start]: unknown[] = Array.isArray(entry)
+        ? entry
+        : [];
       if (
         typeof name === "string" &&
         typeof sequence === "number" &&
         typeof identity === "string"
       ) {
         const seenMillis = typeof seen === "number" ? seen : 0;
-        this.#positions.set(name, { sequence, identity, seenMillis });
+        const startMicros = typeof start === "number" ? start : 0;
+        this.#positions.set(name, { sequence, identity, seenMillis, startMicros });
       }
     }
     return upTo;
@@ -304,7 +332,10 @@ export function positionsState(positions: Positions, upTo: number): readonly unk
     }
     positions.delete(name);
   }
-  const rows = [...positions].map(([name, { sequence, identity, seenMillis }]) => {
+  const rows = [...positions].map(([name, { sequence, identity, seenMillis = 0, startMicros }]) => {
+    if (startMicros) {
+      return [name, sequence, identity, seenMillis, startMicros];
+    }
     if (seenMillis) {
       return [name, sequence, identity, seenMillis];
     }

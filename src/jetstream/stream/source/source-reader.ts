@@ -5,7 +5,7 @@
 import { backoffMillis } from "../../../base/backoff.ts";
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { newToken } from "../../../base/ids.ts";
-import { bigNanosPerMilli } from "../../../base/time-units.ts";
+import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
@@ -91,6 +91,8 @@ export interface OriginSink {
   readonly identity: string;
   /** Positive if `position` is from a backup: the wall time at which the backed-up stream last heard from the origin. */
   readonly seenMillis?: number;
+  /** If positive, this time replaces the configured start. */
+  readonly startMicros?: number;
   /** Called when the origin's consumer is ready. Returns the origin sequence after which messages are new. */
   opened(consumer: OriginConsumer, identity: string): number;
   /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
@@ -201,6 +203,8 @@ export class SourceReader implements Subscriber {
   status(): SourceStatus {
     const { source } = this.#sink;
     const now = this.#core.clock.monotonicMillis();
+    // A migration takes the reported position, so it must include the messages that a restored source has skipped.
+    const position = this.#sink.startMicros ? this.#position : this.#sink.position;
     const { lastSeenAt } = this.#contact;
     const activeMillis = lastSeenAt === null ? null : now - lastSeenAt;
     return {
@@ -208,7 +212,7 @@ export class SourceReader implements Subscriber {
       external: source.external,
       lag: this.#lag.messages,
       notGainingMillis: this.#lag.notGainingMillis(now),
-      sequence: this.#sink.kind === "source" ? this.#sink.position : 0,
+      sequence: this.#sink.kind === "source" ? position : 0,
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
       error: this.#error ?? this.#stallError(now),
       filterSubject: source.filterSubject,
@@ -255,8 +259,9 @@ export class SourceReader implements Subscriber {
     if (core.settings.domain !== "") {
       metadata[`_nats.${label}.domain`] = core.settings.domain;
     }
+    const startNanos = BigInt(this.#sink.startMicros ?? 0) * bigNanosPerMicro;
     const request = createRequest({
-      source,
+      source: startNanos > 0n ? { ...source, optStartTimeNanos: startNanos } : source,
       name: setsSourcing ? consumerName : `${consumerName}_${random}`,
       deliverSubject: deliverSubject(source, kind, random),
       position,

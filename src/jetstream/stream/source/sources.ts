@@ -145,6 +145,10 @@ class Source implements OriginSink {
     return this.#positions.seenMillisOf(this.#indexName);
   }
 
+  get startMicros(): number {
+    return this.#positions.startMicrosOf(this.#indexName);
+  }
+
   opened({ deliveredSequence }: OriginConsumer, identity: string): number {
     this.#positions.identified(this.#indexName, identity);
     return Math.max(this.position, deliveredSequence);
@@ -177,7 +181,7 @@ class Source implements OriginSink {
 }
 
 /** Returns the first part of an index name, with which every form of the header begins. */
-function nameInHeaders(indexName: string): string {
+export function nameInHeaders(indexName: string): string {
   return indexName.slice(0, indexName.indexOf(" "));
 }
 
