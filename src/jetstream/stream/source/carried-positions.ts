@@ -37,10 +37,10 @@ export interface BackedUpOrigins {
   }[];
 }
 
-export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("midge.Origins", {
+export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("BackedUpOrigins", {
   mirror_offset: sequence,
   sources: listOf(
-    shape("midge.Source", {
+    shape("SourcePosition", {
       name: subjectText,
       seq: sequence,
       identity: plainText,
@@ -50,9 +50,9 @@ export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("midge.Origins",
   ),
 });
 
-const migratedKind = shape("midge.Sources", {
+const migratedKind = shape("SourcePositions", {
   up_to: sequence,
-  positions: listOf(shape("midge.Source", { source: sourceKind, seq: sequence })),
+  positions: listOf(shape("SourcePosition", { source: sourceKind, seq: sequence })),
 });
 
 export function backedUpSource(indexName: string, position: Position): object {
