@@ -324,7 +324,9 @@ export class SessionStore implements StateListener, Disposable {
       isPending
         ? this.state.pendingWills.get(client)?.server === server
         : !this.state.sessions.get(client)?.owner;
-    if (!isShared || isConnectedHere(client)) {
+    // The local connection may be one that the client has given up, because its CONNACK was late.
+    const hasMoved = (this.state.sessions.get(client)?.owner?.server ?? server) !== server;
+    if (!isShared || (isConnectedHere(client) && !hasMoved)) {
       publish();
     } else {
       this.submitForWill(will, client, { operation: null, onDone: () => isDue() && publish() });
