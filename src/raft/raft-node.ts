@@ -367,7 +367,7 @@ export class RaftNode {
       if (message.snapshotPoint !== null && this.log.damaged > 0) {
         this.#requestSnapshot(from, message.snapshotPoint);
       }
-    } else if (isOutgrown(this.#store, this.id, message)) {
+    } else if (message.term <= this.term && isOutgrown(this.#store, this.id, message)) {
       this.diverge();
     } else if (this.#isOfThisTerm(from, message)) {
       this.#handle(from, message);
