@@ -32,6 +32,10 @@ const maxRetryMillis = 30_000;
 /** Keeps the replies in transit below a server's default `max_pending`. */
 const maxBytesInTransit: number = 32 * 1024 * 1024;
 
+/** nats-server removes an account's empty directory after deleting a stream, which can fail a concurrent creation with this error. */
+const storeCreationError = "error creating store for stream";
+const maxCreationRetries = 5;
+
 const interrupted = "interrupted";
 /** These requests remove temporary assets, also after an interrupt. */
 const cleanupRequest = /\.(?:STREAM|CONSUMER)\.DELETE\./;
@@ -202,7 +206,7 @@ export class Side {
     const subject = `${this.prefix}.${name}`;
     const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
     const end = this.deps.clock.monotonicMillis() + maxRetryMillis;
-    for (let timeouts = 1; ; ) {
+    for (let timeouts = 1, creationRetries = 0; ; ) {
       const reply = await this.send({
         subject,
         payload,
@@ -217,6 +221,8 @@ export class Side {
       const isElecting = description === noRespondersError && name.startsWith("CONSUMER.RESET.");
       if (description === timeoutError) {
         timeouts++;
+      } else if (description === storeCreationError && creationRetries < maxCreationRetries) {
+        creationRetries++;
       } else if (
         !isElecting &&
         code !== apiErrorCode.unavailable &&

@@ -1,0 +1,26 @@
+import { expect, spyOn, test } from "bun:test";
+import { refused } from "../../../../src/base/result.ts";
+import type { ClientConnection } from "../../../../src/client/client-connection.ts";
+import { Side, type SideDeps } from "../../../../src/client/migrate/side.ts";
+
+test.each([
+  [2, true, 3],
+  [100, false, 6],
+])(
+  "a creation that meets %d store errors succeeds: %p, after %d requests",
+  async (errors, ok, requests) => {
+    const deps = { clock: { monotonicMillis: () => 0 } } as SideDeps;
+    const side = new Side(deps, "target", {
+      client: { maxPayload: 1024 } as ClientConnection,
+      prefix: "$JS.API",
+    });
+    let sent = 0;
+    spyOn(side, "sleep").mockResolvedValue();
+    spyOn(side, "send").mockImplementation(async () =>
+      ++sent > errors
+        ? { ok: true, value: {} }
+        : refused({ code: 10_049, description: "error creating store for stream" }),
+    );
+    expect([(await side.attempt("STREAM.CREATE.S")).ok, sent]).toEqual([ok, requests]);
+  },
+);
