@@ -591,7 +591,13 @@ export class JetStreamService implements Service {
     const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
     if (!this.#hasAdvertisedPeer && this.#deps.unanswered().length > 0) {
       const { serverName, serverId } = this.#deps;
-      loadUnjoinedStore().discardUnjoinedIdentity({ storage, directory, sealer, serverName, serverId });
+      loadUnjoinedStore().discardUnjoinedIdentity({
+        storage,
+        directory,
+        sealer,
+        serverName,
+        serverId,
+      });
     }
     this.#hasAdvertisedPeer = true;
     const client = broker.internalClient(accounts.system);
