@@ -1,5 +1,5 @@
 // Decodes the records of the two message stores. Their layouts are defined in src/storage/log/record.ts and
-// src/jetstream/store/memory-block.ts. The stores have verified the records, so only their extent is checked here.
+// src/jetstream/store/memory/memory-block.ts. The stores have verified the records, so only their extent is checked here.
 
 const LAYOUT_FILE: u32 = 0;
 

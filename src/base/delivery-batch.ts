@@ -3,7 +3,7 @@
 
 import { wholeNumber } from "./whole-number.ts";
 
-/** The layouts of storage/log/record.ts and jetstream/store/memory-block.ts. */
+/** The layouts of storage/log/record.ts and jetstream/store/memory/memory-block.ts. */
 export const recordLayout = { file: 0, memory: 1 } as const;
 export type RecordLayout = (typeof recordLayout)[keyof typeof recordLayout];
 

@@ -33,11 +33,11 @@ import { loadEngineCluster } from "./on-demand.ts";
 import { reservationError, ServerResources } from "./resources.ts";
 import { isOutOfSpace, lacksSpace } from "./store/space-failures.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
-import { ArchiveCatalog } from "./store/tier/archive-catalog.ts";
-import type { TieredStorage } from "./store/tier/tiered-storage.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import type { RecorderOf } from "./stream/stream-deps.ts";
-import { uploadBeforeStop } from "./stream/tier/final-uploads.ts";
+import { ArchiveCatalog } from "./tier/archive/archive-catalog.ts";
+import type { TieredStorage } from "./tier/tiered-storage.ts";
+import { uploadBeforeStop } from "./tier/upload/final-uploads.ts";
 
 /** Hooks into the end of a turn, when the broker flushes its output. */
 interface TurnEnd {

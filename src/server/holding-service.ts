@@ -1,13 +1,13 @@
-// Connects the holding of messages for streams without a leader (jetstream/holding/) to the server's accounts and links. It also
+// Connects the holding of messages for streams without a leader (jetstream/failover/hold/) to the server's accounts and links. It also
 // runs on a server without JetStream, whose clients use the streams of the others.
 
 import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
-import { heldStreamOf } from "../jetstream/holding/held-stream.ts";
-import { Holding } from "../jetstream/holding/holding.ts";
-import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
-import type { Sender } from "../jetstream/holding/notice.ts";
+import { heldStreamOf } from "../jetstream/failover/hold/held-stream.ts";
+import { Holding } from "../jetstream/failover/hold/holding.ts";
+import type { HoldingDeps } from "../jetstream/failover/hold/holding-deps.ts";
+import type { Sender } from "../jetstream/failover/hold/notice.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
 import type { Cluster } from "../links/cluster.ts";

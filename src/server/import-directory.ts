@@ -7,9 +7,13 @@ import { nameHash } from "../config/account-hashes.ts";
 import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import { decode } from "../jetstream/codec.ts";
-import type { ImportFiles } from "../jetstream/migration/cluster-import.ts";
-import { describePeer, emptyInventory, inventoryCodec } from "../jetstream/migration/inventory.ts";
-import type { Fingerprint } from "../jetstream/migration/store-fingerprint.ts";
+import type { ImportFiles } from "../jetstream/nats-import/cluster-import.ts";
+import {
+  describePeer,
+  emptyInventory,
+  inventoryCodec,
+} from "../jetstream/nats-import/inventory.ts";
+import type { Fingerprint } from "../jetstream/nats-import/store-fingerprint.ts";
 import type { Host } from "../ports/host.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import { readWhole, replaceFileNow } from "../storage/file/atomic-file.ts";

@@ -20,17 +20,17 @@ import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import type { Engine } from "../jetstream/engine.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
-import type { Holding } from "../jetstream/holding/holding.ts";
+import type { Holding } from "../jetstream/failover/hold/holding.ts";
 import {
   framesPrefix,
   messagesPrefix,
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
-import type { ClusterImport } from "../jetstream/migration/cluster-import.ts";
+import type { ClusterImport } from "../jetstream/nats-import/cluster-import.ts";
 import { noAccountLimits } from "../jetstream/resources.ts";
-import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
+import { natsServerStoreProblem } from "../jetstream/store/file/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
-import type { TieredStorage } from "../jetstream/store/tier/tiered-storage.ts";
+import type { TieredStorage } from "../jetstream/tier/tiered-storage.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";

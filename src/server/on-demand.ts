@@ -29,16 +29,16 @@ export function loadStores(): typeof import("./jetstream-stores.ts") {
   return require("./jetstream-stores.ts");
 }
 
-export function loadTieredStorage(): typeof import("../jetstream/store/tier/tiered-storage.ts") {
-  return require("../jetstream/store/tier/tiered-storage.ts");
+export function loadTieredStorage(): typeof import("../jetstream/tier/tiered-storage.ts") {
+  return require("../jetstream/tier/tiered-storage.ts");
 }
 
 export function loadImportDirectory(): typeof import("./import-directory.ts") {
   return require("./import-directory.ts");
 }
 
-export function loadClusterImport(): typeof import("../jetstream/migration/cluster-import.ts") {
-  return require("../jetstream/migration/cluster-import.ts");
+export function loadClusterImport(): typeof import("../jetstream/nats-import/cluster-import.ts") {
+  return require("../jetstream/nats-import/cluster-import.ts");
 }
 
 export function loadUnjoinedStore(): typeof import("../jetstream/meta-group/unjoined-store.ts") {

@@ -7,20 +7,20 @@ import { nameHash } from "../config/account-hashes.ts";
 import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { encode } from "../jetstream/codec.ts";
-import type { ImportProblem } from "../jetstream/migration/import-problem.ts";
-import { describePeer, inventoryCodec, namesByPeer } from "../jetstream/migration/inventory.ts";
-import { NatsCluster } from "../jetstream/migration/nats-cluster.ts";
-import { NatsStore, reportOn } from "../jetstream/migration/nats-store.ts";
-import { changesBetween, fingerprintOf } from "../jetstream/migration/store-fingerprint.ts";
+import type { ImportProblem } from "../jetstream/nats-import/import-problem.ts";
+import { describePeer, inventoryCodec, namesByPeer } from "../jetstream/nats-import/inventory.ts";
+import { NatsCluster } from "../jetstream/nats-import/nats-cluster.ts";
+import { NatsStore, reportOn } from "../jetstream/nats-import/nats-store.ts";
+import { changesBetween, fingerprintOf } from "../jetstream/nats-import/store-fingerprint.ts";
 import {
   readStreams,
   type StoreReadingDeps,
   type StoreSurvey,
   type StreamSummary,
   survey,
-} from "../jetstream/migration/store-reading.ts";
-import type { StreamWriterDeps } from "../jetstream/migration/stream-writer.ts";
-import { isNatsServerStore } from "../jetstream/store/nats-server-store.ts";
+} from "../jetstream/nats-import/store-reading.ts";
+import type { StreamWriterDeps } from "../jetstream/nats-import/stream-writer.ts";
+import { isNatsServerStore } from "../jetstream/store/file/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
 import {
   clusterImportFiles,

@@ -7,16 +7,16 @@ import type { Broker } from "../broker/broker.ts";
 import type { InternalClient } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { domainQueue } from "../jetstream/api/domain-subjects.ts";
-import { maxReconnectMillis } from "../jetstream/consumer/receive/parked-pulls.ts";
-import { maxLateStatusMillis } from "../jetstream/consumer/receive/pull-takeover.ts";
+import type { HoldingDeps } from "../jetstream/failover/hold/holding-deps.ts";
+import { maxReconnectMillis } from "../jetstream/failover/pulls/parked-pulls.ts";
+import { maxLateStatusMillis } from "../jetstream/failover/pulls/pull-takeover.ts";
 import {
   expiryOf,
   isOfHub,
   readPull,
   repeatedMessage,
   type SentPull,
-} from "../jetstream/consumer/receive/resumed-pull.ts";
-import type { HoldingDeps } from "../jetstream/holding/holding-deps.ts";
+} from "../jetstream/failover/pulls/resumed-pull.ts";
 import { LinkSession } from "../links/link-session.ts";
 import { noSlot } from "../wasm/fabric.ts";
 

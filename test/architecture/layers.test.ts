@@ -4,7 +4,14 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { innerLayers, jetStreamAssembly, type Layer, layers, outsideFiles } from "./layers.ts";
+import {
+  innerLayers,
+  jetStreamAssembly,
+  jetStreamEntryFiles,
+  type Layer,
+  layers,
+  outsideFiles,
+} from "./layers.ts";
 import { filesBelow, importsOf, resolveImport, root, type SourceFile } from "./source-files.ts";
 
 const sources: readonly SourceFile[] = filesBelow("src", ".ts");
@@ -33,6 +40,9 @@ function fault(layer: Layer, file: SourceFile, specifier: string): string | null
     return layer.mayImport.includes(other)
       ? null
       : `${what}: ${layer.name} may not import ${other}`;
+  }
+  if (jetStreamEntryFiles.some((name) => target === `src/jetstream/${name}`)) {
+    return null;
   }
   const table = innerLayers[layer.name];
   const from = file.path.split("/")[2] ?? "";

@@ -4,7 +4,7 @@
 import { copyBytes } from "../../src/base/bytes.ts";
 import { DeliveryBatch, maxAllowanceBytes, recordLayout } from "../../src/base/delivery-batch.ts";
 import { TextBytes } from "../../src/base/text-bytes.ts";
-import { MemoryBlock } from "../../src/jetstream/store/memory-block.ts";
+import { MemoryBlock } from "../../src/jetstream/store/memory/memory-block.ts";
 import { emptyMessage, type NewMessage } from "../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../src/jetstream/store/message-view.ts";
 import {

@@ -11,7 +11,7 @@ import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
 import { busyKeyJson, withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
-import { tierStatusJson } from "../../jetstream/stream/tier/tier-status.ts";
+import { tierStatusJson } from "../../jetstream/tier/upload/tier-status.ts";
 import type { JetStreamView } from "../../monitor/server-view.ts";
 import { type AssetHistory, consumerTotals } from "./asset-history.ts";
 

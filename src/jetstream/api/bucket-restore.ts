@@ -6,14 +6,14 @@ import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
 import { restoredConsumer } from "../backup/saved-consumer.ts";
-import type { ArchiveCatalog, StreamCopy } from "../store/tier/archive-catalog.ts";
-import { type RestoreProgress, restoreArchive } from "../store/tier/archive-restore.ts";
-import type { BucketRequests } from "../store/tier/bucket-requests.ts";
-import { readConsumers } from "../store/tier/consumer-files.ts";
 import {
   encodeStreamDescription,
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
+import type { ArchiveCatalog, StreamCopy } from "../tier/archive/archive-catalog.ts";
+import { type RestoreProgress, restoreArchive } from "../tier/archive/archive-restore.ts";
+import type { BucketRequests } from "../tier/archive/bucket-requests.ts";
+import { readConsumers } from "../tier/archive/consumer-files.ts";
 import type { StreamRestore } from "./api-context.ts";
 
 export interface BucketRestore {

@@ -5,7 +5,7 @@ import { Timer } from "../../base/timer.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { Host } from "../../ports/host.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import { isOnlyDelayed, markedAsOfHub } from "../consumer/receive/resumed-pull.ts";
+import { isOnlyDelayed, markedAsOfHub } from "../failover/pulls/resumed-pull.ts";
 
 /** Every server of a cluster subscribes. The queue group ensures that only one forwards each message. */
 export const domainQueue = "_midge_domain_";

@@ -20,7 +20,7 @@ import {
 import { ignoredTierReason } from "../stream/config/tier-config.ts";
 import { streamIdentity } from "../stream/source/source-header.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
-import { tierStatusJson, tierStatusMetadata } from "../stream/tier/tier-status.ts";
+import { tierStatusJson, tierStatusMetadata } from "../tier/upload/tier-status.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiContext, ApiStream } from "./api-context.ts";
 

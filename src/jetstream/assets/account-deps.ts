@@ -8,10 +8,10 @@ import type { SharedWindows } from "../consumer/receive/shared-window.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { ServerResources } from "../resources.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
-import type { ArchiveCatalog } from "../store/tier/archive-catalog.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Assignments } from "../stream/read/read-gate.ts";
 import type { RecorderOf, StreamDeps } from "../stream/stream-deps.ts";
+import type { ArchiveCatalog } from "../tier/archive/archive-catalog.ts";
 
 export interface AssetFailure extends StreamLocation {
   /** "" if the stream itself failed. */

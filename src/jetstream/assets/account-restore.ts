@@ -10,7 +10,7 @@ import type { NatsHash } from "../backup/message-block.ts";
 import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import { localBytesOf } from "../store/tier/store-tier.ts";
+import { localBytesOf } from "../store/store-tier.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeOrigins } from "../stream/source/origin-journal.ts";
 import type { AccountDeps } from "./account-deps.ts";

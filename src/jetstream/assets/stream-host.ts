@@ -10,8 +10,8 @@ import { durableConsumers } from "../backup/saved-consumer.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
+import { localBytesOf } from "../store/store-tier.ts";
 import type { OnDone, Stores, StreamLocation, StreamStoreOptions } from "../store/stores.ts";
-import { localBytesOf } from "../store/tier/store-tier.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {

@@ -2,8 +2,8 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import type { ConsumerBackup, SavableConsumer } from "../consumer/state/consumer-backup.ts";
-import { BucketError } from "../store/tier/bucket-requests.ts";
-import type { ConsumerReading, SavedConsumer } from "../store/tier/consumer-files.ts";
+import { BucketError } from "../tier/archive/bucket-requests.ts";
+import type { ConsumerReading, SavedConsumer } from "../tier/archive/consumer-files.ts";
 import { BackupError } from "./backup-error.ts";
 import { consumerRecordJson, readConsumerRecord } from "./consumer-record.ts";
 import type { RestoredConsumer } from "./restored-messages.ts";

@@ -6,6 +6,7 @@ import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/ti
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
+import { passOnUnsent } from "../failover/pulls/departing-pulls.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
@@ -34,7 +35,6 @@ import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
 import { Pacing } from "./pacing.ts";
-import { passOnUnsent } from "./receive/departing-pulls.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";

@@ -14,8 +14,8 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
+import { failoverTravelMillis } from "../failover/timing.ts";
 import { framesPrefix } from "../meta-group/system-transport.ts";
-import { failoverTravelMillis } from "../stream/failover-time.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";

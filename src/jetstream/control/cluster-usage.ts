@@ -8,7 +8,7 @@ import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { AccountUsage } from "../api/api-context.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
-import { localBytesOf } from "../store/tier/store-tier.ts";
+import { localBytesOf } from "../store/store-tier.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import { reservedBytesOf } from "../stream/config/tier-config.ts";
 import type { ControlDeps } from "./cluster-deps.ts";

@@ -9,9 +9,9 @@ import {
   type StateClock,
   writeSnapshot,
 } from "../consumer/state/consumer-state.ts";
-import { beginConsumerEntry } from "./consumer-recorder.ts";
 import type { ChangeWatcher, ConsumerReplica } from "./consumer-replica.ts";
-import { consumerChange } from "./entry-layout.ts";
+import { beginConsumerEntry } from "./log/consumer-recorder.ts";
+import { consumerChange } from "./log/entry-layout.ts";
 
 /** The consumers that one step encodes. */
 const stepConsumers = 256;

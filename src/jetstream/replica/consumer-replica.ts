@@ -24,7 +24,7 @@ import {
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { Backlog, StreamListener } from "../stream/stream-listener.ts";
-import { consumerChange } from "./entry-layout.ts";
+import { consumerChange } from "./log/entry-layout.ts";
 
 export interface ChangeWatcher {
   beforeChange(consumer: ConsumerReplica): void;

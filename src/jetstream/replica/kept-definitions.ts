@@ -7,8 +7,8 @@ import {
   type ConsumerDescription,
   decodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
-import { consumerChange, entryKind, isConfiguration } from "./entry-layout.ts";
-import { readEntry } from "./entry-reader.ts";
+import { consumerChange, entryKind, isConfiguration } from "./log/entry-layout.ts";
+import { readEntry } from "./log/entry-reader.ts";
 import { progressOf, type SavedProgress } from "./replica-progress.ts";
 import { isKept, type StreamReplica } from "./stream-replica.ts";
 

@@ -4,7 +4,7 @@ import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { TermHistory } from "../../replication/replicated-state.ts";
 import type { Stream } from "../stream/stream.ts";
-import { isConfiguration, isErasure } from "./entry-layout.ts";
+import { isConfiguration, isErasure } from "./log/entry-layout.ts";
 
 /** The first byte of the progress file's sequence record. No log entry has version 0. */
 const sequenceRecordTag = 0;

@@ -26,27 +26,31 @@ import {
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
+import { ElectionGrace } from "../failover/publishes/election-grace.ts";
+import { LateReplies } from "../failover/publishes/late-replies.ts";
+import { ReceiptReports } from "../failover/publishes/receipt-reports.ts";
+import { uncommittedPublishes } from "../failover/publishes/uncommitted-publishes.ts";
+import { termBefore } from "../failover/pulls/receiver-reporter.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { usesCaching } from "../stream/config/caching-config.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
-import { isChanges, isChangesAt } from "./changes-reader.ts";
-import { ElectionGrace } from "./election-grace.ts";
-import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./entry-layout.ts";
-import { loadForEntry } from "./entry-loads.ts";
-import { readEntry } from "./entry-reader.ts";
-import { originEntries } from "./entry-writer.ts";
 import {
   consumersOf,
   type Definitions,
   KeptDefinitions,
   progressWithOnly,
 } from "./kept-definitions.ts";
-import { LateReplies } from "./late-replies.ts";
-import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
-import { ReceiptReports } from "./receipt-reports.ts";
-import { termBefore } from "./receiver-reporter.ts";
+import { isChanges, isChangesAt } from "./log/changes-reader.ts";
+import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./log/entry-layout.ts";
+import { loadForEntry } from "./log/entry-loads.ts";
+import { readEntry } from "./log/entry-reader.ts";
+import { originEntries } from "./log/entry-writer.ts";
+import { LogCommitter, type ReplicatedLog } from "./log/log-committer.ts";
+import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./log/stored-effects.ts";
+import { ReplicaReads } from "./reads/replica-reads.ts";
+import { ReplicaRepair } from "./repair/replica-repair.ts";
 import {
   noTier,
   type SavedProgress,
@@ -54,13 +58,15 @@ import {
   tierProgressOf,
   writeProgress,
 } from "./replica-progress.ts";
-import { ReplicaReads } from "./replica-reads.ts";
-import { ReplicaRepair } from "./replica-repair.ts";
-import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./stored-effects.ts";
+import { SnapshotReceiver } from "./snapshot/snapshot-receiver.ts";
+import {
+  eachEntry,
+  isOfEnd,
+  StreamSnapshot,
+  termsIn,
+  termsRecord,
+} from "./snapshot/stream-snapshot.ts";
 import { type ReplayRule, StreamReplica } from "./stream-replica.ts";
-import { eachEntry, isOfEnd, StreamSnapshot, termsIn, termsRecord } from "./stream-snapshot.ts";
-import { uncommittedPublishes } from "./uncommitted-publishes.ts";
 import { WriteCaching } from "./write-caching.ts";
 
 /** Runs a stream's consumers while this server is the stream leader. */

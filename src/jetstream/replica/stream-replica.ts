@@ -13,13 +13,13 @@ import { attemptRead } from "../store/unreadable.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import { ChangesReader, hasConsumerChanges, isChanges } from "./changes-reader.ts";
 import { ConsumerCapture } from "./consumer-capture.ts";
-import { consumerEntry } from "./consumer-recorder.ts";
 import { type ChangeWatcher, ConsumerReplica } from "./consumer-replica.ts";
-import { consumerChange, entryKind } from "./entry-layout.ts";
-import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
-import { originEntries } from "./entry-writer.ts";
+import { ChangesReader, hasConsumerChanges, isChanges } from "./log/changes-reader.ts";
+import { consumerEntry } from "./log/consumer-recorder.ts";
+import { consumerChange, entryKind } from "./log/entry-layout.ts";
+import { type ConsumerEntry, readEntry } from "./log/entry-reader.ts";
+import { originEntries } from "./log/entry-writer.ts";
 
 /** The entries that one step of `take` applies. */
 const takeBatchSize = 32;

@@ -7,8 +7,8 @@ import type { CommittedEntry, StateCaching } from "../../replication/replicated-
 import { usesCaching } from "../stream/config/caching-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
-import { entryKind, isConfiguration, isErasure, isOfTier } from "./entry-layout.ts";
 import type { Definitions } from "./kept-definitions.ts";
+import { entryKind, isConfiguration, isErasure, isOfTier } from "./log/entry-layout.ts";
 
 /** Fewer bytes than this are left for a periodic write. */
 const minWriteBytes = 256 * 1024;

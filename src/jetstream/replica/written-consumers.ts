@@ -5,8 +5,8 @@ import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
-import { consumerChange } from "./entry-layout.ts";
-import { type ConsumerEntry, readEntry } from "./entry-reader.ts";
+import { consumerChange } from "./log/entry-layout.ts";
+import { type ConsumerEntry, readEntry } from "./log/entry-reader.ts";
 
 type OverTurns = (work: Gradual<void>) => Promise<void>;
 type Decoded = ReturnType<typeof readEntry>;

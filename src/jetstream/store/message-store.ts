@@ -15,8 +15,8 @@ import type { PinnedMessages } from "./pinned-messages.ts";
 import type { RemovalLoads } from "./removal-loads.ts";
 import type { StoreCheckpoints } from "./store-checkpoints.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
+import type { StoreTier } from "./store-tier.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import type { StoreTier } from "./tier/store-tier.ts";
 import type { TimeSpans } from "./time-spans.ts";
 
 export interface NewMessage extends MessageContent {

@@ -6,11 +6,11 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { HistogramView } from "../../base/histogram.ts";
 import type { DiskStatus } from "../../storage/file/disk-progress.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
+import type { ArchiveDeletions, DeletionStatus } from "../tier/archive/archive-deletions.ts";
 import type { CostKind } from "./message-cost.ts";
 import type { MessageStore } from "./message-store.ts";
 import type { ScrubStatus } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
-import type { ArchiveDeletions, DeletionStatus } from "./tier/archive-deletions.ts";
 
 /** A replica whose stream's directory is already in use keeps its files under this name, which no account can have. */
 export const replicaFiles = "$REPLICAS";

@@ -4,7 +4,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import { localBytesOf } from "../store/tier/store-tier.ts";
+import { localBytesOf } from "../store/store-tier.ts";
 import type { FilterGroups } from "./filter-groups.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import type { MessageDraft, SubjectGroup } from "./publish/message-draft.ts";

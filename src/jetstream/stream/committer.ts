@@ -1,5 +1,5 @@
 // A committer takes the entries that a stream's leader proposes and applies them. The local one applies them at once; that of
-// a replicated stream (replica/log-committer.ts) waits until a quorum has them.
+// a replicated stream (replica/log/log-committer.ts) waits until a quorum has them.
 
 import { assert } from "../../base/assert.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";

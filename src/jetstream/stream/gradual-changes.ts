@@ -1,8 +1,8 @@
 // Runs changes that touch too many messages for one turn: at most one step per turn, and one change after the other.
 
 import type { JobQueue } from "../../base/scheduler.ts";
+import { maxStepCost } from "../store/index/search-costs.ts";
 import type { StoreSearch } from "../store/message-store.ts";
-import { maxStepCost } from "../store/search-costs.ts";
 import type { Committer } from "./committer.ts";
 
 /** The most messages that one step removes. That takes a few milliseconds at most. */

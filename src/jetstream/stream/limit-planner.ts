@@ -5,8 +5,8 @@
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
 import { WalkPosition } from "../../subjects/subject-walk.ts";
+import { maxStepCost } from "../store/index/search-costs.ts";
 import type { MessageStore, SubjectTotals } from "../store/message-store.ts";
-import { maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";

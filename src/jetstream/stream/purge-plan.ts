@@ -3,8 +3,8 @@
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
+import { maxStepCost } from "../store/index/search-costs.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import { maxStepCost } from "../store/search-costs.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { coldSequence } from "../store/unreadable.ts";
 import { largestJump } from "./publish/rules/limits.ts";

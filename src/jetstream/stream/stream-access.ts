@@ -5,6 +5,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
+import type { TierStatus } from "../tier/upload/tier-status.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
@@ -12,7 +13,6 @@ import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
 import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
-import type { TierStatus } from "./tier/tier-status.ts";
 
 export interface PurgeRequest {
   /** An empty filter means all subjects. */

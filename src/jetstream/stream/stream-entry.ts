@@ -3,7 +3,7 @@
 // nothing.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
-import type { RemoteObject, TierChange } from "../store/tier/store-tier.ts";
+import type { RemoteObject, TierChange } from "../store/store-tier.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 

@@ -15,6 +15,7 @@ import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import { StreamTiering, type TieringDeps } from "../tier/upload/stream-tiering.ts";
 import { Apply } from "./apply.ts";
 import { Batches } from "./batch/batch.ts";
 import {
@@ -57,7 +58,6 @@ import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./
 import type { Removed, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import type { StreamView } from "./stream-view.ts";
-import { StreamTiering, type TieringDeps } from "./tier/stream-tiering.ts";
 import { Visibility } from "./visibility.ts";
 
 export class Stream implements StreamCore {

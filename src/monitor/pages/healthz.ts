@@ -6,7 +6,7 @@ import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import type { ApiStream } from "../../jetstream/api/api-context.ts";
 import type { AssetFailure } from "../../jetstream/assets/account-deps.ts";
-import { remoteOnlyCount } from "../../jetstream/store/tier/store-tier.ts";
+import { remoteOnlyCount } from "../../jetstream/store/store-tier.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 
 const ok = 200;

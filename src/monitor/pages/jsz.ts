@@ -12,7 +12,7 @@ import { consumerInfoJson, replicasOf } from "../../jetstream/api/consumer-info.
 import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
 import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
-import { tierStatusJson } from "../../jetstream/stream/tier/tier-status.ts";
+import { tierStatusJson } from "../../jetstream/tier/upload/tier-status.ts";
 import {
   type JetStreamStats,
   jetStreamConfigBody,

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";
 import { AckNumbers, AckSubject } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

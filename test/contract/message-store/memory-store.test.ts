@@ -1,7 +1,7 @@
 // Runs the message store contract tests against the memory store, with both file and memory size accounting.
 
 import { describe, expect, test } from "bun:test";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

@@ -3,9 +3,9 @@
 import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
-import { ObjectWriter } from "../../../src/jetstream/store/tier/object-format.ts";
-import { objectKey } from "../../../src/jetstream/store/tier/tiered-storage.ts";
 import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
+import { ObjectWriter } from "../../../src/jetstream/tier/format/object-format.ts";
+import { objectKey } from "../../../src/jetstream/tier/tiered-storage.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedObjectStore } from "../../simulation/host/simulated-object-store.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";

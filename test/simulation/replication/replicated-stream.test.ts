@@ -2,9 +2,9 @@
 // quorum has the message, and all replicas end up identical.
 
 import { expect, test } from "bun:test";
-import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
+import { LogCommitter } from "../../../src/jetstream/replica/log/log-committer.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { MemberId } from "../../../src/raft/members.ts";

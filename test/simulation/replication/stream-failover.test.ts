@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";

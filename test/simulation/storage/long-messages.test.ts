@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { openFileStores } from "../../../src/jetstream/store/file-stores.ts";
-import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
+import { openFileStores } from "../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import {
   type MessageStore,
   type NewMessage,

@@ -3,7 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../src/base/gradual.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
-import type { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import type { FileStore } from "../../../src/jetstream/store/file/file-store.ts";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import type { Log } from "../../../src/ports/log.ts";

@@ -5,8 +5,8 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
-import { openFileStores } from "../../../src/jetstream/store/file-stores.ts";
-import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
+import { openFileStores } from "../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
 import {
   type MessageStore,
@@ -17,8 +17,8 @@ import {
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
-import type { TieredStorage } from "../../../src/jetstream/store/tier/tiered-storage.ts";
 import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
+import type { TieredStorage } from "../../../src/jetstream/tier/tiered-storage.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { SealerSource } from "../../../src/storage/crypto/sealing.ts";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";

@@ -8,7 +8,8 @@ import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { defaultTieredStorageOptions } from "../../../src/config/options/tiered-storage-options.ts";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { checksumModule } from "../../../src/host/wasm-modules.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { fillView } from "../../../src/jetstream/store/index/record-view.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import {
   emptyMessage,
   type MessageStore,
@@ -17,17 +18,16 @@ import {
   runOfOne,
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
-import { fillView } from "../../../src/jetstream/store/record-view.ts";
+import type { Archive, StoreTier } from "../../../src/jetstream/store/store-tier.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
 import {
   type ObjectFormatDeps,
   ObjectWriter,
   type WrittenObject,
-} from "../../../src/jetstream/store/tier/object-format.ts";
-import type { Archive, StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
-import { objectKey, TieredStorage } from "../../../src/jetstream/store/tier/tiered-storage.ts";
-import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
+} from "../../../src/jetstream/tier/format/object-format.ts";
+import { objectKey, TieredStorage } from "../../../src/jetstream/tier/tiered-storage.ts";
 import { messageLength, writeMessage } from "../../../src/storage/log/record.ts";
 import { RecordChecksum } from "../../../src/storage/log/record-checksum.ts";
 import { Checksum } from "../../../src/wasm/checksum.ts";

@@ -3,15 +3,15 @@
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { VarintWriter } from "../../../src/formats/varint-writer.ts";
-import { readEntry } from "../../../src/jetstream/replica/entry-reader.ts";
-import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
+import { readEntry } from "../../../src/jetstream/replica/log/entry-reader.ts";
+import { EntryWriter } from "../../../src/jetstream/replica/log/entry-writer.ts";
 import {
   eachEntry,
   recordKind,
   StreamSnapshot,
   snapshotTag,
-} from "../../../src/jetstream/replica/stream-snapshot.ts";
-import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+} from "../../../src/jetstream/replica/snapshot/stream-snapshot.ts";
+import { FileStore } from "../../../src/jetstream/store/file/file-store.ts";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import type { Received } from "../host/simulated-client.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";

@@ -2,8 +2,11 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
-import { KnownStream } from "../../../src/jetstream/holding/known-stream.ts";
-import { ElectionGrace, maxGraceSeconds } from "../../../src/jetstream/replica/election-grace.ts";
+import { KnownStream } from "../../../src/jetstream/failover/hold/known-stream.ts";
+import {
+  ElectionGrace,
+  maxGraceSeconds,
+} from "../../../src/jetstream/failover/publishes/election-grace.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";

@@ -13,8 +13,8 @@ import {
   maxHoldMillis,
   maxLateHoldMillis,
   StreamHold,
-} from "../../../src/jetstream/holding/stream-hold.ts";
-import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
+} from "../../../src/jetstream/failover/hold/stream-hold.ts";
+import { LogCommitter } from "../../../src/jetstream/replica/log/log-committer.ts";
 import { Server } from "../../../src/server/server.ts";
 import { seeds } from "../../support/seeds.ts";
 import { shortTurns } from "../host/short-turns.ts";

@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
-import { FileStore } from "../../../src/jetstream/store/file-store.ts";
+import { FileStore } from "../../../src/jetstream/store/file/file-store.ts";
 import { OpenAssets } from "../../../src/storage/file/clean-end.ts";
 import { RecoveryProgress } from "../../../src/storage/recovery-progress.ts";
 import { createStream, filesOf, lead, succeeded } from "./stored-files.ts";

@@ -7,7 +7,7 @@ import {
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
 import { ReplicaRegistry } from "../../../src/jetstream/control/hosting/replica-registry.ts";
-import { StreamHold } from "../../../src/jetstream/holding/stream-hold.ts";
+import { StreamHold } from "../../../src/jetstream/failover/hold/stream-hold.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { healthOf, untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";

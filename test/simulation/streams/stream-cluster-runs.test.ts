@@ -1,7 +1,7 @@
 // Runs a few seeds of each story of stream-cluster-run.ts.
 
 import { expect, spyOn, test } from "bun:test";
-import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
+import { ChangesWriter } from "../../../src/jetstream/replica/log/changes-writer.ts";
 import { Linger } from "../../../src/replication/linger.ts";
 import { allSeeds, seeds } from "../../support/seeds.ts";
 import { runOf, runWithHistory } from "./stories.ts";

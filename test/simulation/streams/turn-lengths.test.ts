@@ -6,7 +6,7 @@ import { expect, spyOn, test } from "bun:test";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
 import { consumerTotals } from "../../../src/dashboard/cluster/asset-history.ts";
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
-import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
+import { MessageIndex } from "../../../src/jetstream/store/index/message-index.ts";
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
 import { interleavedTurns } from "../host/short-turns.ts";

@@ -4,12 +4,12 @@
 import { Pending } from "../../../src/jetstream/consumer/ack/pending.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import { ConsumerCapture } from "../../../src/jetstream/replica/consumer-capture.ts";
-import { FileStore } from "../../../src/jetstream/store/file-store.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
-import { MessageIndex } from "../../../src/jetstream/store/message-index.ts";
-import { RecordPass } from "../../../src/jetstream/store/record-pass.ts";
-import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
+import { FileStore } from "../../../src/jetstream/store/file/file-store.ts";
+import { MessageIndex } from "../../../src/jetstream/store/index/message-index.ts";
+import { RecordPass } from "../../../src/jetstream/store/index/record-pass.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { FilterGroups } from "../../../src/jetstream/stream/filter-groups.ts";
+import { ObjectIndex } from "../../../src/jetstream/tier/format/object-index.ts";
 import { SubjectBytes } from "../../../src/subjects/subject-walk.ts";
 import type { SimulatedTime } from "../host/simulated-time.ts";
 

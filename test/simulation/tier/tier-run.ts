@@ -2,8 +2,8 @@
 // After each operation, a copy of the bucket must restore to a state that the oracle had. After the faults, it checks
 // the bucket, restores the stream on another server, and deletes both copies.
 
-import { ObjectIndex } from "../../../src/jetstream/store/tier/object-index.ts";
-import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
+import type { StoreTier } from "../../../src/jetstream/store/store-tier.ts";
+import { ObjectIndex } from "../../../src/jetstream/tier/format/object-index.ts";
 import { lineOfSeed } from "../host/drawn-line.ts";
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";

@@ -6,7 +6,7 @@ import {
   defaultTieredStorageOptions,
   type TieredStorageOptions,
 } from "../../../src/config/options/tiered-storage-options.ts";
-import type { StoreTier } from "../../../src/jetstream/store/tier/store-tier.ts";
+import type { StoreTier } from "../../../src/jetstream/store/store-tier.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { SimulatedObjectStore } from "../host/simulated-object-store.ts";
 import { localReplicas } from "../streams/replica-comparison.ts";

@@ -1,9 +1,9 @@
 // Records everything that happens to an unreplicated stream and its consumers as the log entries that a replica would follow.
 
-import { ChangesWriter } from "../../../src/jetstream/replica/changes-writer.ts";
-import { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
-import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
-import { olderLedgerEntry } from "../../../src/jetstream/replica/older-replicas.ts";
+import { ChangesWriter } from "../../../src/jetstream/replica/log/changes-writer.ts";
+import { ConsumerRecorder } from "../../../src/jetstream/replica/log/consumer-recorder.ts";
+import { EntryWriter } from "../../../src/jetstream/replica/log/entry-writer.ts";
+import { olderLedgerEntry } from "../../../src/jetstream/replica/log/older-replicas.ts";
 import type { EntryLog } from "../../../src/jetstream/stream/committer.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 

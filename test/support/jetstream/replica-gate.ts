@@ -12,9 +12,9 @@ import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-
 import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import type { Engine } from "../../../src/jetstream/engine.ts";
-import type { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
+import type { ConsumerRecorder } from "../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
-import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import {
   type MessageStore,
   messageTag,

@@ -19,7 +19,7 @@ import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/cons
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";
 import { noAccountLimits } from "../../../src/jetstream/resources.ts";
-import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
+import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
+import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import { type HealthzOptions, healthz } from "../../../src/monitor/pages/healthz.ts";
 import { type JszOptions, jsz, jszOfAccount } from "../../../src/monitor/pages/jsz.ts";
 import { varz } from "../../../src/monitor/pages/varz.ts";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 const main = join(import.meta.dir, "../../../src/cli/main.ts");
 const fileOf = {
   jetStream: "src/jetstream/stream/stream.ts",
-  stores: "src/jetstream/store/file-store.ts",
+  stores: "src/jetstream/store/file/file-store.ts",
   replication: "src/raft/raft-node.ts",
   metaGroup: "src/jetstream/meta-group/meta-group.ts",
   storeImport: "src/server/store-import.ts",

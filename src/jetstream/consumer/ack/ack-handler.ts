@@ -8,18 +8,18 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
+import { streamNameOf } from "../../failover/pulls/departing-pulls.ts";
+import { LostDeliveries } from "../../failover/pulls/lost-deliveries.ts";
+import { RecentAcks } from "../../failover/pulls/recent-acks.ts";
+import { isRepeated, isRepeatedFromBefore } from "../../failover/pulls/repeated-ack.ts";
 import { maxOrphanMillis } from "../../stream/receiver-state.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
-import { streamNameOf } from "../receive/departing-pulls.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers, ackPrefix } from "./ack-subject.ts";
-import { LostDeliveries } from "./lost-deliveries.ts";
-import { RecentAcks } from "./recent-acks.ts";
-import { isRepeated, isRepeatedFromBefore } from "./repeated-ack.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
-/** Longer than the time for which nearby servers hold or repeat acknowledgements after a leader has failed (holding/). */
+/** Longer than the time for which nearby servers hold or repeat acknowledgements after a leader has failed (failover/hold/). */
 const lostDeliveryMillis = 5000;
 /** The messages that one acknowledgement removes from the stream at once. Further ones are removed in steps. */
 const maxRemovedAtOnce = 2048;

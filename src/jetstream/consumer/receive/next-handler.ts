@@ -4,13 +4,7 @@ import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import { mayBeReplaced, noEntry } from "../../stream/receiver-state.ts";
-import type { StreamName } from "../../stream/stream-name.ts";
-import type { ConsumerCore } from "../consumer-core.ts";
-import { streamNameOf } from "./departing-pulls.ts";
-import { PullRequest } from "./pull-queue.ts";
-import type { PullReceiver } from "./pull-receiver.ts";
-import { PullRequestReader } from "./pull-request.ts";
+import { streamNameOf } from "../../failover/pulls/departing-pulls.ts";
 import {
   continuedReplyOf,
   endedReplyOf,
@@ -18,7 +12,13 @@ import {
   lastDeliveryOf,
   resumptionOf,
   unsentOf,
-} from "./resumed-pull.ts";
+} from "../../failover/pulls/resumed-pull.ts";
+import { mayBeReplaced, noEntry } from "../../stream/receiver-state.ts";
+import type { StreamName } from "../../stream/stream-name.ts";
+import type { ConsumerCore } from "../consumer-core.ts";
+import { PullRequest } from "./pull-queue.ts";
+import type { PullReceiver } from "./pull-receiver.ts";
+import { PullRequestReader } from "./pull-request.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";

@@ -13,6 +13,12 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { standbySubject } from "../../../subjects/reserved.ts";
+import { DepartingPulls } from "../../failover/pulls/departing-pulls.ts";
+import { InboxRequests } from "../../failover/pulls/inbox-requests.ts";
+import { OrderedPosition } from "../../failover/pulls/ordered-position.ts";
+import { maxReconnectMillis, ParkedPulls } from "../../failover/pulls/parked-pulls.ts";
+import { PullTakeover, type TakeoverTarget } from "../../failover/pulls/pull-takeover.ts";
+import type { Resumption } from "../../failover/pulls/resumed-pull.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
 import {
   type Inheritance,
@@ -27,16 +33,10 @@ import type { ConsumerCore } from "../consumer-core.ts";
 import type { DeferredPulls } from "../deferred-deliveries.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
 import { isShortLived } from "../state/consumer-store.ts";
-import { DepartingPulls } from "./departing-pulls.ts";
-import { InboxRequests } from "./inbox-requests.ts";
-import { OrderedPosition } from "./ordered-position.ts";
-import { maxReconnectMillis, ParkedPulls } from "./parked-pulls.ts";
 import { PinnedClient } from "./pinned-client.ts";
 import { PullQueue, type PullRequest } from "./pull-queue.ts";
 import type { PullSpec } from "./pull-request.ts";
-import { PullTakeover, type TakeoverTarget } from "./pull-takeover.ts";
 import type { Receiver } from "./receiver.ts";
-import type { Resumption } from "./resumed-pull.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */

@@ -6,7 +6,7 @@ import type { Timers } from "../../../ports/timers.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf } from "../../../replication/replica-id.ts";
 import type { MetaGroup } from "../../meta-group/meta-group.ts";
-import { ReadQueue, type ReadSource } from "../../replica/read-queue.ts";
+import { ReadQueue, type ReadSource } from "../../replica/reads/read-queue.ts";
 import type { Assignments, ReadStream, WaitingSize } from "../../stream/read/read-gate.ts";
 import { decodedStream } from "../cluster-streams.ts";
 import type { LocalReplicas } from "./local-replicas.ts";

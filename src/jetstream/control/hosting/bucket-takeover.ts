@@ -4,10 +4,10 @@
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ChangeResult, StreamRestore } from "../../api/api-context.ts";
 import { restoreFromBucket } from "../../api/bucket-restore.ts";
-import type { ArchiveCatalog, StreamCopy } from "../../store/tier/archive-catalog.ts";
-import { noProgress } from "../../store/tier/archive-restore.ts";
-import { isSuccessorOf } from "../../store/tier/tiered-storage.ts";
 import type { StreamDescription } from "../../stream/config/stream-config-json.ts";
+import type { ArchiveCatalog, StreamCopy } from "../../tier/archive/archive-catalog.ts";
+import { noProgress } from "../../tier/archive/archive-restore.ts";
+import { isSuccessorOf } from "../../tier/tiered-storage.ts";
 import type { Replica, ReplicaRegistry } from "./replica-registry.ts";
 
 /** The pause after a failed attempt. A deletion of the stream ends it early. */

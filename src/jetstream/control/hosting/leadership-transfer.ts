@@ -1,5 +1,5 @@
 // Gives up the leadership of local streams in a way that clients do not notice: all servers first hold the stream's messages
-// (holding/), so that the leader has nothing left to do.
+// (failover/hold/), so that the leader has nothing left to do.
 
 import { assert } from "../../../base/assert.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -8,11 +8,11 @@ import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import type { Holding } from "../../holding/holding.ts";
-import { canHandOver } from "../../replica/receiver-reporter.ts";
+import type { Holding } from "../../failover/hold/holding.ts";
+import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
+import { canHandOver } from "../../failover/pulls/receiver-reporter.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
-import type { CarriedBatches } from "./carried-batches.ts";
 
 /** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;

@@ -7,7 +7,7 @@ import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import { bytes, decode, encode, list, record, text } from "../../codec.ts";
-import { decodeSavedStates, encodeSavedStates } from "../../replica/receiver-report.ts";
+import { decodeSavedStates, encodeSavedStates } from "../../failover/pulls/receiver-report.ts";
 import type { OpenPull } from "../../stream/receiver-state.ts";
 import { nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";

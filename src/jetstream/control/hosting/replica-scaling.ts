@@ -3,10 +3,10 @@
 
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
-import { entriesOf } from "../../replica/consumer-recorder.ts";
-import { EntryWriter, originEntries } from "../../replica/entry-writer.ts";
+import { entriesOf } from "../../replica/log/consumer-recorder.ts";
+import { EntryWriter, originEntries } from "../../replica/log/entry-writer.ts";
 import { progressOf } from "../../replica/replica-progress.ts";
-import { StreamSnapshot } from "../../replica/stream-snapshot.ts";
+import { StreamSnapshot } from "../../replica/snapshot/stream-snapshot.ts";
 import { writeConsumers } from "../../replica/written-consumers.ts";
 import type { OnDone } from "../../store/stores.ts";
 import { descriptionOf } from "../cluster-streams.ts";

@@ -5,7 +5,7 @@ import { ServerError } from "../../../base/server-error.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import { decodeSavedStates, encodeSavedStates } from "../../replica/receiver-report.ts";
+import { decodeSavedStates, encodeSavedStates } from "../../failover/pulls/receiver-report.ts";
 import { maxOrphanMillis, statesOf } from "../../stream/receiver-state.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusteredEngineDeps } from "../cluster-deps.ts";

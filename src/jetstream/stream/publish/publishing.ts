@@ -8,6 +8,8 @@ import type { Backlog, KeptTrace, Subscriber } from "../../../broker/subscriber.
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
+import { type Receipts, receiptOf, senderOf } from "../../failover/publishes/receipts.ts";
+import { resolveRepeated } from "../../failover/publishes/repeated-publish.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
@@ -26,8 +28,6 @@ import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import { type AckQueue, reportsOutageAsError } from "./publish-ack.ts";
-import { type Receipts, receiptOf, senderOf } from "./receipts.ts";
-import { resolveRepeated } from "./repeated-publish.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
 import { WaitingPublishes } from "./waiting-publishes.ts";
 

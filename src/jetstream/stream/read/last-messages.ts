@@ -2,8 +2,8 @@
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { WalkPosition } from "../../../subjects/subject-walk.ts";
+import { maxStepNodes } from "../../store/index/search-costs.ts";
 import type { MessageStore, SubjectTotals } from "../../store/message-store.ts";
-import { maxStepNodes } from "../../store/search-costs.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 
 /** The most messages that a `multi_last` request may match. */

@@ -1,5 +1,5 @@
 // Declares how a stream that may be out of date holds back gets, and implements that for an unreplicated stream. A replica uses
-// replica/replica-reads.ts.
+// replica/reads/replica-reads.ts.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { MessageStore } from "../../store/message-store.ts";

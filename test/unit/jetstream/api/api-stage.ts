@@ -24,7 +24,7 @@ import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import { LocalCatalog } from "../../../../src/jetstream/control/local-catalog.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { Scans } from "../../../../src/jetstream/stream/scans.ts";
 import type { SourceStatus } from "../../../../src/jetstream/stream/source/source-reader.ts";

@@ -12,7 +12,7 @@ import { BackupReader } from "../../../../src/jetstream/backup/backup-reader.ts"
 import { BackupWriter } from "../../../../src/jetstream/backup/backup-writer.ts";
 import type { RestoredConsumer } from "../../../../src/jetstream/backup/restored-messages.ts";
 import type { ConsumerBackup } from "../../../../src/jetstream/consumer/state/consumer-backup.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import { messageTag, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";

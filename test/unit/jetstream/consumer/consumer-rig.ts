@@ -13,7 +13,7 @@ import {
 import type { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
-import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
+import { MemoryJournal } from "../../../../src/jetstream/store/memory/memory-stores.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { followedConsumer } from "../../../support/jetstream/replica-gate.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import { entriesOf } from "../../../../src/jetstream/replica/consumer-recorder.ts";
+import { entriesOf } from "../../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";
 import { ConsumerRig } from "../consumer/consumer-rig.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { concatBytes } from "../../../../src/base/bytes.ts";
-import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
-import { EntryWriter } from "../../../../src/jetstream/replica/entry-writer.ts";
+import { readEntry } from "../../../../src/jetstream/replica/log/entry-reader.ts";
+import { EntryWriter } from "../../../../src/jetstream/replica/log/entry-writer.ts";
 import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
 import type { StreamEntry } from "../../../../src/jetstream/stream/stream-entry.ts";
 import { headerBlock } from "../../../../src/protocol/headers.ts";

@@ -1,6 +1,6 @@
 // A rig for a stream whose entries, and those of its consumers, are committed when the test says so.
 
-import { LogCommitter } from "../../../../src/jetstream/replica/log-committer.ts";
+import { LogCommitter } from "../../../../src/jetstream/replica/log/log-committer.ts";
 import type { CommitRefusal } from "../../../../src/jetstream/stream/committer.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";

@@ -5,9 +5,9 @@ import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consume
 import {
   ConsumerRecorder,
   consumerEntry,
-} from "../../../../src/jetstream/replica/consumer-recorder.ts";
-import { consumerChange } from "../../../../src/jetstream/replica/entry-layout.ts";
-import { EntryWriter } from "../../../../src/jetstream/replica/entry-writer.ts";
+} from "../../../../src/jetstream/replica/log/consumer-recorder.ts";
+import { consumerChange } from "../../../../src/jetstream/replica/log/entry-layout.ts";
+import { EntryWriter } from "../../../../src/jetstream/replica/log/entry-writer.ts";
 import { progressOf, readProgress } from "../../../../src/jetstream/replica/replica-progress.ts";
 import { ReplicatedStream } from "../../../../src/jetstream/replica/replicated-stream.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";

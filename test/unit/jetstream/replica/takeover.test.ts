@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
-import { MemoryJournal } from "../../../../src/jetstream/store/memory-stores.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
+import { MemoryJournal } from "../../../../src/jetstream/store/memory/memory-stores.ts";
 import type {
   StreamConfig,
   StreamSourceConfig,

@@ -2,9 +2,9 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../../src/base/gradual.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import { RunningCounts } from "../../../../src/jetstream/store/index/running-counts.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
-import { RunningCounts } from "../../../../src/jetstream/store/running-counts.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { findLastMessages } from "../../../../src/jetstream/stream/read/last-messages.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";

@@ -17,8 +17,8 @@ import { BunClock, BunTimers } from "../../../../src/host/bun-clock.ts";
 import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
 import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
 import { SilentLog } from "../../../../src/host/logging/silent-log.ts";
-import { openFileStores } from "../../../../src/jetstream/store/file-stores.ts";
-import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
+import { openFileStores } from "../../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../../src/jetstream/store/memory/memory-stores.ts";
 import type { Stores } from "../../../../src/jetstream/store/stores.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(

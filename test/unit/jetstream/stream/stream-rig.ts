@@ -13,8 +13,8 @@ import {
   ServerResources,
   type StreamBudget,
 } from "../../../../src/jetstream/resources.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
-import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
+import { MemoryStores } from "../../../../src/jetstream/store/memory/memory-stores.ts";
 import type { MessageStore, SubjectTotals } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { apiErrors } from "../../../../src/jetstream/api-error.ts";
 import { zeroLimits } from "../../../../src/jetstream/resources.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
 const error = (code: number, errCode: number, description: string): string =>

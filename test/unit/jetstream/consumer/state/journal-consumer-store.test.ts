@@ -7,7 +7,7 @@ import {
   snapshotOf,
 } from "../../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { JournalConsumerStore } from "../../../../../src/jetstream/consumer/state/journal-consumer-store.ts";
-import { MemoryJournal } from "../../../../../src/jetstream/store/memory-stores.ts";
+import { MemoryJournal } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
 
 class Stage {
   now = 1000;

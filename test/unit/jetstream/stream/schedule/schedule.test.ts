@@ -1,6 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { goTime } from "../../../../../src/formats/go-time.ts";
-import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../../../src/jetstream/store/memory/memory-store.ts";
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";

@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { MemoryStore } from "../../../../../src/jetstream/store/memory-store.ts";
+import { MemoryStore } from "../../../../../src/jetstream/store/memory/memory-store.ts";
 import { UnreadableError } from "../../../../../src/jetstream/store/unreadable.ts";
 import type {
   StreamConfig,

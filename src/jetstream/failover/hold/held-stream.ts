@@ -1,0 +1,43 @@
+// Describes a stream as every server must know it in order to hold its messages, even a server without JetStream.
+
+import { type Codec, flag, list, record, text } from "../../codec.ts";
+import type { StreamConfig } from "../../stream/config/stream-config.ts";
+import { type NamedStream, nameOf, type StreamName } from "../../stream/stream-name.ts";
+
+export interface HeldStream extends StreamName {
+  readonly subjects: readonly string[];
+  /** Whether publishers get replies. */
+  readonly acknowledges: boolean;
+  readonly allowsDirect: boolean;
+}
+
+export const heldStreamCodec: Codec<HeldStream> = record<HeldStream>({
+  domain: text(),
+  account: text(),
+  name: text(),
+  subjects: list(text()),
+  acknowledges: flag,
+  allowsDirect: flag,
+});
+
+export function heldStreamOf(stream: NamedStream & { readonly config: StreamConfig }): HeldStream {
+  const { subjects, noAck, allowDirect } = stream.config;
+  return { ...nameOf(stream), subjects, acknowledges: !noAck, allowsDirect: allowDirect };
+}
+
+/** Both forms of the acknowledgement subjects of all the stream's consumers (consumer/ack/ack-subject.ts). */
+export function ackPatternsOf({ domain, name }: StreamName): readonly string[] {
+  return [`$JS.ACK.${name}.*.*.*.*.*.*`, `$JS.ACK.${domain || "_"}.*.${name}.*.*.*.*.*.>`];
+}
+
+export function pullPatternOf({ name }: StreamName): string {
+  return `$JS.API.CONSUMER.MSG.NEXT.${name}.*`;
+}
+
+export function getPatternsOf({ domain, name }: StreamName): readonly string[] {
+  const roots = domain === "" ? ["$JS"] : ["$JS", `$JS.${domain}`];
+  return roots.flatMap((root) => [
+    `${root}.API.DIRECT.GET.${name}`,
+    `${root}.API.DIRECT.GET.${name}.>`,
+  ]);
+}

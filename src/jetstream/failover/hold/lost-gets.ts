@@ -1,0 +1,112 @@
+// Repeats the direct gets that have no response when a server or a leaf node link fails. Any replica may have been chosen for them, and
+// repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
+
+import { byteTextBytes } from "../../../base/byte-text.ts";
+import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
+import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../base/holds.ts";
+import type { InternalClient } from "../../../broker/internal-client.ts";
+import { isBatch, readRequest } from "../../stream/read/direct-get-request.ts";
+import { LogReader, stepEntries } from "../publishes/lost-publishes.ts";
+import { graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
+import type { HoldingDeps } from "./holding-deps.ts";
+import { sendNoResponders } from "./refusals.ts";
+
+/** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
+const maxBatchPauseMillis = 500;
+/** On a thin line, responses queue up. Gets are repeated only once none of them has been answered for this long. */
+const quietMillis = 150;
+/** How often the repetition of direct gets is postponed because responses are still arriving. */
+const maxQuietWaits = 6;
+/** Stands for all routes and gateways in `LoggedMessage.link`. */
+export const anyMeshLink = 0;
+
+/** The parts of the traffic log whose gets may be lost, by link. */
+type Losses = Map<number, { readonly sinceMillis: number; readonly until: number }>;
+
+export class LostGets {
+  readonly #deps: HoldingDeps;
+  readonly #losses: WeakMap<InternalClient, Losses> = new WeakMap();
+
+  constructor(deps: HoldingDeps) {
+    this.#deps = deps;
+  }
+
+  /** The link has closed, and carried gets from this time on. */
+  linkLost(account: string, link: number, sinceMillis: number): void {
+    const { clientOf, later, maxRoundTripMillis } = this.#deps;
+    const client = clientOf(account);
+    if (client !== null) {
+      const until = client.logPosition;
+      const losses = this.#losses.getOrInsert(client, new Map());
+      if (losses.size === 0) {
+        const log = new LogReader(client, Math.max(0, until - recentLogBytes));
+        later(graceMillis + maxRoundTripMillis(), this.#makeUp(log, losses), client);
+      }
+      losses.set(link, { sinceMillis, ...losses.get(link), until });
+    }
+  }
+
+  *#makeUp(log: LogReader, losses: Losses, waits = 0): Gradual<void> {
+    if (waits === 0) {
+      this.#losses.delete(log.client);
+    }
+    const now = this.#deps.clock.monotonicMillis();
+    const oldestMillis = now - repeatedMillis(this.#deps);
+    const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
+    yield* log.update();
+    yield* forEachInBatches(log.requests, stepEntries, (get) => {
+      const { sinceMillis = 0, until = 0 } = losses.get(get.link) ?? {};
+      const kind = get.millis >= sinceMillis && get.position < until && this.#kindOf(get);
+      if (kind) {
+        gets[kind].push(get);
+      }
+    });
+    const isRecent = (get: LoggedMessage): boolean =>
+      now - (log.responseTo(get)?.millis ?? 0) < quietMillis;
+    if (waits < maxQuietWaits && gets.single.some(isRecent)) {
+      this.#deps.later(quietMillis, this.#makeUp(log, losses, waits + 1), log.client);
+      return;
+    }
+    yield* forEachInBatches(gets.single, stepEntries, (get) => {
+      const { subject, reply, body, millis } = get;
+      const isRepeated = millis >= oldestMillis && !log.responseTo(get);
+      if (isRepeated && log.client.publish(subject, byteTextBytes(body), { reply }) === 0) {
+        sendNoResponders(log.client, reply);
+      }
+    });
+    this.#watch(log, gets.batch);
+  }
+
+  /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
+  #watch(log: LogReader, batches: readonly LoggedMessage[]): void {
+    const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
+    const next = new LogReader(log.client, log.client.logPosition);
+    const millis = maxBatchPauseMillis + this.#deps.maxRoundTripMillis();
+    if (open.length > 0) {
+      this.#deps.later(millis, this.#endStalled(next, open), log.client);
+    }
+  }
+
+  *#endStalled(log: LogReader, batches: readonly LoggedMessage[]): Gradual<void> {
+    yield* log.update();
+    const active: LoggedMessage[] = [];
+    for (const get of batches) {
+      if (log.responseTo(get)) {
+        active.push(get);
+      } else {
+        sendNoResponders(log.client, get.reply);
+      }
+    }
+    this.#watch(log, active);
+  }
+
+  /** The log has only the start of a long request. */
+  #kindOf({ subject, body }: LoggedMessage): "single" | "batch" | null {
+    const mayBeBatch = body.includes('"batch"') || body.includes('"multi_last"');
+    if (!isDirectGet(subject) || body.length === maxLoggedGetBytes) {
+      return mayBeBatch ? "batch" : null;
+    }
+    const request = mayBeBatch ? readRequest(byteTextBytes(body), this.#deps.log) : "";
+    return typeof request !== "string" && isBatch(request) ? "batch" : "single";
+  }
+}

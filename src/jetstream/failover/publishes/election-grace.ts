@@ -1,0 +1,99 @@
+// Decides whether a replica gives a silent leader as long to return as nats-server does. An earlier election is optional, and would lose
+// the messages that entry servers cannot repeat (docs/internals/repeated-publishes.md).
+
+import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
+import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { Stream } from "../../stream/stream.ts";
+import { graceReport } from "./receipt-reports.ts";
+
+/** A publish that cannot be repeated gives its stream an election grace for this long. Seconds without a new message do not count. */
+export const maxGraceSeconds = 600;
+
+interface Replica {
+  readonly stream: Stream;
+  readonly group: ReplicaGroup | null;
+}
+
+export class ElectionGrace {
+  /** Calls back if all entry servers could repeat what they have sent to the silent leader. */
+  askToWaive: (onAgreed: () => void) => void = (onAgreed) => onAgreed();
+  readonly #replica: Replica;
+  #secondsLeft = 0;
+  #lastSequence = 0;
+  #isReported = false;
+  /** The last log index before this leader's first report. A later commit shows that a quorum has the report. */
+  #reportedAfter = -1;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** A member has fallen silent. Returns whether the group keeps its leader for now. */
+  begin(silent: ReplicaId): boolean {
+    const { stream, group } = this.#replica;
+    const isRenewed = this.#secondsLeft > 0 && (group?.committed ?? 0) > this.#reportedAfter;
+    const isNeeded =
+      isRenewed ||
+      this.#isPermanent ||
+      this.#hasOlderMember ||
+      stream.accountClient.isFedByHub === true;
+    if (isNeeded || group?.leader !== silent) {
+      return isNeeded;
+    }
+    const { term } = group;
+    let isWaived = false;
+    this.askToWaive(() => {
+      isWaived = true;
+      if (group.term === term) {
+        group.withNode((node) => node.abandonSilentLeader());
+      }
+    });
+    return !isWaived;
+  }
+
+  /** Whether the configuration admits publishes that cannot be repeated, which the traffic log would not show. */
+  get #isPermanent(): boolean {
+    const { config, accountClient } = this.#replica.stream;
+    const isChanged = config.allowCounter || config.subjectTransform !== null;
+    const isSpecial = isChanged || config.noAck || config.allowAtomic || config.allowBatched;
+    return config.subjects.some((one) => isSpecial || accountClient.isImported?.(one));
+  }
+
+  /** A successor before release 1.5 gets no receipts, and drops the repeated publishes. */
+  get #hasOlderMember(): boolean {
+    const { group } = this.#replica;
+    return (
+      group?.peers.some((peer) => lacksFeature(group.levelOf(peer), "receiptSenders")) ?? false
+    );
+  }
+
+  /** The stream has received a publish that cannot be repeated. A leader reports that at most once a second. */
+  renew(): void {
+    const { group } = this.#replica;
+    if (!this.#isReported && group?.isLeading) {
+      this.#isReported = true;
+      this.#reportedAfter = this.#secondsLeft > 0 ? this.#reportedAfter : group.log.lastIndex;
+      for (const peer of group.peers) {
+        if (hasFeature(group.levelOf(peer), "receipts")) {
+          group.sendToReplica("request", peer, graceReport);
+        }
+      }
+    }
+    this.#secondsLeft = maxGraceSeconds;
+  }
+
+  /** Call this once a second. */
+  maintain(): void {
+    const { lastSequence } = this.#replica.stream.store.state;
+    this.#isReported = false;
+    if (lastSequence > this.#lastSequence) {
+      this.#secondsLeft--;
+      // Followers before release 1.4.3 do not derive a grace from the configuration, and none before 1.5 from its own release.
+      if (this.#isPermanent || this.#hasOlderMember) {
+        this.renew();
+      }
+    }
+    this.#lastSequence = lastSequence;
+  }
+}

@@ -1,0 +1,93 @@
+// Keeps the replies of a leader that has stepped down before their entries were committed. The next leader either commits those entries
+// or replaces them. This replica learns which when it applies the log, and sends the replies that have become true.
+
+import type { TicketQueue } from "../../../base/ticket-queue.ts";
+import type { KeptReplies } from "../../stream/committer.ts";
+import type { StreamEntry } from "../../stream/stream-entry.ts";
+
+/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
+const maxLateReplyMillis = 20_000;
+/** The same for an object store, whose uploads then get an error at the same time as the held ones. */
+const maxLateErrorMillis = 4000;
+
+/** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
+export interface CommitWaiter {
+  readonly onDone: () => void;
+  readonly onLate: (() => void) | undefined;
+}
+
+/** A log entry that is not applied yet. */
+export interface ProposedEntry {
+  readonly index: number;
+  readonly size: number;
+  /** The ticket of its last change. */
+  readonly ticket: number;
+  /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
+  readonly content: StreamEntry | Uint8Array | null;
+}
+
+/** The work that a leader has left. */
+export interface Abandoned {
+  /** In log order. */
+  readonly entries: readonly ProposedEntry[];
+  readonly ofStream: KeptReplies;
+  readonly ofConsumers: TicketQueue<CommitWaiter>;
+}
+
+interface AppliedLog {
+  readonly isLeading: boolean;
+  /** The term is -1 for an entry that a snapshot has replaced. */
+  readonly log: { termAt(index: number): number };
+}
+
+export class LateReplies {
+  #abandoned: Abandoned | null = null;
+  #term = 0;
+  #keptMillis = 0;
+
+  /** Replaces the replies of an earlier leadership, whose entries were decided before this one began. */
+  keep(term: number, abandoned: Abandoned): void {
+    this.#abandoned = abandoned;
+    this.#term = term;
+    this.#keptMillis = 0;
+  }
+
+  /** Call this after the replica has applied the log up to `index`. */
+  applied(index: number, group: AppliedLog | null): void {
+    if (this.#abandoned !== null && group !== null) {
+      this.#release(this.#abandoned, index, group);
+    }
+  }
+
+  /** An index and a term identify an entry, and all entries before it. */
+  #release({ entries, ofStream, ofConsumers }: Abandoned, index: number, group: AppliedLog): void {
+    const { log, isLeading } = group;
+    const last = entries.findLast(
+      (entry) => entry.index <= index && log.termAt(entry.index) === this.#term,
+    );
+    if (last !== undefined) {
+      ofStream.release(last.ticket, isLeading);
+      for (const { onLate } of ofConsumers.takeUpTo(last.ticket)) {
+        onLate?.();
+      }
+    }
+    // An error now could overtake the PubAck of a successor that has the message too.
+    if (log.termAt(index) > this.#term && !ofStream.endsWithError) {
+      this.#drop();
+    }
+  }
+
+  /** Call this once a second. */
+  maintain(): void {
+    this.#keptMillis += 1000;
+    const endsWithError = this.#abandoned?.ofStream.endsWithError;
+    if (this.#keptMillis > (endsWithError ? maxLateErrorMillis : maxLateReplyMillis)) {
+      this.#drop();
+    }
+  }
+
+  #drop(): void {
+    this.#abandoned?.ofStream[Symbol.dispose]();
+    this.#abandoned = null;
+  }
+}

@@ -1,0 +1,131 @@
+// Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
+// is reconnecting or still connected to a silent server. A request returns to the queue when its time has come and its reply subject has a subscriber.
+
+import { assert } from "../../../base/assert.ts";
+import { backoffMillis } from "../../../base/backoff.ts";
+import type { ConsumerCore } from "../../consumer/consumer-core.ts";
+import { OneShotTimer } from "../../consumer/one-shot-timer.ts";
+import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
+import { maxOrphanMillis } from "../../stream/receiver-state.ts";
+
+/** After a server is lost, a pull request without a subscriber is kept this long for its client or leaf node to reconnect. */
+export const maxReconnectMillis = 15_000;
+const minPollMillis = 20;
+/** The longest interval at which a consumer looks for the subscribers of its parked pull requests. */
+const maxPollMillis = 320;
+
+/** An "answered" request has got a status at its return address. */
+export type ParkOutcome = "reachable" | "answered" | "abandoned";
+
+interface Parked {
+  readonly requests: PullRequest[];
+  readonly wakeAt: number;
+  abandonAt: number;
+}
+
+export class ParkedPulls {
+  size = 0;
+  /** When a request last had a subscriber behind a quiet link. That keeps its consumer active. */
+  subscribedAt: number = Number.NEGATIVE_INFINITY;
+  readonly #core: ConsumerCore;
+  readonly #onEnded: (request: PullRequest, outcome: ParkOutcome) => void;
+  readonly #timer: OneShotTimer;
+  readonly #byReply: Map<string, Parked> = new Map();
+
+  constructor(core: ConsumerCore, onEnded: (request: PullRequest, outcome: ParkOutcome) => void) {
+    this.#core = core;
+    this.#onEnded = onEnded;
+    this.#timer = new OneShotTimer(core.deps);
+  }
+
+  get all(): Iterable<PullRequest> {
+    return this.#byReply.values().flatMap(({ requests }) => requests);
+  }
+
+  add(request: PullRequest, waitMillis: number): void {
+    const wakeAt = this.#core.now + waitMillis;
+    const abandonAt = wakeAt + maxReconnectMillis;
+    const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt, abandonAt };
+    request.isCarriedOver = true;
+    parked.requests.push(request);
+    this.#byReply.set(request.reply, parked);
+    this.size++;
+    if (wakeAt < this.#timer.due) {
+      this.#timer.at(wakeAt, () => this.#poll(0));
+    }
+  }
+
+  /** Whether a delivery would reach the subscriber now. */
+  isReachable(reply: string): boolean {
+    const client = this.#core.accountClient;
+    return (
+      client.hasInterest(reply) &&
+      !client.isOnStandby?.(reply) &&
+      !client.isBehindQuietLink?.(reply)
+    );
+  }
+
+  find(reply: string): readonly PullRequest[] | undefined {
+    return this.#byReply.get(reply)?.requests;
+  }
+
+  remove(request: PullRequest): void {
+    const requests = this.#byReply.get(request.reply)?.requests ?? [];
+    const at = requests.lastIndexOf(request);
+    if (at !== -1) {
+      requests.splice(at, 1);
+      this.size--;
+    }
+    if (requests.length === 0) {
+      this.#byReply.delete(request.reply);
+    }
+  }
+
+  take(reply: string): readonly PullRequest[] {
+    const requests = this.#byReply.get(reply)?.requests ?? [];
+    this.#byReply.delete(reply);
+    this.size -= requests.length;
+    return requests;
+  }
+
+  #poll(attempt: number): void {
+    for (const [reply, parked] of this.#byReply) {
+      const outcome = this.#settle(reply, parked);
+      if (outcome !== null) {
+        for (const request of this.take(reply)) {
+          this.#onEnded(request, outcome);
+        }
+      }
+    }
+    assert(this.size >= this.#byReply.size, "every parked reply subject has a request");
+    if (this.size > 0) {
+      const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
+      this.#timer.at(this.#core.now + waitMillis, () => this.#poll(attempt + 1));
+    }
+  }
+
+  /** Returns null if the requests stay parked. */
+  #settle(reply: string, parked: Parked): ParkOutcome | null {
+    const { accountClient, now, deps } = this.#core;
+    const { account, pullCluster } = deps.stream;
+    const { wakeAt, requests } = parked;
+    if (now < wakeAt) {
+      return null;
+    }
+    if (accountClient.isBehindQuietLink?.(reply)) {
+      // Deliveries to a dead host would keep jobs from the other workers. Its clients need minutes to notice and reconnect.
+      const expiresAt = requests.reduce((max, one) => Math.max(max, one.expiresAt), wakeAt);
+      parked.abandonAt = Math.min(expiresAt + maxReconnectMillis, wakeAt + maxOrphanMillis);
+      this.subscribedAt = now;
+    } else if (this.isReachable(reply)) {
+      return "reachable";
+    } else if (requests[0] && pullCluster?.endAtReturnAddress(account, requests[0].state)) {
+      return "answered";
+    }
+    return now >= parked.abandonAt ? "abandoned" : null;
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+}

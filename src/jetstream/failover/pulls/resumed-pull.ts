@@ -1,0 +1,364 @@
+// Encodes the messages with which another server resumes an open pull request at a new leader, and reports the last delivery that it has
+// passed on, or what has become of a request. A leader of an earlier release takes the first for an ordinary request, and ignores the others.
+
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { holdHashOf } from "../../../base/holds.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
+import { headerValue, withHeader } from "../../../protocol/headers.ts";
+import { PullRequestReader, type PullSpec } from "../../consumer/receive/pull-request.ts";
+import {
+  anyTerm,
+  type ContinuedReply,
+  type LastDelivery,
+  noEntry,
+  type OpenPull,
+  type PullOrigin,
+  type UnsentDelivery,
+  unknownOrigin,
+} from "../../stream/receiver-state.ts";
+
+const resumeHeader = "Midge-Resumed-Pull";
+const hubHeader = "Midge-Hub-Pull";
+const repeatedHeader = "Midge-Repeated-Pull";
+const deliveryHeader = "Midge-Last-Delivery";
+const endedHeader = "Midge-Ended-Pull";
+const continuedHeader = "Midge-Continued-Pull";
+const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const unsentHeader = "Midge-Unsent-Deliveries";
+const unsentItem = /(\d{1,16}):(\d{1,10})/g;
+const unsentPerMessage = 128;
+const idleHeader = "Midge-Idle-Inbox";
+const termHeader = "Midge-Leader-Term";
+const originHeader = "Midge-Pull-Origin";
+const originValue = /^([-?0-9A-Z]{1,64})((?: \d{1,16}){4})$/;
+const tallyHeader = "Midge-Pull-Tally";
+const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
+const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
+const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
+
+/** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
+export const maxNoWaitMillis = 700;
+
+/** A server neither resumes nor repeats a pull request with a larger body, which limits the memory for each. */
+const maxRememberedPullBytes = 4096;
+
+const reader: PullRequestReader = new PullRequestReader();
+
+/** A client's request, as a server on its way has seen it. */
+export interface SentPull {
+  readonly subject: string;
+  readonly reply: string;
+  readonly wanted: PullSpec;
+  readonly sinceMillis: number;
+}
+
+/** Returns null for an invalid or oversized request, and for one that a server has resumed, unless that was a hub and the next hop may lose it too. */
+export function readPull(
+  { subject, reply, headers, body }: Pick<PassingMessage, "subject" | "reply" | "headers" | "body">,
+  sinceMillis: number,
+): SentPull | null {
+  const parsed = reader.read(body, 0, body.length);
+  const isResumed =
+    headers.length > 0 &&
+    headerValue(headers, resumeHeader) !== null &&
+    headerValue(headers, hubHeader) === null;
+  return reply !== "" && parsed.ok && !isResumed && body.length <= maxRememberedPullBytes
+    ? { subject, reply, wanted: parsed.value, sinceMillis }
+    : null;
+}
+
+/** The client of an old `no_wait` request no longer expects messages, but may still wait for a status. */
+export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number {
+  const isStale = wanted.noWait && now >= sinceMillis + maxNoWaitMillis;
+  return sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
+}
+
+/** For a request that was lost on a link. Unless that has closed, `silentServer` is the name of its peer. */
+export function repeatedMessage(pull: SentPull, now: number, silentServer: string): ResumeMessage {
+  const { wanted, reply, sinceMillis: sinceAt } = pull;
+  const rest = { ...wanted, reply, expiresAt: expiryOf(pull, now) };
+  const origin = { ...unknownOrigin, entry: noEntry, sinceAt };
+  const message = resumeMessage(rest, "late", false, now, { origin });
+  const value = silentServer === "" ? "closed" : `${holdHashOf(silentServer)}`;
+  return { ...message, headers: withHeader(message.headers, repeatedHeader, value) };
+}
+
+/** Whether the original of a repeated request is on its way to one of these servers. Only the link was silent then. */
+export function isOnlyDelayed(
+  request: PassingMessage,
+  liveServers: () => readonly string[],
+): boolean {
+  const value = request.headerLength > 0 ? headerValue(request.headers, repeatedHeader) : null;
+  return value !== null && liveServers().some((name) => `${holdHashOf(name)}` === value);
+}
+
+/** Marks a hub's request that a server of a leaf cluster passes on. That server does not see the deliveries, so it keeps no tally. */
+export function markedAsOfHub(headers: Uint8Array): Uint8Array {
+  return withHeader(headers, hubHeader, "true");
+}
+
+export function isOfHub(request: PassingMessage): boolean {
+  return request.headerLength > 0 && headerValue(request.headers, hubHeader) !== null;
+}
+
+export interface Resumption {
+  /** An entry server knows what its client has received. The former leader knows only what it has sent. A "late" request reached it after its final report, so there is no other copy. */
+  readonly source: "entry" | "leader" | "late";
+  /** The first request for a reply subject replaces those that the leader has. */
+  readonly isFirst: boolean;
+  readonly leftMillis: number;
+  /** The term of the former leader, or `anyTerm`. */
+  readonly term: number;
+  /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
+  readonly isIdle: boolean;
+  /** A link has lost the original, or still has it for the former leader. */
+  readonly isRepeated: boolean;
+  /** Not from an entry server. */
+  readonly origin: PullOrigin | null;
+  /** Only from an entry server. Without it, its requests replace all others. */
+  readonly tally: ResumedTally | null;
+}
+
+export interface Owed {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+/** Describes all the requests that an entry server resumes for one reply subject. */
+export interface ResumedTally {
+  /** The server's ID, or `unknownEntry` if the requests went through a gateway. */
+  readonly entry: string;
+  /** The subscriber has left the entry server, so the tally may lack deliveries. */
+  readonly hasMoved: boolean;
+  readonly owed: Owed;
+  /** The part of `owed` that was requested early enough for the followers to have a copy. */
+  readonly reported: Owed;
+  /** What the tally has beyond `owed`, because its messages and bytes do not fit the same requests. */
+  readonly spare: Owed;
+  /** The number of requests from the client's present connection, and the time of the first. */
+  readonly count: number;
+  readonly sinceAt: number;
+}
+
+export type ResumedPull = Omit<
+  OpenPull,
+  "kind" | "consumer" | "delivered" | "heartbeatAt" | "origin"
+>;
+
+type ResumeOptions = Partial<Pick<Resumption, "isIdle" | "origin" | "tally">> & {
+  readonly term?: number | undefined;
+};
+
+export interface ResumeMessage {
+  readonly reply: string;
+  readonly headers: Uint8Array;
+  readonly body: Uint8Array;
+}
+
+export function resumeMessage(
+  { reply, batch, maxBytes, noWait, expiresAt, heartbeatMillis, priority }: ResumedPull,
+  source: Resumption["source"],
+  isFirst: boolean,
+  now: number,
+  { term, isIdle, origin, tally }: ResumeOptions,
+): ResumeMessage {
+  const isEndless = expiresAt === Number.POSITIVE_INFINITY;
+  const leftMillis = Math.max(0, Math.floor(expiresAt - now));
+  const heartbeatNanos = Math.floor(exact(2 * heartbeatMillis * nanosPerMilli) / 2);
+  // A request is valid only if it lasts for two heartbeats, so the header has the real time.
+  const expires = Math.max(1, leftMillis * nanosPerMilli, 2 * heartbeatNanos);
+  const body = JSON.stringify({
+    batch: exact(batch),
+    max_bytes: exact(maxBytes),
+    no_wait: noWait,
+    expires: isEndless ? 0 : expires,
+    idle_heartbeat: heartbeatNanos,
+    group: priority?.group,
+    min_pending: exact(priority?.minPending),
+    min_ack_pending: exact(priority?.minAckPending),
+    id: priority?.id,
+    priority: priority?.priority,
+  });
+  const lines = [
+    term !== undefined && `${termHeader}: ${term}\r\n`,
+    isIdle && `${idleHeader}: true\r\n`,
+    tally && `${tallyHeader}: ${tallyText(tally, now)}\r\n`,
+    origin && `${originHeader}: ${originText(origin, now)}\r\n`,
+  ];
+  const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
+  return {
+    reply,
+    headers: headerOf(resumeHeader, value, lines.filter(Boolean).join("")),
+    body: utf8Bytes(priority === null ? String(batch) : body),
+  };
+}
+
+export function resumptionOf(headers: Uint8Array, now: number): Resumption | null {
+  const [, source, order, left] = resumeValue.exec(headerValue(headers, resumeHeader) ?? "") ?? [];
+  const leftMillis = left === "never" ? Number.POSITIVE_INFINITY : Number(left);
+  return source === "entry" || source === "leader" || source === "late"
+    ? {
+        source,
+        isFirst: order === "first",
+        leftMillis,
+        term: termOf(headers),
+        isIdle: headerValue(headers, idleHeader) === "true",
+        isRepeated: headerValue(headers, repeatedHeader) !== null,
+        tally: tallyOf(headers, now),
+        origin: originOf(headers, now),
+      }
+    : null;
+}
+
+function originText(
+  { entry, uncounted, uncountedBytes, ordinal, sinceAt }: PullOrigin,
+  now: number,
+): string {
+  return `${entry === noEntry ? "-" : entry}${numbersText([uncounted, uncountedBytes, ordinal, now - sinceAt])}`;
+}
+
+function originOf(headers: Uint8Array, now: number): PullOrigin | null {
+  const [, entry, numbers] = originValue.exec(headerValue(headers, originHeader) ?? "") ?? [];
+  const [uncounted = 0, uncountedBytes = 0, ordinal = 0, ageMillis = 0] = numbersOf(numbers);
+  return entry === undefined
+    ? null
+    : {
+        entry: entry === "-" ? noEntry : entry,
+        uncounted,
+        uncountedBytes,
+        ordinal,
+        sinceAt: now - ageMillis,
+      };
+}
+
+function tallyText(tally: ResumedTally, now: number): string {
+  const { entry, hasMoved, owed, reported, spare, count, sinceAt } = tally;
+  const amounts = [owed, reported, spare].flatMap(({ messages, bytes }) => [messages, bytes]);
+  return `${entry} ${hasMoved ? "moved" : "here"}${numbersText([count, now - sinceAt, ...amounts])}`;
+}
+
+function tallyOf(headers: Uint8Array, now: number): ResumedTally | null {
+  const [, entry, place, numbers] = tallyValue.exec(headerValue(headers, tallyHeader) ?? "") ?? [];
+  const [count = 0, ageMillis = 0, ...amounts] = numbersOf(numbers);
+  const amountAt = (at: number): Owed => ({
+    messages: amounts[at] ?? 0,
+    bytes: amounts[at + 1] ?? 0,
+  });
+  return entry === undefined
+    ? null
+    : {
+        entry,
+        hasMoved: place === "moved",
+        owed: amountAt(0),
+        reported: amountAt(2),
+        spare: amountAt(4),
+        count,
+        sinceAt: now - ageMillis,
+      };
+}
+
+/** A space precedes each number. */
+function numbersText(numbers: readonly number[]): string {
+  return numbers.map((value) => ` ${exact(Math.max(0, Math.ceil(value)))}`).join("");
+}
+
+function numbersOf(text = ""): readonly number[] {
+  return text.split(" ").slice(1).map(Number);
+}
+
+function termOf(headers: Uint8Array): number {
+  const value = headerValue(headers, termHeader) ?? "";
+  return /^\d{1,15}$/.test(value) ? Number(value) : anyTerm;
+}
+
+/** `ack` is the end of the delivery's acknowledgement subject. */
+export function lastDeliveryMessage(ack: string, ageMillis: number): ResumeMessage {
+  const value = [...ack.split(".").slice(-4, -2), Math.ceil(ageMillis)].join(" ");
+  return { reply: "", headers: headerOf(deliveryHeader, value), body: new Uint8Array(0) };
+}
+
+export function lastDeliveryOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): LastDelivery | null {
+  const found = deliveryValue.exec(headerValue(headers, deliveryHeader) ?? "");
+  const [, streamSequence = 0, consumerSequence = 0, ageMillis = 0] = found?.map(Number) ?? [];
+  return (
+    found && {
+      kind: "delivery",
+      consumer,
+      streamSequence,
+      consumerSequence,
+      deliveredAt: now - ageMillis,
+    }
+  );
+}
+
+/** An entry server reports that it has sent the final status of an imported request. */
+export function endedMessage(reply: string): ResumeMessage {
+  return { reply: "", headers: headerOf(endedHeader, reply), body: new Uint8Array(0) };
+}
+
+export function endedReplyOf(headers: Uint8Array): string | null {
+  return headerValue(headers, endedHeader);
+}
+
+/** The leader of this term has recorded these deliveries, and stepped down before it could send them. */
+export function unsentMessages(
+  term: number,
+  unsent: readonly UnsentDelivery[],
+): readonly ResumeMessage[] {
+  return Array.from({ length: Math.ceil(unsent.length / unsentPerMessage) }, (_, at) => {
+    const items = unsent
+      .slice(at * unsentPerMessage, (at + 1) * unsentPerMessage)
+      .map(({ sequence, deliveries }) => `${sequence}:${deliveries}`);
+    const headers = headerOf(unsentHeader, items.join(" "), `${termHeader}: ${term}\r\n`);
+    return { reply: "", headers, body: new Uint8Array(0) };
+  });
+}
+
+/** Returns none unless they are from the leader of this term. */
+export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDelivery[] {
+  const value = termOf(headers) === term ? (headerValue(headers, unsentHeader) ?? "") : "";
+  return [...value.matchAll(unsentItem).take(unsentPerMessage)].map(([, sequence, deliveries]) => ({
+    sequence: Number(sequence),
+    deliveries: Number(deliveries),
+  }));
+}
+
+/** Only for a peer without the feature `continuedReplies`. */
+export function continuedMessage(
+  { reply, untilMillis }: ContinuedReply,
+  now: number,
+): ResumeMessage {
+  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
+  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
+}
+
+export function continuedReplyOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): ContinuedReply | null {
+  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
+  return reply === undefined
+    ? null
+    : {
+        kind: "continued",
+        consumer,
+        reply,
+        outdatedTerm: anyTerm,
+        untilMillis: now + Number(left),
+      };
+}
+
+/** A larger number may be rounded to more than 64 bits, which makes the request invalid. */
+function exact(value = 0): number {
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
+}
+
+function headerOf(name: string, value: string, moreLines = ""): Uint8Array {
+  return utf8Bytes(`NATS/1.0\r\n${name}: ${value}\r\n${moreLines}\r\n`);
+}

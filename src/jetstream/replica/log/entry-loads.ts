@@ -1,0 +1,64 @@
+// Begins the loads for the removals of a committed log entry, so that a replica can wait for the disk before it applies the entry.
+
+import type { RemovalLoads } from "../../store/removal-loads.ts";
+import { MessageDraft } from "../../stream/publish/message-draft.ts";
+import { probePurge } from "../../stream/requested-removals.ts";
+import type { Stream } from "../../stream/stream.ts";
+import { ChangesReader, isChanges } from "./changes-reader.ts";
+import { entryKind } from "./entry-layout.ts";
+import { readEntry } from "./entry-reader.ts";
+
+/** All replicas share these, because each is only used within a call. */
+const reader: ChangesReader = new ChangesReader();
+const draft: MessageDraft = new MessageDraft();
+const noEntry: Uint8Array = new Uint8Array(0);
+
+/** Returns true if the entry removes cold messages. `onLoaded` is then called once, in a later turn. */
+export function loadForEntry(stream: Stream, entry: Uint8Array, onLoaded: () => void): boolean {
+  const loads = stream.store.removalLoads;
+  const { maxMessagesPerSubject, retention } = stream.config;
+  const removesOften = maxMessagesPerSubject > 0 || retention !== "limits";
+  const isPurge = entry[1] === entryKind.purge;
+  if (
+    loads === undefined ||
+    !(removesOften || isPurge) ||
+    stream.failure !== null ||
+    !loads.takeProbe()
+  ) {
+    return false;
+  }
+  if (isChanges(entry)) {
+    reader.open(entry);
+    while (probe(loads, reader.nextOfStream()) && loads.takeProbe()) {
+      // The loop condition probes one change per iteration.
+    }
+    // The reader must not keep the entry in memory.
+    reader.open(noEntry);
+  } else if (isPurge) {
+    const purge = readEntry(entry, draft);
+    probePurge(stream.store, purge?.kind === "purge" ? purge.filter : "");
+  } else if (entry[1] === entryKind.messages || entry[1] === entryKind.remove) {
+    probe(loads, readEntry(entry, draft));
+  }
+  draft.release();
+  const pending = loads.takePending();
+  if (pending !== null) {
+    pending.onLoaded = onLoaded;
+  }
+  return pending !== null;
+}
+
+/** Returns false if there is no change. */
+function probe(loads: RemovalLoads, change: ReturnType<typeof readEntry>): boolean {
+  if (change?.kind === "remove") {
+    loads.probeMessage(change.sequence);
+  } else if (change?.kind === "append" && (change.replaces || change.rollup === "sub")) {
+    for (
+      const group = change.groups();
+      group.next() && (group.first === 0 || loads.takeProbe());
+    ) {
+      loads.probeSubject(group.subject, 1);
+    }
+  }
+  return change !== null;
+}

@@ -1,0 +1,161 @@
+// Applies the messages and records of a snapshot (stream-snapshot.ts) to a replica that may already have some of them. A message is dropped
+// only where the snapshot says that it was removed. A sequence that the sender has lost, or does not mention, is kept if this replica
+// has it, and is marked as lost otherwise.
+
+import { VarintReader } from "../../../formats/varint-reader.ts";
+import { attemptRead } from "../../store/unreadable.ts";
+import { IdList } from "../../stream/publish/id-list.ts";
+import { MessageDraft } from "../../stream/publish/message-draft.ts";
+import { idBytesOf } from "../../stream/publish/removed-ids.ts";
+import type { Stream } from "../../stream/stream.ts";
+import type { AdoptEntry, PurgeEntry } from "../../stream/stream-entry.ts";
+import { keepUploadedIds } from "../../tier/upload/stream-tiering.ts";
+import { readEntry } from "../log/entry-reader.ts";
+import { recordKind, snapshotTag } from "./stream-snapshot.ts";
+
+/**
+ * A snapshot of a release before 1.0 calls everything before its first readable message removed, including lost messages. This many
+ * sequences, the most that it could list as lost, are checked with the other replicas before they are dropped.
+ */
+const maxUnconfirmed = 65_536;
+
+export class SnapshotReceiver {
+  /** The log index that the snapshot's consumers reflect, if that is after the snapshot's index, and otherwise 0. */
+  consumersIndex = 0;
+  readonly #stream: Stream;
+  readonly #confirmRemoval: (first: number, last: number) => void;
+  readonly #draft: MessageDraft = new MessageDraft();
+  /** The first sequence that the snapshot has not described yet. */
+  #next = 0;
+  #listsLost = false;
+
+  constructor(stream: Stream, confirmRemoval: (first: number, last: number) => void) {
+    this.#stream = stream;
+    this.#confirmRemoval = confirmRemoval;
+  }
+
+  /** Returns false if the bytes cannot be understood. */
+  take(bytes: Uint8Array): boolean {
+    if (bytes[0] === snapshotTag) {
+      return this.#takeRecord(bytes[1], bytes.subarray(2));
+    }
+    const entry = readEntry(bytes, this.#draft);
+    if (entry === null || entry.kind === "consumer") {
+      return false;
+    }
+    if (entry.kind === "purge") {
+      this.#takeHead(entry);
+      return true;
+    }
+    if (entry.kind === "append") {
+      this.#reach(entry.sequence);
+      this.#next = entry.endSequence + 1;
+    } else if (entry.kind === "skip") {
+      this.#reach(entry.next);
+    } else if (entry.kind === "adopt") {
+      this.#beforeObject(entry);
+    }
+    this.#stream.replay(entry);
+    if (entry.kind === "tier") {
+      // The epoch follows the messages. A snapshot does not say which of the absent ones were erased.
+      const { tier, state } = this.#stream.store;
+      tier?.assumeErased(state.lastSequence);
+    }
+    return true;
+  }
+
+  #beforeObject({ object, removed }: AdoptEntry): void {
+    const { lastSequence } = this.#stream.store.state;
+    this.#reach(object.firstSequence);
+    removed.eachRun((first, last) => {
+      this.#remove(first, last + 1);
+      return last < lastSequence;
+    });
+    this.#next = Math.max(this.#next, object.lastSequence + 1);
+  }
+
+  #takeLastId(reader: VarintReader): boolean {
+    const { store, ids } = this.#stream;
+    const [sequence, id] = [reader.number(), reader.text()];
+    if (sequence === store.state.lastSequence) {
+      ids.lastId.set(id);
+    }
+    keepUploadedIds(this.#stream, () => undefined);
+    return !reader.isBroken;
+  }
+
+  #takeHead(entry: PurgeEntry): void {
+    const first = entry.below;
+    const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
+    this.#stream.replay({ ...entry, below });
+    this.#next = first;
+    if (below < first) {
+      this.#confirmRemoval(below, first - 1);
+    }
+  }
+
+  #takeRecord(kind: number | undefined, body: Uint8Array): boolean {
+    if (kind === recordKind.ids) {
+      this.#takeIds(body);
+      return true;
+    }
+    const reader = new VarintReader(body);
+    if (kind === recordKind.lastId) {
+      return this.#takeLastId(reader);
+    }
+    const { store } = this.#stream;
+    const [from, below] = [reader.number(), reader.number()];
+    if (kind === recordKind.lost) {
+      this.#listsLost = true;
+      const [, end] = [reader.number(), reader.number()];
+      this.#reach(end);
+    } else if (kind === recordKind.gap && !reader.isBroken) {
+      this.#reach(from);
+      this.#remove(from, below);
+      this.#next = below;
+    } else if (kind === recordKind.lostRemote && !reader.isBroken) {
+      for (let at = store.index.nextAbsent(from); at < below; ) {
+        const end = Math.min(below, store.nextPresent(at));
+        store.integrity?.markLost(at, end - 1);
+        at = store.index.nextAbsent(end);
+      }
+    } else if (kind === recordKind.consumersIndex) {
+      this.consumersIndex = from;
+    } else if (kind === recordKind.erased) {
+      for (let sequence = from; sequence < below; sequence++) {
+        attemptRead(() => store.eraseRemoved?.(sequence));
+      }
+    }
+    return !reader.isBroken;
+  }
+
+  #takeIds(body: Uint8Array): void {
+    const { duplicates, gone } = this.#stream.ids;
+    const ids = new IdList([idBytesOf(body)]);
+    const first = ids.sequence;
+    while (!ids.isAtEnd) {
+      ids.moveTo(duplicates);
+    }
+    gone?.learned(body, first);
+  }
+
+  /** The sender has none of the messages from the last described sequence up to this one, and has not called them removed. */
+  #reach(below: number): void {
+    const { store } = this.#stream;
+    const first = Math.max(this.#next, store.state.lastSequence + 1);
+    this.#next = Math.max(this.#next, below);
+    if (first < below) {
+      this.#stream.replay({ kind: "skip", next: below });
+      store.integrity?.markLost(first, below - 1);
+    }
+  }
+
+  #remove(from: number, below: number): void {
+    const { store } = this.#stream;
+    let sequence = store.nextPresent(from);
+    for (; sequence < below; sequence = store.nextPresent(sequence + 1)) {
+      this.#stream.replay({ kind: "remove", sequence, erases: false, isAcknowledged: false });
+    }
+    store.integrity?.removeLost(from, below - 1);
+  }
+}

@@ -1,0 +1,88 @@
+// Caches the next matching sequences of a few filters, for readers that want a few messages from a large stream. They are found
+// once, by following a subject's back links or by the scan of a count.
+
+import { countBelow } from "../../../base/lists.ts";
+/** A back link whose result is cached is worth a scan of this many messages. */
+export const hopCost = 5;
+/** The number of sequences cached per filter. The lowest ones are kept. */
+export const maxPositions = 1024;
+/** The number of filters whose sequences are cached. */
+const maxCachedFilters = 256;
+
+/** The cached sequences of one filter. */
+interface Known {
+  /** `sequences` lists every match that existed from this sequence up to the list's last element. */
+  readonly from: number;
+  /** The sequences, in ascending order. */
+  readonly sequences: Float64Array;
+}
+
+const nothing: Float64Array = new Float64Array(0);
+
+/** A filter is identified by its key. The caller must check for messages that were removed since. */
+export class MatchPositions {
+  /** Null until first used, because most streams never need it. */
+  #known: Map<string, Known> | null = null;
+
+  clear(): void {
+    this.#known = null;
+  }
+
+  forget(key: string): void {
+    this.#known?.delete(key);
+  }
+
+  /** Returns the filter's first cached sequence at or after `from`, or 0 if the cache does not cover `from`. */
+  next(key: string, from: number): number {
+    const known = this.#known?.get(key);
+    if (known === undefined || from < known.from) {
+      return 0;
+    }
+    return known.sequences[countBelow(known.sequences, from)] ?? 0;
+  }
+
+  /**
+   * Whether following all `messages` back links of a subject is cheaper than scanning, if its messages are `gap` sequences apart.
+   */
+  isWorthIt(messages: number, gap: number): boolean {
+    return messages <= maxPositions || (messages / maxPositions) * hopCost < gap;
+  }
+
+  /** Caches a filter's sequences and returns the first one. */
+  learn(key: string, from: number, sequences: Float64Array): number {
+    this.#known ??= new Map();
+    this.#known.delete(key);
+    const [oldest] = this.#known.keys();
+    if (oldest !== undefined && this.#known.size >= maxCachedFilters) {
+      this.#known.delete(oldest);
+    }
+    this.#known.set(key, { from, sequences });
+    return sequences[0] ?? 0;
+  }
+}
+
+/** Collects sequences in descending order, and keeps the lowest `maxPositions` of them. */
+export class PositionRing {
+  #ring: Float64Array = nothing;
+  #count = 0;
+
+  add(sequence: number): void {
+    if (this.#count === this.#ring.length && this.#count < maxPositions) {
+      const longer = new Float64Array(Math.max(16, this.#count * 2));
+      longer.set(this.#ring);
+      this.#ring = longer;
+    }
+    this.#ring[this.#count % this.#ring.length] = sequence;
+    this.#count++;
+  }
+
+  /** The kept sequences, in ascending order. */
+  get sequences(): Float64Array {
+    const { length } = this.#ring;
+    const sequences = new Float64Array(Math.min(this.#count, length));
+    for (let at = 0; at < sequences.length; at++) {
+      sequences[at] = this.#ring[(this.#count - 1 - at) % length] ?? 0;
+    }
+    return sequences;
+  }
+}

@@ -1,0 +1,78 @@
+// Finds a store's messages by timestamp, with a binary search in each span of ascending timestamps (time-spans.ts).
+
+import { MessageView } from "../message-view.ts";
+import type { SearchedSpan } from "../time-spans.ts";
+import type { MessageSource } from "./message-source.ts";
+
+/** The limits of one step of a survey. */
+const maxSurveyedMessages = 8192;
+const maxSurveyedBytes = 8 * 1024 * 1024;
+
+/** See `MessageStore.sequenceAt`. */
+export function sequenceAtTime(
+  source: MessageSource,
+  timeMicros: number,
+  from: number,
+  view: MessageView = new MessageView(),
+): number {
+  const { state, times } = source.index;
+  surveyTimes(source);
+  const start = Math.max(from, state.firstSequence);
+  for (const span of times.candidates(timeMicros, start, state.lastSequence + 1)) {
+    // A search starts again after a cold read, which a linear one cannot afford.
+    const found = firstIn(source, span, timeMicros, span.isMixed ? new MessageView() : view);
+    if (found < span.below) {
+      return found;
+    }
+  }
+  return state.lastSequence + 1;
+}
+
+/** See `MessageStore.surveyTimes`. */
+export function surveyTimes(source: MessageSource): boolean {
+  const { index } = source;
+  const { state, times } = index;
+  const view = new MessageView();
+  let bytesLeft = maxSurveyedBytes;
+  for (let left = maxSurveyedMessages; left > 0 && bytesLeft > 0; left--) {
+    const { firstUnknown } = times;
+    if (firstUnknown === Number.POSITIVE_INFINITY) {
+      return false;
+    }
+    const sequence = index.nextPresent(firstUnknown);
+    if (sequence > state.lastSequence) {
+      times.surveyed(Number.POSITIVE_INFINITY, 0);
+    } else if (source.describePresent(sequence, view)) {
+      times.surveyed(sequence, view.timeMicros);
+      bytesLeft -= view.headerLength + view.bodyLength;
+    } else if (index.isPresent(sequence)) {
+      // The store has failed.
+      return false;
+    }
+  }
+  return true;
+}
+
+/** Returns a sequence of at least `below` if the span has no such message. */
+function firstIn(
+  source: MessageSource,
+  span: SearchedSpan,
+  timeMicros: number,
+  view: MessageView,
+): number {
+  const { index } = source;
+  let low = span.from;
+  let high = span.below;
+  while (low < high) {
+    const middle = span.isMixed ? low : low + Math.floor((high - low) / 2);
+    const sequence = index.nextPresent(middle);
+    const isRead = sequence < high && source.describePresent(sequence, view);
+    if (isRead && view.timeMicros < timeMicros) {
+      low = sequence + 1;
+    } else if (isRead || sequence >= high || index.isPresent(sequence)) {
+      // Otherwise the message was damaged and has left the index, and the next one is read instead.
+      high = middle;
+    }
+  }
+  return index.nextPresent(low);
+}
