@@ -1,9 +1,8 @@
 # Defines the runtime's settings for every way of starting the server (decision 0032). A value in the environment takes precedence.
 # Shell scripts source this file, and runtime-settings.ts parses it, so each setting must have exactly this form.
 
-# The most expensive JIT tier starts late, and the middle tier inlines only small functions.
+# The most expensive JIT tier starts late.
 export BUN_JSC_thresholdForFTLOptimizeAfterWarmUp="${BUN_JSC_thresholdForFTLOptimizeAfterWarmUp:-1000000}"
-export BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForDFG="${BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForDFG:-30}"
 
 # Compiled code is kept while the server is idle.
 export BUN_JSC_codeBlockAgingLeaseMultiplier="${BUN_JSC_codeBlockAgingLeaseMultiplier:-1000000}"
