@@ -40,7 +40,17 @@ function evaluate(expression: string): number {
   return expression.trim() === "" ? Number.NaN : Number(expression.replaceAll("_", ""));
 }
 
-function readConstant(name: string, file: string): number {
+/** The exports of the files whose constants are computed from others, which `evaluate` cannot do. */
+const importedFiles: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
+  "src/jetstream/failover/timing.ts": await import("../src/jetstream/failover/timing.ts"),
+};
+
+/** Also reads constants that their file does not export. */
+export function readConstant(name: string, file: string): number {
+  const exported = importedFiles[file]?.[name];
+  if (typeof exported === "number") {
+    return exported;
+  }
   const declaration = new RegExp(`^(?:export )?const ${name}(?:: \\w+)? = ([^;]+);`, "m");
   const expression = declaration.exec(readFileSync(join(root, file), "utf8"))?.[1] ?? "";
   const value = evaluate(expression);

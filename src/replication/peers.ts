@@ -6,6 +6,7 @@ import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import type { ServerFitness } from "./fitness.ts";
 import type { Heartbeat, NotLeading } from "./frame.ts";
 import { PeerChannel } from "./peer-channel.ts";
+import { electionGraceMillis, silentPeerMillis } from "./peer-timeouts.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
@@ -14,10 +15,6 @@ const maxWindowBytes = 32 * 1024 * 1024;
 const windowShare = 1 / 8;
 /** The heartbeat interval. */
 export const heartbeatTicks = 4;
-/** A peer is considered down after this long without a frame, plus two round trips, in which TCP repairs a loss. */
-const silentMillis = 1500;
-/** How long a group with an election grace keeps a silent leader. It is nats-server's shortest election timeout. */
-const maxGraceMillis = 4000;
 /** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
 const maxInputGapMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
@@ -56,7 +53,7 @@ export interface PeersOwner {
   onDrained(group: string): void;
   /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
-  /** After a call with `mayReturn`, the peer becomes active or overdue: it reaches `maxGraceMillis`, or its connection closes. */
+  /** After a call with `mayReturn`, the peer becomes active or overdue: it reaches `electionGraceMillis`, or its connection closes. */
   silent(peer: PeerId, mayReturn: boolean): void;
   onPeerActive(peer: PeerId): void;
 }
@@ -92,7 +89,7 @@ export class Peers {
     );
   }
 
-  /** Starts tracking a peer. It counts as alive until it has been silent for `silentMillis`. */
+  /** Starts tracking a peer. It counts as alive until it has been silent for `silentPeerMillis`. */
   know(id: PeerId): PeerChannel {
     return this.#peers.get(id)?.channel ?? this.#add(id);
   }
@@ -195,13 +192,13 @@ export class Peers {
         peer.lastSeenMillis = nowMillis;
         peer.lastFrameMillis = nowMillis;
       }
-      const allowedMillis = silentMillis + 2 * Math.floor(peer.channel.roundTripMillis);
+      const allowedMillis = silentPeerMillis + 2 * Math.floor(peer.channel.roundTripMillis);
       const lateMillis = nowMillis - peer.lastSeenMillis - allowedMillis;
       if (
         lateMillis > 0 &&
         lateMillis > (this.#transport.backlogMillis?.(id, nowMillis - maxInputGapMillis) ?? 0)
       ) {
-        this.lose(id, nowMillis - peer.lastFrameMillis < maxGraceMillis);
+        this.lose(id, nowMillis - peer.lastFrameMillis < electionGraceMillis);
       }
       this.isInGrace ||= peer.mayReturn;
       if (isDue) {

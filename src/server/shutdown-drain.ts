@@ -5,6 +5,7 @@ import type { OpenConnection } from "../broker/connection/connection-registry.ts
 import { Departures } from "../broker/leaving/departures.ts";
 import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
 import { hasMeshFeature } from "../formats/peer-features.ts";
+import { maxStopHoldMillis } from "../jetstream/failover/timing.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";
@@ -14,8 +15,6 @@ import type { Pending, ServerParts } from "./service.ts";
 const pollMillis = 5;
 /** A stopping server waits this long for its clients to leave, and then as long for its leaf nodes and inbound gateways. */
 const maxDepartureMillis = 3500;
-/** A stopping server waits this long to forward or refuse the messages that it holds for streams without a leader. */
-const maxHeldWaitMillis = 4500;
 /** A stopping server waits this long for the responses to requests that it has passed through a service import. */
 const maxResponseWaitMillis = 1000;
 /** A stopping server waits this long, plus a round trip, for the other servers to confirm that they have read its links. */
@@ -155,7 +154,7 @@ export class ShutdownDrain implements Disposable {
   /** Held messages and the responses of imported services depend on this server even if their client has reconnected elsewhere. */
   async #awaitResponses(): Promise<void> {
     const { broker, host, holding } = this.#deps;
-    await this.#until(() => holding.holding.heldBytes === 0, maxHeldWaitMillis);
+    await this.#until(() => holding.holding.heldBytes === 0, maxStopHoldMillis);
     if (holding.holding.endImportedPulls()) {
       // The statuses cross the import in this turn, and may be kept for clients that are still reconnecting.
       await this.#until(() => false, 1);

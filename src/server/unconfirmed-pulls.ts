@@ -8,8 +8,6 @@ import type { InternalClient } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import { domainQueue } from "../jetstream/api/domain-subjects.ts";
 import type { HoldingDeps } from "../jetstream/failover/hold/holding-deps.ts";
-import { maxReconnectMillis } from "../jetstream/failover/pulls/parked-pulls.ts";
-import { maxLateStatusMillis } from "../jetstream/failover/pulls/pull-takeover.ts";
 import {
   expiryOf,
   isOfHub,
@@ -17,6 +15,13 @@ import {
   repeatedMessage,
   type SentPull,
 } from "../jetstream/failover/pulls/resumed-pull.ts";
+import {
+  maxLateStatusMillis,
+  maxReconnectMillis,
+  staleInterestMillis,
+  unconfirmedPullMillis,
+  unconfirmedPullPollMillis,
+} from "../jetstream/failover/timing.ts";
 import { LinkSession } from "../links/link-session.ts";
 import { noSlot } from "../wasm/fabric.ts";
 
@@ -25,11 +30,6 @@ const patterns = ["$JS.API.CONSUMER.MSG.NEXT.*.*", "$JS.*.API.CONSUMER.MSG.NEXT.
 const maxUnconfirmedPulls = 16_384;
 /** The unanswered PINGs for the pull requests of one link. Further requests share the next one. */
 const maxPullPings = 32;
-/** Another server of a domain gets the requests of a silent one after this long. If that one returns, they are served twice. */
-const overdueMillis = 4000;
-/** After an outage, a former leader's subscription interest is replaced within this time. It may have dropped what it has confirmed. */
-const settleMillis = 2000;
-const pollMillis = 50;
 const stepPulls = 128;
 
 interface Pull {
@@ -100,7 +100,7 @@ class UnconfirmedPulls {
   };
 
   readonly #confirm = (): void => {
-    const untilMillis = this.#deps.clock.monotonicMillis() + settleMillis;
+    const untilMillis = this.#deps.clock.monotonicMillis() + staleInterestMillis;
     this.#pongs++;
     for (const pull of this.#pulls) {
       if (pull.ping > this.#pongs) {
@@ -117,7 +117,7 @@ class UnconfirmedPulls {
   #pollLater(): void {
     this.#isPolling = this.#pulls.size > 0;
     if (this.#isPolling) {
-      this.#deps.later(pollMillis, this.#review());
+      this.#deps.later(unconfirmedPullPollMillis, this.#review());
     }
   }
 
@@ -125,7 +125,7 @@ class UnconfirmedPulls {
     const { connection, remoteName, isMoving } = this.#link;
     const now = this.#deps.clock.monotonicMillis();
     const [oldest] = this.#pulls;
-    const isOld = now - (oldest?.sent.sinceMillis ?? now) >= overdueMillis;
+    const isOld = now - (oldest?.sent.sinceMillis ?? now) >= unconfirmedPullMillis;
     const isGivenUp =
       connection.isClosed || (isOld && this.#deps.broker.silentPeers.has(connection));
     const isFailing = connection.isClosed || this.#link.probeIfQuiet();

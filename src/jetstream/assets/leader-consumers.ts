@@ -23,6 +23,7 @@ import { CopyFetch, sendCopy } from "../failover/pulls/copy-exchange.ts";
 import { ReceiverCopy } from "../failover/pulls/receiver-copy.ts";
 import { decodeReport } from "../failover/pulls/receiver-report.ts";
 import { ReceiverReporter } from "../failover/pulls/receiver-reporter.ts";
+import { unsentPollMillis } from "../failover/timing.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
@@ -31,8 +32,6 @@ import type { AccountConsumers } from "./account-consumers.ts";
 
 /** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
 const startBatchSize = 32;
-/** A handover checks this often whether all consumers have started, and their deferred deliveries have been committed and sent. */
-const unsentPollMillis = 5;
 
 export interface LeaderConsumersDeps {
   readonly clock: Clock;

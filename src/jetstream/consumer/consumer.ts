@@ -7,6 +7,7 @@ import type { Subscriber } from "../../broker/subscriber.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
 import { passOnUnsent } from "../failover/pulls/departing-pulls.ts";
+import { failoverActiveMillis } from "../failover/timing.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
@@ -57,8 +58,6 @@ const beginAtLatestMillis = 1000;
 /** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the inactive threshold. */
 const graceMillis = 100;
 const graceRangeMillis = 900;
-/** After a failure, a consumer counts as active for this long. nats-server's later election gives its clients as much time to return. */
-const failoverActiveMillis = 9000;
 /** After a migration, an unused consumer outlasts its inactive threshold for this long, so that its client can switch servers. */
 const maxSwitchMillis = 300_000;
 

@@ -14,7 +14,15 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "../api/request-dispatch.ts";
-import { failoverTravelMillis } from "../failover/timing.ts";
+import {
+  apiElectionWaitMillis,
+  apiFormerLeaderMillis,
+  apiLeaderWaitMillis,
+  apiSilentWaitMillis,
+  failoverTravelMillis,
+  maxStopApiMillis,
+  stoppedServerMillis,
+} from "../failover/timing.ts";
 import { framesPrefix } from "../meta-group/system-transport.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
@@ -24,27 +32,15 @@ import type { RequestRouting } from "./request-routing.ts";
 const peerPrefix = "$MIDGE.API.PEER.";
 /** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
 const ownerPrefix = "$MIDGE.API.OWNER.";
-/** How long a request waits for a leader. Some errors are then delayed by 500 ms, and most clients time out after five seconds. */
-const leaderWaitMillis = 4000;
-/** The same for a stream with a silent server, which may have an election grace. */
-const electionWaitMillis = 4500;
 /** A change that is committed is waited for longer: the stream may have to be copied first. */
 const confirmWaitMillis = 10_000;
 /** After this long without a response from a live server, the request or the response is taken to be lost. */
 const responseWaitMillis = 120_000;
-/** A request that cannot be repeated waits this long for a silent server. If that returns as a follower, it declines the request. */
-const silentWaitMillis = 2750;
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;
 /** A pass over many requests is followed by a longer pause, so that the server has time to serve them. */
 const pauseMillisPerRequest = 0.01;
-/** The time that an execution has to finish after its server lost the leadership, plus four round trips for an election. */
-const graceMillis = 500;
-/** How long a stopping server waits for the requests that it owns or executes. */
-const maxRetireMillis = 1000;
-/** A server that has announced its stop gets no offers for this long, unless its subscription interest ends earlier. */
-const stoppedMillis = 1000;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
 
@@ -123,7 +119,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#advertisement?.[Symbol.dispose]();
     this.#advertisement = null;
     const { clock } = this.#deps;
-    const endMillis = clock.monotonicMillis() + maxRetireMillis;
+    const endMillis = clock.monotonicMillis() + maxStopApiMillis;
     return () => this.#requests + this.#running.size > 0 && clock.monotonicMillis() < endMillis;
   }
 
@@ -286,8 +282,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     }
     const { routing, replicator } = this.#deps;
     return routing.mayHaveGrace(request)
-      ? electionWaitMillis + failoverTravelMillis(replicator.maxDelayMillis)
-      : leaderWaitMillis;
+      ? apiElectionWaitMillis + failoverTravelMillis(replicator.maxDelayMillis)
+      : apiLeaderWaitMillis;
   }
 
   #takesOffers(peer: PeerId): boolean {
@@ -385,7 +381,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   #checkStopped(): void {
     const now = this.#deps.clock.monotonicMillis();
     for (const [peer, sinceMillis] of this.#stopped) {
-      if (!this.#isSubscribed(peer) || now - sinceMillis > stoppedMillis) {
+      if (!this.#isSubscribed(peer) || now - sinceMillis > stoppedServerMillis) {
         this.#stopped.delete(peer);
       }
     }
@@ -397,7 +393,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     for (const [id, { owned, peer }] of this.#offered) {
       const { isReadOnly } = owned.request;
       const waitedMillis = clock.monotonicMillis() - owned.sinceMillis;
-      const isGivenUp = waitedMillis > silentWaitMillis && this.#hasOtherDestination(owned);
+      const isGivenUp = waitedMillis > apiSilentWaitMillis && this.#hasOtherDestination(owned);
       const isSilent =
         !routing.isReachable(peer) && (isReadOnly || this.#isLate(owned) || isGivenUp);
       const isLost = waitedMillis > responseWaitMillis;
@@ -429,7 +425,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
         running.currentMillis = now;
       } else if (
         now - running.currentMillis >
-        graceMillis + 4 * this.#deps.replicator.maxDelayMillis
+        apiFormerLeaderMillis + 4 * this.#deps.replicator.maxDelayMillis
       ) {
         running.execution.onAbandoned();
       }

@@ -5,14 +5,9 @@ import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { apiDrainPollMillis, maxApiDrainMillis, maxApiPauseMillis } from "../failover/timing.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { keyOf } from "./hosting/replica-markers.ts";
-
-const pollMillis = 4;
-/** A stream that is handed over or scaled waits this long for its running API requests. */
-const maxDrainMillis = 2000;
-/** New requests are paused for this long at the start and at the end of that wait. In between, they do not wait for a slow one. */
-const maxPausedMillis = 500;
 
 interface Pause {
   readonly isWanted: () => boolean;
@@ -59,7 +54,8 @@ export class RequestPauses {
     const { onDrained, sinceMillis } = pause;
     const waitedMillis = this.#clock.monotonicMillis() - sinceMillis;
     return (
-      onDrained === null || Math.min(waitedMillis, maxDrainMillis - waitedMillis) < maxPausedMillis
+      onDrained === null ||
+      Math.min(waitedMillis, maxApiDrainMillis - waitedMillis) < maxApiPauseMillis
     );
   }
 
@@ -74,7 +70,7 @@ export class RequestPauses {
     const key = keyOf(stream);
     const pause = { isWanted, onDrained, sinceMillis: this.#clock.monotonicMillis() };
     this.#pauses.set(key, pause);
-    this.#timer.repeat(this.#timers, pollMillis, () => this.#poll());
+    this.#timer.repeat(this.#timers, apiDrainPollMillis, () => this.#poll());
     this.#review(key, pause);
   }
 
@@ -94,7 +90,7 @@ export class RequestPauses {
   #review(key: string, pause: Pause): void {
     const { onDrained, sinceMillis } = pause;
     const waitedMillis = this.#clock.monotonicMillis() - sinceMillis;
-    if (!this.#running.has(key) || waitedMillis >= maxDrainMillis) {
+    if (!this.#running.has(key) || waitedMillis >= maxApiDrainMillis) {
       pause.onDrained = null;
       onDrained?.();
     }

@@ -5,13 +5,9 @@ import { haltReason } from "../../base/input-guard.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { RoutedRequest } from "../api/request-dispatch.ts";
+import { apiGiveUpTicks, slowElectionTicks } from "../failover/timing.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
-
-/** After this many ticks without a leader, and without a quorum to elect one, requests fail without waiting. */
-const giveUpTicks = 40;
-/** An election among working replicas takes fewer ticks than this. */
-const suspectTicks = 30;
 
 export type Destination =
   /** `epoch` identifies the leadership under which the request runs. */
@@ -82,7 +78,9 @@ export class RequestRouting {
     const { meta, replicator } = this.#deps;
     const placed = meta.state?.find(account, stream);
     const group = placed && replicator.group(placed.stream.group);
-    return group?.error === null && group.leaderlessTicks > suspectTicks && this.#hasQuorum(group)
+    return group?.error === null &&
+      group.leaderlessTicks > slowElectionTicks &&
+      this.#hasQuorum(group)
       ? group.peers.map(peerOf).filter((peer) => this.isReachable(peer))
       : [];
   }
@@ -103,7 +101,7 @@ export class RequestRouting {
   mayHaveGrace({ account, stream }: RoutedRequest): boolean {
     const placed = this.#deps.meta.state?.find(account, stream);
     const group = placed && this.#deps.replicator.group(placed.stream.group);
-    const isStuck = group && (group.error !== null || group.leaderlessTicks > giveUpTicks);
+    const isStuck = group && (group.error !== null || group.leaderlessTicks > apiGiveUpTicks);
     return !isStuck && placed?.replicas.some((id) => !this.#isAlive(id)) === true;
   }
 
@@ -155,7 +153,7 @@ export class RequestRouting {
       return { kind: "peers", peers: [peerOf(group.leader)], isProbe: false };
     }
     const isHopeless =
-      group !== null && group.leaderlessTicks > giveUpTicks && !this.#hasQuorum(group);
+      group !== null && group.leaderlessTicks > apiGiveUpTicks && !this.#hasQuorum(group);
     return { kind: isHopeless || isLate ? "unavailable" : "wait" };
   }
 

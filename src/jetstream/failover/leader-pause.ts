@@ -2,11 +2,8 @@
 // consumers wait, because a successor may already have answered their pull requests. So do its rejections of publishes.
 
 import type { Lease } from "../../replication/lease.ts";
+import { leaderFreezeMillis, unconfirmedLeaderSeconds } from "./timing.ts";
 
-/** A leader whose maintenance, which is due once a second, has not run for this long was paused. */
-const minPauseMillis = 1500;
-/** A leader that has lasted this many seconds after a pause needs no confirmation. */
-const unconfirmedRounds = 4;
 /** The rejected publishes of one stream whose errors wait for a quorum after the leader was frozen. Further ones get no response. */
 const maxWaitingRejections = 65_536;
 const never: number = Number.POSITIVE_INFINITY;
@@ -56,13 +53,13 @@ export class LeaderPause {
   maintain(): void {
     this.#detect(this.#lease.nowMillis);
     this.#runningAt = this.#lease.nowMillis;
-    if (this.#since !== never && ++this.#rounds > unconfirmedRounds) {
+    if (this.#since !== never && ++this.#rounds > unconfirmedLeaderSeconds) {
       this.#end();
     }
   }
 
   #detect(now: number): void {
-    if (now - this.#runningAt >= minPauseMillis) {
+    if (now - this.#runningAt >= leaderFreezeMillis) {
       this.#since = Math.min(this.#since, this.#runningAt);
       this.#runningAt = now;
     }

@@ -4,8 +4,6 @@
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { StreamName } from "./stream-name.ts";
 
-/** A former leader waits this long for a successor to take its pull requests. It then ends them with a status. */
-export const maxOrphanMillis = 600_000;
 /** Exceeds every term. It also stands for a term that is unknown. */
 export const anyTerm: number = Number.MAX_SAFE_INTEGER;
 

@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { ChangeWriter } from "../../../src/jetstream/consumer/state/consumer-changes.ts";
-import { maxHoldMillis } from "../../../src/jetstream/failover/hold/stream-hold.ts";
+import { maxHoldMillis } from "../../../src/jetstream/failover/timing.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { leaderOf, prepare } from "./maintained-stream.ts";

@@ -3,10 +3,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { maxLoggedPayloadBytes } from "../../../src/base/holds.ts";
 import { KnownStream } from "../../../src/jetstream/failover/hold/known-stream.ts";
-import {
-  ElectionGrace,
-  maxGraceSeconds,
-} from "../../../src/jetstream/failover/publishes/election-grace.ts";
+import { ElectionGrace } from "../../../src/jetstream/failover/publishes/election-grace.ts";
+import { maxGraceSeconds } from "../../../src/jetstream/failover/timing.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { type Event, elect, linked, othersOf, play, publishDuring } from "./leader-failures.ts";

@@ -8,12 +8,8 @@ import {
   unlimitedJetStream,
 } from "../../../src/config/options/options.ts";
 import { LeadershipTransfer } from "../../../src/jetstream/control/hosting/leadership-transfer.ts";
-import {
-  maxHeldBytes,
-  maxHoldMillis,
-  maxLateHoldMillis,
-  StreamHold,
-} from "../../../src/jetstream/failover/hold/stream-hold.ts";
+import { maxHeldBytes, StreamHold } from "../../../src/jetstream/failover/hold/stream-hold.ts";
+import { maxHoldMillis, maxLateHoldMillis } from "../../../src/jetstream/failover/timing.ts";
 import { LogCommitter } from "../../../src/jetstream/replica/log/log-committer.ts";
 import { Server } from "../../../src/server/server.ts";
 import { seeds } from "../../support/seeds.ts";

@@ -2,7 +2,7 @@
 // that has a cause in its own options. Its client never repeats it.
 
 import { expect, test } from "bun:test";
-import { maxNoWaitMillis } from "../../../src/jetstream/failover/pulls/resumed-pull.ts";
+import { maxNoWaitMillis } from "../../../src/jetstream/failover/timing.ts";
 import { pickedSeeds } from "../../support/seeds.ts";
 import { isStatus, type Received } from "../host/simulated-client.ts";
 import { clientsAt, leaderOf, prepare, stream } from "./maintained-stream.ts";

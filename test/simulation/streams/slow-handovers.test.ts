@@ -1,7 +1,7 @@
 // Checks that a planned change of leader loses and refuses no message when one of its steps is slow.
 
 import { expect, spyOn, test } from "bun:test";
-import { maxHoldMillis } from "../../../src/jetstream/failover/hold/stream-hold.ts";
+import { maxHoldMillis } from "../../../src/jetstream/failover/timing.ts";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { WaitingPublishes } from "../../../src/jetstream/stream/publish/waiting-publishes.ts";
 import { Leadership } from "../../../src/raft/leadership.ts";

@@ -12,15 +12,13 @@ import { streamNameOf } from "../../failover/pulls/departing-pulls.ts";
 import { LostDeliveries } from "../../failover/pulls/lost-deliveries.ts";
 import { RecentAcks } from "../../failover/pulls/recent-acks.ts";
 import { isRepeated, isRepeatedFromBefore } from "../../failover/pulls/repeated-ack.ts";
-import { maxOrphanMillis } from "../../stream/receiver-state.ts";
+import { lostDeliveryMillis, maxOrphanMillis } from "../../failover/timing.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers, ackPrefix } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
-/** Longer than the time for which nearby servers hold or repeat acknowledgements after a leader has failed (failover/hold/). */
-const lostDeliveryMillis = 5000;
 /** The messages that one acknowledgement removes from the stream at once. Further ones are removed in steps. */
 const maxRemovedAtOnce = 2048;
 /** All consumers in the process share one parser, because its result is only used while one message is handled. */

@@ -16,9 +16,15 @@ import { standbySubject } from "../../../subjects/reserved.ts";
 import { DepartingPulls } from "../../failover/pulls/departing-pulls.ts";
 import { InboxRequests } from "../../failover/pulls/inbox-requests.ts";
 import { OrderedPosition } from "../../failover/pulls/ordered-position.ts";
-import { maxReconnectMillis, ParkedPulls } from "../../failover/pulls/parked-pulls.ts";
+import { ParkedPulls } from "../../failover/pulls/parked-pulls.ts";
 import { PullTakeover, type TakeoverTarget } from "../../failover/pulls/pull-takeover.ts";
 import type { Resumption } from "../../failover/pulls/resumed-pull.ts";
+import {
+  importCheckMillis,
+  maxReconnectMillis,
+  minParkedMillis,
+  standbyCheckMillis,
+} from "../../failover/timing.ts";
 import type { PullPriority } from "../../stream/receiver-state.ts";
 import {
   type Inheritance,
@@ -41,12 +47,6 @@ import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
 const rescanMillis = 1000;
-/** A request whose subscriber did not receive a message is parked for at least this long. */
-const retryMillis = 50;
-/** A busy consumer checks this often whether a server is disconnecting its clients. */
-const standbyCheckMillis = 1;
-/** A consumer checks this often whether a request that came through a service import has lost its entry server. */
-const importCheckMillis = 1000;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
@@ -416,7 +416,7 @@ export class PullReceiver implements Receiver, TakeoverTarget, DeferredPulls {
 
   #park(request: PullRequest): void {
     this.#queue.remove(request);
-    this.parked.add(request, retryMillis);
+    this.parked.add(request, minParkedMillis);
   }
 
   /** After a reconnect, nats.js repeats its request for one message on the same reply subject, and would discard a second message. */

@@ -11,29 +11,25 @@ import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { Holding } from "../../failover/hold/holding.ts";
 import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
 import { canHandOver } from "../../failover/pulls/receiver-reporter.ts";
+import {
+  handoverPollMillis,
+  handoverRetryMillis,
+  maxHandoverPrepareMillis,
+  maxLeaderStartMillis,
+  maxStopHandoverMillis,
+  maxTransferMillis,
+  olderPeerDrainMillis,
+  returnedLeadershipMillis,
+} from "../../failover/timing.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 
-/** Beside older servers: the time for publishes that they forwarded before they learned that this server is no longer interested. */
-const drainMillis = 60;
-/** A handover is abandoned if the stream's messages have been held for this long and eight round trips, and it is not quiet. */
-const maxQuietMillis = 2000;
 /** The last attempt at a handover is not abandoned, so that a slow server cannot prevent a step-down or a move. */
 const maxAttempts = 3;
-const retryMillis = 1000;
-/** A transfer that has not completed after this long and four round trips has failed. */
-const transferMillis = 1500;
-/** How long a stopping server waits for its streams to have other leaders. */
-const maxStopMillis = 3000;
 /** A stopping server hands one stream over this often in a row. Servers that stop together would pass it back and forth. */
 const maxStopTransfers = 2;
-/** A leader that was just elected gets this long to start its stream, whose messages cannot be held for a handover before. */
-const maxStartMillis = 500;
-const pollMillis = 10;
-/** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
-const keepMillis = 30_000;
 
-/** One attempt. It has `failed` if this server still leads `transferMillis` after the stream became quiet. */
+/** One attempt. It has `failed` if this server still leads `maxTransferMillis` after the stream became quiet. */
 interface Handover {
   readonly term: number;
   readonly attempt: number;
@@ -85,7 +81,7 @@ export class LeadershipTransfer {
     );
   }
 
-  /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
+  /** Like `begin`, but at most once per `returnedLeadershipMillis`, for a caller that asks repeatedly while this server is a poor leader. */
   beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
     const now = this.#deps.clock.monotonicMillis();
@@ -94,13 +90,13 @@ export class LeadershipTransfer {
       now >= (this.#keptUntil.get(replicated) ?? 0) &&
       this.begin(replica)
     ) {
-      this.#keptUntil.set(replicated, now + keepMillis);
+      this.#keptUntil.set(replicated, now + returnedLeadershipMillis);
     }
   }
 
   /**
    * Calls `onQuiet` when the stream has finished its API requests and gets no more messages, or at once if that is so already. It replaces an earlier callback
-   * that still waits. The stream resumes if this server still leads it `transferMillis` later.
+   * that still waits. The stream resumes if this server still leads it `maxTransferMillis` later.
    */
   whenQuiet(replica: LocalReplica, onQuiet: () => void, isOptional = false): void {
     const term = replica.replicated.group?.term ?? 0;
@@ -124,7 +120,7 @@ export class LeadershipTransfer {
     const { stream, group } = replica.replicated;
     const isCurrent = (): boolean => this.#isCurrent(replica, handover);
     const hold = (): void => {
-      const millis = maxQuietMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
+      const millis = maxHandoverPrepareMillis + 8 * (group?.paths.maxDelayMillis ?? 0);
       const onLate = (): void => this.#abandon(replica, handover);
       this.#deps.timers.after(millis, onLate);
       const handOver = (): unknown =>
@@ -135,7 +131,7 @@ export class LeadershipTransfer {
     const isWanted = (): boolean => isCurrent() && stream.ingest.isListening;
     const isStarting = (): unknown => isCurrent() && group?.isLeading && !isWanted();
     const location = { account: stream.account, stream: stream.name };
-    this.#while(isStarting, maxStartMillis, () =>
+    this.#while(isStarting, maxLeaderStartMillis, () =>
       isWanted() ? this.#deps.pauses.pause(location, isWanted, hold) : isCurrent() && hold(),
     );
   }
@@ -154,7 +150,7 @@ export class LeadershipTransfer {
     this.#deps.holding.led.handOver(nameOf(stream), (outcome) => {
       if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
-        this.#deps.timers.after(drainMillis, onQuiet);
+        this.#deps.timers.after(olderPeerDrainMillis, onQuiet);
         return;
       }
       if (outcome === "late") {
@@ -179,7 +175,7 @@ export class LeadershipTransfer {
       handover.stage = "quiet";
       this.#deps.batches.carry(stream, group?.peers);
       handover.onQuiet();
-      this.#deps.timers.after(transferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
+      this.#deps.timers.after(maxTransferMillis + 4 * (group?.paths.maxDelayMillis ?? 0), fail);
     }
   }
 
@@ -196,7 +192,7 @@ export class LeadershipTransfer {
     if (!handover.isOptional) {
       const next = { ...handover, attempt: handover.attempt + 1 };
       this.#handovers.set(replica.local, next);
-      this.#deps.timers.after(retryMillis, () => this.#prepare(replica, next));
+      this.#deps.timers.after(handoverRetryMillis, () => this.#prepare(replica, next));
     }
   }
 
@@ -239,7 +235,7 @@ export class LeadershipTransfer {
       leavingMeta?.isLeading === true ||
       (attempts.size > 0 && (holding.heldBytes > 0 || !holding.orphanedPulls.isEmpty)) ||
       isBusy();
-    return new Promise((resolve) => this.#while(isWaiting, maxStopMillis, resolve));
+    return new Promise((resolve) => this.#while(isWaiting, maxStopHandoverMillis, resolve));
   }
 
   /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
@@ -256,13 +252,13 @@ export class LeadershipTransfer {
       }
     }
     const isWaiting = (): boolean => running.values().some(isListening);
-    return new Promise((resolve) => this.#while(isWaiting, maxStopMillis, resolve));
+    return new Promise((resolve) => this.#while(isWaiting, maxStopHandoverMillis, resolve));
   }
 
   #while(isWaiting: () => unknown, maxMillis: number, onDone: () => void): void {
-    const again = (): void => this.#while(isWaiting, maxMillis - pollMillis, onDone);
+    const again = (): void => this.#while(isWaiting, maxMillis - handoverPollMillis, onDone);
     if (isWaiting() && maxMillis > 0) {
-      this.#deps.timers.after(pollMillis, again);
+      this.#deps.timers.after(handoverPollMillis, again);
     } else {
       onDone();
     }

@@ -6,7 +6,8 @@ import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import { decodeSavedStates, encodeSavedStates } from "../../failover/pulls/receiver-report.ts";
-import { maxOrphanMillis, statesOf } from "../../stream/receiver-state.ts";
+import { maxOrphanMillis } from "../../failover/timing.ts";
+import { statesOf } from "../../stream/receiver-state.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { ClusteredEngineDeps } from "../cluster-deps.ts";
 

@@ -16,24 +16,15 @@ import {
   stepEntries,
 } from "../publishes/lost-publishes.ts";
 import { ReplyHistory } from "../publishes/reply-history.ts";
-import { failoverTravelMillis } from "../timing.ts";
+import { lateResponseMillis, maxDetectionMillis, repeatWindowMillis } from "../timing.ts";
 import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { failPublish } from "./refusals.ts";
 
-/** The time for responses that are still on their way, and for the notice that the leader left in good order. */
-export const graceMillis = 200;
-/** Messages are repeated from this long before the failure was noticed, which is at the latest after an election grace. */
-const maxRepeatedMillis = 4700;
-/** The longest time to detect a silent leader in the local cluster. A remote failure may be detected only at the takeover. */
-export const maxNoticeMillis = 3000;
 /** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
 export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
-
-export const repeatedMillis = ({ maxRoundTripMillis }: HoldingDeps): number =>
-  maxRepeatedMillis + failoverTravelMillis(maxRoundTripMillis());
 
 export interface Failover {
   readonly stream: HeldStream;
@@ -61,11 +52,11 @@ export class Failovers {
     const [first] = this.#batch;
     if (failover.isSettled() || failover.until <= failover.from) {
       failover.onDone();
-    } else if (first && failover.noticedMillis - first.noticedMillis <= graceMillis / 2) {
+    } else if (first && failover.noticedMillis - first.noticedMillis <= lateResponseMillis / 2) {
       this.#batch.push(failover);
     } else {
       this.#batch = [failover];
-      this.#deps.later(graceMillis, this.#run(this.#batch));
+      this.#deps.later(lateResponseMillis, this.#run(this.#batch));
     }
   }
 
@@ -93,8 +84,8 @@ function* makeUp(failovers: Failover[], client: InternalClient, deps: HoldingDep
   }
   const noticedMillis = failovers[0]?.noticedMillis ?? 0;
   const { holds } = client.fabric;
-  const isLogWhole = holds.logStartMillis < noticedMillis - maxNoticeMillis;
-  const sinceMillis = noticedMillis - repeatedMillis(deps);
+  const isLogWhole = holds.logStartMillis < noticedMillis - maxDetectionMillis;
+  const sinceMillis = noticedMillis - repeatWindowMillis(deps.maxRoundTripMillis());
   const log = new LogReader(client, first, sinceMillis);
   const history = new ReplyHistory(log, sinceMillis, deps.hasGateways());
   const answered: Map<Failover, LoggedMessage[]> = new Map();

@@ -9,6 +9,12 @@ import type { InternalClient } from "../../../broker/internal-client.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { holdKeyOf, idOf, type StreamName } from "../../stream/stream-name.ts";
 import { OrphanedPulls } from "../pulls/orphaned-pulls.ts";
+import {
+  holdSupportCheckMillis,
+  maxReopenMillis,
+  maxTakeoverMillis,
+  minTakeoverMillis,
+} from "../timing.ts";
 import { Failovers } from "./failovers.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
@@ -20,13 +26,6 @@ import { anyMeshLink, LostGets } from "./lost-gets.ts";
 import type { Notice, NoticeLink, Scope, Sender } from "./notice.ts";
 import { type NoticeListener, Notices } from "./notices.ts";
 import { Rounds } from "./rounds.ts";
-
-const reviewMillis = 1000;
-/** How long the messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
-const maxReopenMillis = 30_000;
-/** A new leader waits this long and two round trips for the entry servers to hold, but at most `maxTakeoverMillis`. */
-const takeoverMillis = 300;
-const maxTakeoverMillis = 500;
 
 type Step = () => void;
 
@@ -60,7 +59,9 @@ export class Holding implements NoticeListener, Disposable {
   /** For a server with routes or gateways. */
   listen(systemClient: InternalClient): void {
     this.#deps.notices.listen(systemClient);
-    this.#resources.use(this.#deps.timers.every(reviewMillis, () => this.led.review(), "shared"));
+    this.#resources.use(
+      this.#deps.timers.every(holdSupportCheckMillis, () => this.led.review(), "shared"),
+    );
   }
 
   get heldBytes(): number {
@@ -111,7 +112,7 @@ export class Holding implements NoticeListener, Disposable {
     const former = leader?.id ?? "";
     const parties = notices.serversOf("mesh").filter((server) => server !== former);
     const notice = (round: number): Notice => ({ kind, id, former, tenure, round });
-    const timeoutMillis = Math.min(maxTakeoverMillis, takeoverMillis + 2 * maxRoundTripMillis());
+    const timeoutMillis = Math.min(maxTakeoverMillis, minTakeoverMillis + 2 * maxRoundTripMillis());
     if (!this.hasSilentLeader(stream)) {
       onHeld();
     } else if (kind === "takeover") {

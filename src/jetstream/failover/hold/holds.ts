@@ -2,9 +2,10 @@
 
 import type { Account } from "../../../accounts/account.ts";
 import { assert } from "../../../base/assert.ts";
+import { holdTickMillis } from "../timing.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
-import { type HoldSpec, StreamHold, tickMillis } from "./stream-hold.ts";
+import { type HoldSpec, StreamHold } from "./stream-hold.ts";
 
 export class Holds {
   /** The memory of the held messages. Each hold adds its own. */
@@ -44,7 +45,7 @@ export class Holds {
       assert(this.#open.size > 0 || this.bytes === 0, "every held message belongs to an open hold");
       ticks[Symbol.dispose]();
     });
-    const ticks = this.#deps.timers.every(tickMillis, () => hold.tick());
+    const ticks = this.#deps.timers.every(holdTickMillis, () => hold.tick());
     this.subjects[scope] += stream.subjects.length + 1;
     this.#open.set(name, hold);
     hold.addAll(earlier?.close() ?? []);

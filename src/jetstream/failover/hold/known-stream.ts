@@ -11,23 +11,21 @@ import type { UncommittedPublish } from "../publishes/repeated-publish.ts";
 import { ForwardedPulls, type NoticedFailure } from "../pulls/forwarded-pulls.ts";
 import { repeatedAck } from "../pulls/repeated-ack.ts";
 import {
-  type Failovers,
-  graceMillis,
-  maxNoticeMillis,
-  recentLogBytes,
-  repeatedMillis,
-} from "./failovers.ts";
+  lateResponseMillis,
+  leaderQueryMillis,
+  maxDetectionMillis,
+  maxHoldMillis,
+  maxLeaderlessMillis,
+  metaLagMillis,
+  recentlyHeardMillis,
+  repeatWindowMillis,
+} from "../timing.ts";
+import { type Failovers, recentLogBytes } from "./failovers.ts";
 import { type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { Sender } from "./notice.ts";
 import type { RoleDeps } from "./rounds.ts";
-import { maxHoldMillis, type StreamHold } from "./stream-hold.ts";
+import type { StreamHold } from "./stream-hold.ts";
 
-/** A server that holds messages asks for the stream's leader at this interval, in case a notice was lost. */
-const askMillis = 500;
-/** The meta state of this server may lag behind the notice of a new stream by this much. */
-const metaLagMillis = 1000;
-/** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
-const maxLeaderlessMillis = 60_000;
 const never = Number.POSITIVE_INFINITY;
 
 /** One period in which a server leads the stream. */
@@ -157,7 +155,7 @@ export class KnownStream {
   /** Calls `onAgreed` if this server could repeat all its publishes to a successor of the silent leader. */
   suspected(onAgreed: () => void): void {
     // Otherwise it is the follower that was cut off.
-    if (!this.#deps.hasHeard(this.tenure.leader.id, askMillis)) {
+    if (!this.#deps.hasHeard(this.tenure.leader.id, recentlyHeardMillis)) {
       this.failed("silent");
       const loss = this.#loss;
       const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
@@ -217,7 +215,7 @@ export class KnownStream {
     }
     if (!(isThere && isSupported())) {
       this.forget();
-    } else if (leaderlessMillis % askMillis === 0) {
+    } else if (leaderlessMillis % leaderQueryMillis === 0) {
       notices.send("mesh", { kind: "wanted", id: this.#id });
     }
   }
@@ -236,12 +234,12 @@ export class KnownStream {
   }
 
   #lossOf(tenure: Tenure, cause: LossCause | null): Loss {
-    const nearMillis = cause === "closed" ? 0 : maxNoticeMillis;
+    const nearMillis = cause === "closed" ? 0 : maxDetectionMillis;
     return {
       tenure,
       cause,
       noticedMillis: this.#deps.clock.monotonicMillis(),
-      delayMillis: this.#isFar ? repeatedMillis(this.#deps) : nearMillis,
+      delayMillis: this.#isFar ? repeatWindowMillis(this.#deps.maxRoundTripMillis()) : nearMillis,
       replacedMillis: never,
       isOnlySilent: cause === "silent",
     };
@@ -312,7 +310,7 @@ export class KnownStream {
     const client = this.#client;
     outage.isRecovering = true;
     if (client) {
-      this.#deps.later(mustWait ? graceMillis : 0, this.#recover(client, isCurrent), client);
+      this.#deps.later(mustWait ? lateResponseMillis : 0, this.#recover(client, isCurrent), client);
     }
   }
 
@@ -346,7 +344,10 @@ export class KnownStream {
     const { publishes, noticedMillis } = loss;
     const isReplaced = leader.id !== loss.tenure.leader.id;
     const mayRepeat = isReplaced && !this.hold?.isReopening && notices.isSupported("takeover");
-    const sinceMillis = Math.max(linkedSince(leader), noticedMillis - repeatedMillis(this.#deps));
+    const sinceMillis = Math.max(
+      linkedSince(leader),
+      noticedMillis - repeatWindowMillis(this.#deps.maxRoundTripMillis()),
+    );
     loss.publishes = null;
     if (publishes && (isReplaced || sinceMillis >= noticedMillis)) {
       const repeats = yield* publishes(this.#deps, client, mayRepeat ? sinceMillis : never);

@@ -6,6 +6,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { idOf, type StreamName } from "../../stream/stream-name.ts";
+import { hubInterestPollMillis } from "../timing.ts";
 import type { HeldStream } from "./held-stream.ts";
 import type { Notice, NoticeLink } from "./notice.ts";
 import { sendOnLink } from "./notices.ts";
@@ -13,7 +14,6 @@ import type { RoleDeps, RoundRequest, RoundResult } from "./rounds.ts";
 
 /** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
 const farRounds = 2;
-const recheckMillis = 20;
 /** For a notice whose confirmations this server does not wait for. No handover has this round. */
 const unawaitedRound = 2 ** 40;
 
@@ -261,7 +261,7 @@ export class LedStreams {
       const { id, stream, tenure, state } = led;
       const isServing = this.#led.get(id) === led && state.kind === "serving";
       if (isServing && link.isSendingInterest) {
-        this.#announce(link, led, recheckMillis);
+        this.#announce(link, led, hubInterestPollMillis);
       } else if (isServing) {
         sendOnLink(link, { kind: "release", id });
         // A single server has no successor, and an older one would not end the hold.

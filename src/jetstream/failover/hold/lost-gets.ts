@@ -7,14 +7,16 @@ import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../bas
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../../stream/read/direct-get-request.ts";
 import { LogReader, stepEntries } from "../publishes/lost-publishes.ts";
-import { graceMillis, recentLogBytes, repeatedMillis } from "./failovers.ts";
+import {
+  getsQuietMillis,
+  lateResponseMillis,
+  maxGetBatchPauseMillis,
+  repeatWindowMillis,
+} from "../timing.ts";
+import { recentLogBytes } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { sendNoResponders } from "./refusals.ts";
 
-/** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
-const maxBatchPauseMillis = 500;
-/** On a thin line, responses queue up. Gets are repeated only once none of them has been answered for this long. */
-const quietMillis = 150;
 /** How often the repetition of direct gets is postponed because responses are still arriving. */
 const maxQuietWaits = 6;
 /** Stands for all routes and gateways in `LoggedMessage.link`. */
@@ -40,7 +42,7 @@ export class LostGets {
       const losses = this.#losses.getOrInsert(client, new Map());
       if (losses.size === 0) {
         const log = new LogReader(client, Math.max(0, until - recentLogBytes));
-        later(graceMillis + maxRoundTripMillis(), this.#makeUp(log, losses), client);
+        later(lateResponseMillis + maxRoundTripMillis(), this.#makeUp(log, losses), client);
       }
       losses.set(link, { sinceMillis, ...losses.get(link), until });
     }
@@ -51,7 +53,7 @@ export class LostGets {
       this.#losses.delete(log.client);
     }
     const now = this.#deps.clock.monotonicMillis();
-    const oldestMillis = now - repeatedMillis(this.#deps);
+    const oldestMillis = now - repeatWindowMillis(this.#deps.maxRoundTripMillis());
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
     yield* log.update();
     yield* forEachInBatches(log.requests, stepEntries, (get) => {
@@ -62,9 +64,9 @@ export class LostGets {
       }
     });
     const isRecent = (get: LoggedMessage): boolean =>
-      now - (log.responseTo(get)?.millis ?? 0) < quietMillis;
+      now - (log.responseTo(get)?.millis ?? 0) < getsQuietMillis;
     if (waits < maxQuietWaits && gets.single.some(isRecent)) {
-      this.#deps.later(quietMillis, this.#makeUp(log, losses, waits + 1), log.client);
+      this.#deps.later(getsQuietMillis, this.#makeUp(log, losses, waits + 1), log.client);
       return;
     }
     yield* forEachInBatches(gets.single, stepEntries, (get) => {
@@ -81,7 +83,7 @@ export class LostGets {
   #watch(log: LogReader, batches: readonly LoggedMessage[]): void {
     const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
     const next = new LogReader(log.client, log.client.logPosition);
-    const millis = maxBatchPauseMillis + this.#deps.maxRoundTripMillis();
+    const millis = maxGetBatchPauseMillis + this.#deps.maxRoundTripMillis();
     if (open.length > 0) {
       this.#deps.later(millis, this.#endStalled(next, open), log.client);
     }

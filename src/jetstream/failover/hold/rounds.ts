@@ -3,13 +3,11 @@
 
 import { assert } from "../../../base/assert.ts";
 import { PendingTable } from "../../../base/pending-table.ts";
+import { maxHoldConfirmMillis } from "../timing.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
 import { failureRound, type Notice, type NoticeLink, type Scope } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
-
-/** A server waits this long and two round trips for others to confirm that they hold a stream's messages. */
-export const maxConfirmMillis = 1000;
 
 /** A server id, or a link to a hub. */
 type Party = string | NoticeLink;
@@ -72,7 +70,7 @@ export class Rounds implements Disposable {
       },
     };
     assert(round.awaited.size > 0 && !this.#open.get(name), "a round has a party and its own name");
-    const timeoutMillis = request.timeoutMillis ?? maxConfirmMillis + 2 * maxRoundTripMillis();
+    const timeoutMillis = request.timeoutMillis ?? maxHoldConfirmMillis + 2 * maxRoundTripMillis();
     this.#open.add(name, round, timers, timeoutMillis, () => report("expired"));
     this.#notices.send(
       scope,

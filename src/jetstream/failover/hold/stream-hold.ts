@@ -20,18 +20,17 @@ import { noEntry } from "../../stream/receiver-state.ts";
 import { type Repetition, repeatedPublish } from "../publishes/repeated-publish.ts";
 import { repeatedAck } from "../pulls/repeated-ack.ts";
 import { expiryOf, readPull } from "../pulls/resumed-pull.ts";
+import {
+  holdTickMillis,
+  maxHoldMillis,
+  maxLateHoldMillis,
+  maxPlannedHoldMillis,
+} from "../timing.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
 import { endPull, failPublish, sendNoResponders } from "./refusals.ts";
 
-export const tickMillis = 100;
-/** How long a server holds messages for a stream without a leader. Most clients time out after five seconds. */
-export const maxHoldMillis = 4000;
-/** The same in the mesh, while nothing has failed. The next leader may be slow to start, and a late message is better than a lost one. */
-const maxPlannedHoldMillis = 15_000;
-/** After `maxHoldMillis`, a publish still waits this long for a returning server. The Go client retries "no responders" for as long. */
-export const maxLateHoldMillis = 500;
 /** The held messages of all streams of a server. Publishers are slowed down from half of it. */
 export const maxHeldBytes: number = 64 * 1024 * 1024;
 /** The memory that a held message needs apart from its bytes. */
@@ -342,7 +341,7 @@ export class StreamHold implements Backlog {
     if (this.#state === "forwarding" || this.isReopening) {
       return;
     }
-    this.#waitedMillis += tickMillis;
+    this.#waitedMillis += holdTickMillis;
     if (this.#state === "refusing") {
       if (this.#waitedMillis >= maxPlannedHoldMillis) {
         this.takeStrays();
@@ -366,7 +365,7 @@ export class StreamHold implements Backlog {
       this.#hasLeaderFailed = true;
       this.#work();
     }
-    onTick?.(++this.#ticks * tickMillis);
+    onTick?.(++this.#ticks * holdTickMillis);
   }
 
   /** Returns a function that calls `forward`, unless the stream has lost its leader again by then. */

@@ -11,12 +11,12 @@ import type { UnfinishedBatches } from "../../stream/batch/batch.ts";
 import type { FastBatchState } from "../../stream/batch/fast-batch.ts";
 import type { Stream } from "../../stream/stream.ts";
 import { idOf, nameOf } from "../../stream/stream-name.ts";
+import { carriedBatchMillis } from "../timing.ts";
 
 /** Followed by a peer id. Servers of older releases do not subscribe. */
 const prefix = "$MIDGE.BATCHES.";
 /** The staged messages of a stream's atomic batches that are carried to its next leader. Batches that do not fit fail. */
 const maxCarriedBytes = 8 * 1024 * 1024;
-const keepMillis = 10_000;
 
 interface Carried extends UnfinishedBatches {
   readonly stream: string;
@@ -88,7 +88,7 @@ export class CarriedBatches implements Disposable {
   #keep(body: Uint8Array): void {
     const carried = decode(codec, body);
     if (carried !== null) {
-      this.#kept.add(carried.stream, carried, this.#timers, keepMillis);
+      this.#kept.add(carried.stream, carried, this.#timers, carriedBatchMillis);
     }
   }
 

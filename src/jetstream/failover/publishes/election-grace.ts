@@ -5,10 +5,8 @@ import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { Stream } from "../../stream/stream.ts";
+import { maxGraceSeconds } from "../timing.ts";
 import { graceReport } from "./receipt-reports.ts";
-
-/** A publish that cannot be repeated gives its stream an election grace for this long. Seconds without a new message do not count. */
-export const maxGraceSeconds = 600;
 
 interface Replica {
   readonly stream: Stream;

@@ -4,11 +4,7 @@
 import type { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { KeptReplies } from "../../stream/committer.ts";
 import type { StreamEntry } from "../../stream/stream-entry.ts";
-
-/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
-const maxLateReplyMillis = 20_000;
-/** The same for an object store, whose uploads then get an error at the same time as the held ones. */
-const maxLateErrorMillis = 4000;
+import { maxLateErrorMillis, maxLateReplyMillis } from "../timing.ts";
 
 /** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
 export interface CommitWaiter {

@@ -8,14 +8,13 @@ import type { HeldStream } from "../hold/held-stream.ts";
 import type { HoldingDeps } from "../hold/holding-deps.ts";
 import { failPublish } from "../hold/refusals.ts";
 import type { HeldMessage } from "../hold/stream-hold.ts";
+import { mutedRejectionMillis } from "../timing.ts";
 import { isRepeatable, type UncommittedPublish } from "./repeated-publish.ts";
 
 /** The entries of the traffic log that one step handles. */
 export const stepEntries = 512;
 /** The same for publishes whose payloads are copied. */
 const stepPublishes = 32;
-/** The failed leader's rejections are dropped for this long, by when the successor has responded. */
-const muteMillis = 10_000;
 
 /** Reads an account's part of the traffic log once, for any number of its streams. */
 export class LogReader {
@@ -105,7 +104,7 @@ export function loggedPublishes(
       mutes.delete(publish);
       mute?.close();
     });
-    later(muteMillis, unmute);
+    later(mutedRejectionMillis, unmute);
     // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
     yield* forEachInBatches(publishes, stepPublishes, (publish) => {
       if (publish.millis > sinceMillis && log.isIdentified(publish)) {

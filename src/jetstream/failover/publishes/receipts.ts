@@ -5,13 +5,10 @@
 import type { ReplyRows } from "../../../base/answers.ts";
 import { assert } from "../../../base/assert.ts";
 import { holdHashOf } from "../../../base/holds.ts";
+import { maxReceiptMillis, sequenceSampleMillis } from "../timing.ts";
 
 /** The receipts that one replica keeps, at twelve bytes each. It is a power of two. */
 export const maxReceipts: number = 256 * 1024;
-/** Receipts are kept for longer than an entry server may take to repeat a publish. */
-export const maxReceiptMillis = 10_000;
-/** The shortest time between two samples of the last sequence. */
-const sampleMillis = 50;
 /** The latest receipts that are searched for a reply subject that is used again. */
 const comparedReceipts = 8;
 const minCapacity = 16;
@@ -174,7 +171,10 @@ export class Receipts {
   /** Call this when the replica has applied the messages up to this sequence. */
   applied(sequence: number, millis: number): void {
     const last = this.#samples.at(-1);
-    if (last === undefined || (sequence > last.sequence && millis - last.millis >= sampleMillis)) {
+    if (
+      last === undefined ||
+      (sequence > last.sequence && millis - last.millis >= sequenceSampleMillis)
+    ) {
       this.#samples.push({ millis, sequence });
     }
   }

@@ -3,8 +3,8 @@
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
+import { maxReceiptMillis } from "../timing.ts";
 import { LogReader, stepEntries, type UniqueAfter } from "./lost-publishes.ts";
-import { maxReceiptMillis } from "./receipts.ts";
 
 const unproven = Number.POSITIVE_INFINITY;
 /** It does not match the response to a duplicate, whose sequence is that of an earlier publish. */

@@ -13,11 +13,10 @@ import {
 } from "../../consumer/config/consumer-config-json.ts";
 import { snapshotOf } from "../../consumer/state/consumer-state.ts";
 import type { LoggedConsumer } from "../../consumer/state/consumer-store.ts";
+import { maxAnnouncementSeconds } from "../timing.ts";
 
 /** Consumers that a follower remembers for one stream until they are logged. It ignores further announcements. */
 const maxAnnouncedConsumers = 4096;
-/** An announcement is dropped after this long without a new leader. Its client has replaced the consumer by then. */
-const maxAnnouncementSeconds = 30;
 
 /** The prefix of repair messages and a byte that MessagePack never uses, so that servers which do not know these ignore them. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc1);

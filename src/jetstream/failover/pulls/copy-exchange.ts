@@ -9,15 +9,12 @@ import type { Timers } from "../../../ports/timers.ts";
 import type { ReplicaMessage } from "../../../replication/frame.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReceiverState } from "../../stream/receiver-state.ts";
+import { maxCopyMillis, maxCopyPartMillis } from "../timing.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import { type CopyPart, type CopyRequest, encodeReport } from "./receiver-report.ts";
 
 type Peer = ReplicaMessage["from"];
 
-/** A new leader waits this long, and two round trips, for the next part of another replica's copy of the pull requests. */
-const maxCopyWaitMillis = 300;
-/** The same for all parts together. Entry servers hold the stream's messages meanwhile, and refuse them after four seconds. */
-const maxCopyMillis = 2000;
 const partStates = 256;
 
 export interface CopyExchangeDeps {
@@ -105,7 +102,7 @@ export class CopyFetch implements Disposable {
     const { group, clock, timers } = this.#deps;
     const leftMillis = this.#startMillis + maxCopyMillis - clock.monotonicMillis();
     const waitMillis =
-      Math.min(maxCopyWaitMillis, leftMillis) + 2 * group.paths.maxAwaitedDelayMillis;
+      Math.min(maxCopyPartMillis, leftMillis) + 2 * group.paths.maxAwaitedDelayMillis;
     this.#timer.start(timers, Math.max(0, waitMillis), () => this.#finish());
   }
 

@@ -5,17 +5,14 @@ import type { ConsumerCore } from "../../consumer/consumer-core.ts";
 import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
 import {
   type ContinuedReply,
-  maxOrphanMillis,
   mayBeReplaced,
   noEntry,
   type OpenPull,
   unknownEntry,
 } from "../../stream/receiver-state.ts";
 import type { StreamName } from "../../stream/stream-name.ts";
+import { maxContinuedWaitMillis, maxOrphanMillis } from "../timing.ts";
 import { continuedMessage, unsentMessages } from "./resumed-pull.ts";
-
-/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
-const maxContinuedWaitMillis = 1000;
 
 export function streamNameOf({ deps: { settings, stream } }: ConsumerCore): StreamName {
   return { domain: settings.domain, account: stream.account, name: stream.name };

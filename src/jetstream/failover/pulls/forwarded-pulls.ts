@@ -12,6 +12,7 @@ import { endOfImport } from "../../consumer/receive/status-headers.ts";
 import { noEntry, type OpenPull, unknownEntry } from "../../stream/receiver-state.ts";
 import { type HoldingDeps, isAway } from "../hold/holding-deps.ts";
 import { endPull } from "../hold/refusals.ts";
+import { pullCopiedMillis, pullMemoryMillis } from "../timing.ts";
 import {
   endedMessage,
   expiryOf,
@@ -34,10 +35,6 @@ const minSweptInboxes = 64;
 /** While a sweep runs, each new request checks this many reply subjects. */
 const sweptPerPull = 4;
 const stepInboxes = 128;
-/** The time in which a leader's failure is noticed and the next one is elected. */
-const failoverMillis = 5000;
-/** The time in which a forwarded request reaches the leader, and its followers get a copy. */
-const reportMillis = 1500;
 
 type Send = (subject: string, message: ResumeMessage) => void;
 type Rest = SentPull & ResumedPull;
@@ -180,7 +177,7 @@ export class ForwardedPulls {
     }
     const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;
     const isRecent = ({ sinceMillis }: SentPull): boolean =>
-      sinceMillis >= noticedMillis - delayMillis - reportMillis;
+      sinceMillis >= noticedMillis - delayMillis - pullCopiedMillis;
     const hasMoved = messages > 0 && !this.#seesDeliveriesTo(reply);
     const open = openPullsOf(inbox, now);
     if (hasMoved) {
@@ -191,7 +188,7 @@ export class ForwardedPulls {
       }
     }
     const owed = sumOf(open);
-    const isIdle = lastAck === "" || deliveredMillis + failoverMillis < noticedMillis;
+    const isIdle = lastAck === "" || deliveredMillis + pullMemoryMillis < noticedMillis;
     // The reply subject of a service import belongs to one request, which this server may have taken over as its former leader.
     const tally: ResumedTally | null = this.#client.isImportedReply(reply)
       ? null
@@ -254,7 +251,7 @@ export class ForwardedPulls {
       const last = required(pulls.at(-1), "a remembered reply subject has a request");
       if (
         tally.messages === 0 &&
-        now < tally.deliveredMillis + failoverMillis &&
+        now < tally.deliveredMillis + pullMemoryMillis &&
         tally.deliveredMillis > 0
       ) {
         const earlier = lastOf.get(last.subject);
@@ -273,7 +270,7 @@ export class ForwardedPulls {
 
   /** The subscriber of a recent request may be reconnecting. */
   #isAbandoned({ reply, sinceMillis }: SentPull, now: number): boolean {
-    return now >= sinceMillis + failoverMillis && !this.#client.hasInterest(reply);
+    return now >= sinceMillis + pullMemoryMillis && !this.#client.hasInterest(reply);
   }
 
   #forget(reply: string): void {
@@ -301,7 +298,7 @@ function sumOf(open: readonly Rest[]): Owed {
 }
 
 function isOver({ wanted, sinceMillis }: SentPull, now: number): boolean {
-  return wanted.expiresMillis !== 0 && now >= sinceMillis + wanted.expiresMillis + failoverMillis;
+  return wanted.expiresMillis !== 0 && now >= sinceMillis + wanted.expiresMillis + pullMemoryMillis;
 }
 
 /** Drops the oldest requests that are complete, or whose end this server has missed, and adds a new one. */

@@ -9,7 +9,6 @@ import { nextSubject } from "../../consumer/receive/next-handler.ts";
 import { endOfImport, endOfRequest } from "../../consumer/receive/status-headers.ts";
 import {
   type LeaderNotices,
-  maxOrphanMillis,
   type OpenPull,
   type PassOnOptions,
   type PullCluster,
@@ -19,14 +18,15 @@ import {
 import { holdKeyOf, idOf, type StreamName } from "../../stream/stream-name.ts";
 import { type HoldingDeps, isAway } from "../hold/holding-deps.ts";
 import type { Holds } from "../hold/holds.ts";
-import { maxLateStatusMillis } from "./pull-takeover.ts";
+import {
+  interestRestoredMillis,
+  maxLateStatusMillis,
+  maxOrphanMillis,
+  maxOrphanPollMillis,
+  minOrphanPollMillis,
+} from "../timing.ts";
 import { resumeMessage } from "./resumed-pull.ts";
 
-/** The time in which a server that was frozen restores its routes, and learns where the subscribers are. */
-const interestMillis = 2000;
-const minPollMillis = 20;
-/** The longest interval at which a former leader looks for the successor that takes its pull requests. */
-const maxPollMillis = 640;
 const stepPulls = 256;
 
 /** The requests of one consumer with one reply subject, or its other messages for the next leader. */
@@ -94,7 +94,7 @@ export class OrphanedPulls implements PullCluster {
   }
 
   passOn(stream: StreamName, all: readonly OpenPull[], options: PassOnOptions = {}): void {
-    const waitMillis = options.entry === undefined ? maxOrphanMillis : interestMillis;
+    const waitMillis = options.entry === undefined ? maxOrphanMillis : interestRestoredMillis;
     const latest = this.#deps.clock.monotonicMillis() + waitMillis;
     const groups = Map.groupBy(all, ({ consumer, reply }) => `${consumer} ${reply}`);
     for (const pulls of groups.values()) {
@@ -117,7 +117,7 @@ export class OrphanedPulls implements PullCluster {
   #add(orphans: Orphans): void {
     const id = idOf(orphans.stream);
     if (!this.#orphans.has(id)) {
-      this.#deps.later(minPollMillis, this.#poll(id, minPollMillis));
+      this.#deps.later(minOrphanPollMillis, this.#poll(id, minOrphanPollMillis));
     }
     this.#orphans.getOrInsert(id, new Set()).add(orphans);
   }
@@ -136,7 +136,7 @@ export class OrphanedPulls implements PullCluster {
     // A hold could refuse the requests with "no responders".
     const isHeld = (): boolean => this.#holds.get("mesh", id) !== null;
     yield* forEachInBatches(all, stepPulls, (orphans) => this.#review(orphans, isHeld()));
-    const millis = Math.min(1.25 * waitedMillis, maxPollMillis);
+    const millis = Math.min(1.25 * waitedMillis, maxOrphanPollMillis);
     if (all.size > 0) {
       this.#deps.later(millis, this.#poll(id, millis));
     } else {

@@ -6,13 +6,12 @@ import { backoffMillis } from "../../../base/backoff.ts";
 import type { ConsumerCore } from "../../consumer/consumer-core.ts";
 import { OneShotTimer } from "../../consumer/one-shot-timer.ts";
 import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
-import { maxOrphanMillis } from "../../stream/receiver-state.ts";
-
-/** After a server is lost, a pull request without a subscriber is kept this long for its client or leaf node to reconnect. */
-export const maxReconnectMillis = 15_000;
-const minPollMillis = 20;
-/** The longest interval at which a consumer looks for the subscribers of its parked pull requests. */
-const maxPollMillis = 320;
+import {
+  maxOrphanMillis,
+  maxParkedPollMillis,
+  maxReconnectMillis,
+  minParkedPollMillis,
+} from "../timing.ts";
 
 /** An "answered" request has got a status at its return address. */
 export type ParkOutcome = "reachable" | "answered" | "abandoned";
@@ -99,7 +98,7 @@ export class ParkedPulls {
     }
     assert(this.size >= this.#byReply.size, "every parked reply subject has a request");
     if (this.size > 0) {
-      const waitMillis = backoffMillis(minPollMillis, maxPollMillis, attempt);
+      const waitMillis = backoffMillis(minParkedPollMillis, maxParkedPollMillis, attempt);
       this.#timer.at(this.#core.now + waitMillis, () => this.#poll(attempt + 1));
     }
   }

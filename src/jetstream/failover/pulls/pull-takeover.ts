@@ -8,7 +8,6 @@ import { ownEntry, PullRequest } from "../../consumer/receive/pull-queue.ts";
 import {
   anyTerm,
   type ContinuedReply,
-  maxOrphanMillis,
   noEntry,
   type OpenPull,
   type PullOrigin,
@@ -16,17 +15,17 @@ import {
   unknownEntry,
   unknownOrigin,
 } from "../../stream/receiver-state.ts";
+import {
+  farPullSettleMillis,
+  maxLateStatusMillis,
+  maxOrphanMillis,
+  resumeBurstMillis,
+} from "../timing.ts";
 import type { InboxRequests } from "./inbox-requests.ts";
 import type { ParkedPulls } from "./parked-pulls.ts";
 import type { Resumption } from "./resumed-pull.ts";
 import { applyTally } from "./tally-correction.ts";
 
-/** A new leader sends the status of an inherited pull request that expired up to this long ago. Its client has given up after that. */
-export const maxLateStatusMillis = 5000;
-/** The requests that one server resumes arrive within this time. */
-const burstMillis = 20;
-/** An entry server in another cluster needs this much longer to correct a copy. Its tally would lack the deliveries that are under way. */
-const farSettleMillis = 1000;
 /** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */
 const maxContinuedPerWaiting = 2;
 
@@ -78,7 +77,7 @@ export class PullTakeover {
       const isFar =
         this.#settleMillis > 0 &&
         this.#core.accountClient.locateInbox?.(pull.reply).includes("gateway");
-      this.#add(request, this.#settleMillis + (isFar ? farSettleMillis : 0));
+      this.#add(request, this.#settleMillis + (isFar ? farPullSettleMillis : 0));
     }
   }
 
@@ -135,7 +134,7 @@ export class PullTakeover {
       copy.isCopy = true;
       copy.isForwarded = false;
       this.#target.dequeue(copy);
-      this.#add(copy, Math.max(this.#settleMillis, burstMillis));
+      this.#add(copy, Math.max(this.#settleMillis, resumeBurstMillis));
     }
   }
 
@@ -154,7 +153,7 @@ export class PullTakeover {
     } else {
       this.#adopt(request, origin ?? unknownOrigin);
     }
-    this.#add(request, source === "leader" ? Math.max(this.#settleMillis, burstMillis) : 0);
+    this.#add(request, source === "leader" ? Math.max(this.#settleMillis, resumeBurstMillis) : 0);
   }
 
   #adopt(request: PullRequest, origin: PullOrigin): void {

@@ -4,12 +4,8 @@
 import { hasFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { Inheritance, OpenPull, ReceiverState } from "../../stream/receiver-state.ts";
+import { minCheckpointedPullMillis, minPullSettleMillis } from "../timing.ts";
 import { type CopyPart, type CopyRequest, encodeReport, type Report } from "./receiver-report.ts";
-
-/** After a failure, entry servers get this long and two round trips to repeat acknowledgements and to resume their pull requests. */
-const minSettleMillis = 400;
-/** A request with less time left expires before a crashed cluster is back. */
-const minLongMillis = 5000;
 
 export class ReceiverCopy {
   /** By report id, in the order of the leader's queues. */
@@ -109,7 +105,8 @@ export class ReceiverCopy {
     const pulls: OpenPull[] = [];
     this.#seenId = 0;
     for (const [id, state] of this.#states) {
-      const minExpiry = id <= seenId ? nowMillis + minLongMillis : Number.POSITIVE_INFINITY;
+      const minExpiry =
+        id <= seenId ? nowMillis + minCheckpointedPullMillis : Number.POSITIVE_INFINITY;
       if (state.kind === "pull" && state.expiresAt >= minExpiry) {
         pulls.push(state);
       }
@@ -148,7 +145,7 @@ export class ReceiverCopy {
   /** For a replica that has become the leader. The result gives out the inheritance of each consumer once. */
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.isExactIn(term);
-    const settleMillis = isExact ? 0 : minSettleMillis + 2 * paths.maxAwaitedDelayMillis;
+    const settleMillis = isExact ? 0 : minPullSettleMillis + 2 * paths.maxAwaitedDelayMillis;
     const all = this.#states
       .values()
       .map((state) =>

@@ -10,6 +10,7 @@ import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { mayBeReplaced, type Reportable, type Reporter } from "../../stream/receiver-state.ts";
 import type { Stream } from "../../stream/stream.ts";
 import type { LeaderPause } from "../leader-pause.ts";
+import { pullReportIntervalMillis } from "../timing.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import {
   encodeOlderReport,
@@ -18,8 +19,6 @@ import {
   type ReportedChange,
 } from "./receiver-report.ts";
 
-/** After a burst, a busy stream sends one report in this time. */
-const intervalMillis = 5;
 const burstReports = 8;
 /** The pull requests and other states in one report to the followers. */
 const maxReportChanges = 256;
@@ -277,8 +276,9 @@ export class ReceiverReporter implements Reporter {
     const { group, clock, ownCopy } = this.#deps;
     const now = clock.monotonicMillis();
     const bytes = encodeReport(report, now);
-    const earliest = now - (burstReports - 1) * intervalMillis;
-    this.#nextReportAt = Math.min(Math.max(this.#nextReportAt, earliest), now) + intervalMillis;
+    const earliest = now - (burstReports - 1) * pullReportIntervalMillis;
+    this.#nextReportAt =
+      Math.min(Math.max(this.#nextReportAt, earliest), now) + pullReportIntervalMillis;
     ownCopy.apply(report);
     for (const peer of group.peers) {
       const queued = group.paths.hasQueuedResponses(peer) ? (this.#queuedBytes.get(peer) ?? 0) : 0;

@@ -5,14 +5,11 @@ import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import type { Lease } from "../../../replication/lease.ts";
 import type { LeaderNotice, LeaderNotices } from "../../stream/receiver-state.ts";
+import { ackLoggedMillis, recentAckMillis } from "../timing.ts";
 import { repeatedAck } from "./repeated-ack.ts";
 
 /** The acknowledgements of one consumer that a former leader sends to its successor. The messages of earlier ones are delivered again. */
 const maxRecentAcks = 8192;
-/** An acknowledgement is in a log entry after this long, so a lease from then on shows that it is committed. */
-const loggedMillis = 100;
-/** A leader without a quorum steps down sooner than this, so older acknowledgements are committed or of no use. */
-const usefulMillis = 10_000;
 /** The time, the first stream sequence, the number of sequences, the consumer sequence, and the index of the body. */
 const recordLength = 5;
 const bodies = [utf8Bytes("+ACK"), utf8Bytes("+TERM")] as const;
@@ -33,7 +30,7 @@ export class RecentAcks {
   /** A range needs no consumer sequence, because its ack policy is "explicit". */
   add(now: number, first: number, count: number, consumerSequence = 0, isTerm = false): void {
     const isFull = this.#newer.length >= recordLength * maxRecentAcks;
-    if (isFull || this.#lease.isValidAt(this.#swappedMillis + loggedMillis)) {
+    if (isFull || this.#lease.isValidAt(this.#swappedMillis + ackLoggedMillis)) {
       this.#older = this.#newer;
       this.#newer = [];
       this.#swappedMillis = now;
@@ -45,7 +42,7 @@ export class RecentAcks {
   notices(prefix: string, stoppedMillis: number): LeaderNotices | null {
     const records = this.#older.concat(this.#newer);
     const isUseful = (at: number): boolean =>
-      at >= 0 && stoppedMillis - (records[at] ?? 0) < usefulMillis;
+      at >= 0 && stoppedMillis - (records[at] ?? 0) < recentAckMillis;
     const last = records.length - recordLength;
     const encode: LeaderNotices = (now) => {
       const replies = new Map(

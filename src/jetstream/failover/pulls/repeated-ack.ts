@@ -4,10 +4,9 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import { headerValue } from "../../../protocol/headers.ts";
+import { ackTransitMillis } from "../timing.ts";
 
 const ageHeader = "Midge-Ack-Age";
-/** The age leaves out the way to the leader, for which this much is allowed. */
-const transitMillis = 500;
 /** It means the same as `+ACK`, but is not applied in ranges, which would skip the header. */
 const ok: Uint8Array = utf8Bytes("+OK");
 
@@ -30,5 +29,5 @@ export function isRepeated(ack: PassingMessage): boolean {
 /** Whether the acknowledgement is a repeated one that its client may have sent more than `millis` ago. */
 export function isRepeatedFromBefore(ack: PassingMessage, millis: number): boolean {
   const age = headerValue(ack.headers, ageHeader);
-  return age !== null && Number(age) + transitMillis >= millis;
+  return age !== null && Number(age) + ackTransitMillis >= millis;
 }

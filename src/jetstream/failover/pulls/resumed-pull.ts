@@ -17,6 +17,7 @@ import {
   type UnsentDelivery,
   unknownOrigin,
 } from "../../stream/receiver-state.ts";
+import { maxNoWaitMillis } from "../timing.ts";
 
 const resumeHeader = "Midge-Resumed-Pull";
 const hubHeader = "Midge-Hub-Pull";
@@ -36,9 +37,6 @@ const tallyHeader = "Midge-Pull-Tally";
 const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
-
-/** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
-export const maxNoWaitMillis = 700;
 
 /** A server neither resumes nor repeats a pull request with a larger body, which limits the memory for each. */
 const maxRememberedPullBytes = 4096;

@@ -3,11 +3,10 @@
 
 import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
 import { noEntry, type PullOrigin, unknownEntry } from "../../stream/receiver-state.ts";
+import { maxResumeDelayMillis } from "../timing.ts";
 import { mayHaveEnteredAt, owedTo } from "./inbox-requests.ts";
 import type { Owed, ResumedTally } from "./resumed-pull.ts";
 
-/** A resumed request that takes longer to arrive, beyond the settling time, makes its tally seem younger than it is. */
-const maxResumeDelayMillis = 1000;
 const nothing: Owed = { messages: 0, bytes: 0 };
 
 /** The requests that the tally does not count are in neither list. */

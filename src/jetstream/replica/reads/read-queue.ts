@@ -5,14 +5,14 @@ import { Timer } from "../../../base/timer.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { ReadIndex } from "../../../replication/read-index.ts";
-import { failoverTravelMillis } from "../../failover/timing.ts";
+import {
+  failoverTravelMillis,
+  maxExtraReadWaitMillis,
+  maxReadWaitMillis,
+  readRetryMillis,
+} from "../../failover/timing.ts";
 import type { WaitingSize } from "../../stream/read/read-gate.ts";
 
-/** Long enough for an election. A read that waited so long is refused. */
-const maxWaitMillis = 4000;
-/** A read waits this much longer while a quorum responds, because a frozen leader may have an election grace. */
-const maxExtraWaitMillis = 700;
-const retryMillis = 100;
 const maxWaitingReads = 100_000;
 const maxWaitingBytes = 32 * 1024 * 1024;
 
@@ -83,7 +83,7 @@ export class ReadQueue<Group extends ReadSource> {
     size: WaitingSize,
     onDone: (mayAnswer: boolean) => void,
     index: number = Number.POSITIVE_INFINITY,
-    waitMillis: number = maxWaitMillis,
+    waitMillis: number = maxReadWaitMillis,
   ): void {
     const { clock, timers } = this.#deps;
     const deadlineMillis = clock.monotonicMillis() + waitMillis;
@@ -92,7 +92,7 @@ export class ReadQueue<Group extends ReadSource> {
     this.#waitingBytes += size.byteLength;
     this.#waiting.push(read);
     if (!this.#timer.isRunning) {
-      this.#timer.repeat(timers, retryMillis, () => this.#checkWaiting());
+      this.#timer.repeat(timers, readRetryMillis, () => this.#checkWaiting());
     }
     if (!isUncovered(read)) {
       this.applied();
@@ -143,7 +143,7 @@ export class ReadQueue<Group extends ReadSource> {
   #checkWaiting(): void {
     const now = this.#deps.clock.monotonicMillis();
     const travelMillis = failoverTravelMillis(this.#group?.paths?.maxRoundTripMillis ?? 0);
-    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraWaitMillis + travelMillis : 0;
+    const extraMillis = this.#group?.hasActiveQuorum ? maxExtraReadWaitMillis + travelMillis : 0;
     const isLate = (read: WaitingRead): boolean =>
       read.deadlineMillis + (read.needsQuorum ? extraMillis : 0) <= now;
     this.applied();

@@ -3,6 +3,7 @@
 // linearizable reads, every get waits for a read index that was requested after the get arrived.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import { lastGetsMillis, leavingReplicaMillis } from "../../failover/timing.ts";
 import { type ReadMode, readModeOf } from "../../stream/config/read-config.ts";
 import type { ReadGate, WaitingSize } from "../../stream/read/read-gate.ts";
 import type { Stream } from "../../stream/stream.ts";
@@ -13,11 +14,6 @@ const maxStaleMillis = 3000;
 const renewMillis = 1000;
 /** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
 const maxStaleWaitMillis = 250;
-
-/** A replica that is to be removed keeps serving this long and three round trips as a follower, until a new leader has subscribed. */
-const leaveMillis = 200;
-/** It then withdraws its subscription interest, and serves the gets that were on their way for this long. */
-const lastGetsMillis = 100;
 
 /** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */
 const bucketPauseMillis = 30_000;
@@ -139,7 +135,7 @@ export class ReplicaReads implements ReadGate {
 
   #stopIfLeaving(): void {
     if (this.#isLeaving) {
-      const millis = leaveMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
+      const millis = leavingReplicaMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
       const { timers, direct } = this.#stream;
       const mustStop = (): boolean => this.#isLeaving && this.#queue.group?.isLeading !== true;
       timers.after(millis, () => mustStop() && direct.advertise(false));

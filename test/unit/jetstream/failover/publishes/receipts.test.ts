@@ -5,12 +5,12 @@ import fc from "fast-check";
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { ReceiptReports } from "../../../../../src/jetstream/failover/publishes/receipt-reports.ts";
 import {
-  maxReceiptMillis,
   maxReceipts,
   Receipts,
   receiptOf,
 } from "../../../../../src/jetstream/failover/publishes/receipts.ts";
 import { resolveRepeated } from "../../../../../src/jetstream/failover/publishes/repeated-publish.ts";
+import { maxReceiptMillis } from "../../../../../src/jetstream/failover/timing.ts";
 import { MessageDraft } from "../../../../../src/jetstream/stream/publish/message-draft.ts";
 
 const hashOf = (reply: string): number => receiptOf(utf8Bytes(`xy${reply}z`), 2, reply.length);
