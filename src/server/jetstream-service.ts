@@ -4,7 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
 import type { Destination } from "../accounts/destinations.ts";
-import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
+import { failureOf, messageOf } from "../base/server-error.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -13,11 +13,9 @@ import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { bucketUrlOf } from "../config/options/tiered-storage-options.ts";
 import { goDuration } from "../formats/go-time.ts";
-import type { Tenant } from "../jetstream/assets/account-deps.ts";
 import type { KeptStream } from "../jetstream/assets/kept-streams.ts";
 import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
-import type { DiskSpace } from "../jetstream/disk-headroom.ts";
 import type { Engine } from "../jetstream/engine.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
 import type { Holding } from "../jetstream/failover/hold/holding.ts";
@@ -27,30 +25,19 @@ import {
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
 import type { ClusterImport } from "../jetstream/nats-import/cluster-import.ts";
-import { noAccountLimits } from "../jetstream/resources.ts";
-import { natsServerStoreProblem } from "../jetstream/store/file/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { TieredStorage } from "../jetstream/tier/tiered-storage.ts";
 import type { Disk } from "../ports/disk.ts";
-import type { Host } from "../ports/host.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
-import { Directories } from "../storage/file/directories.ts";
 import { DiskProgress } from "../storage/file/disk-progress.ts";
-import { SyncGate } from "../storage/file/sync-gate.ts";
 import { RecordChecksum } from "../storage/log/record-checksum.ts";
-import { isSubset } from "../subjects/overlap.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { S2Chunks } from "../wasm/s2-chunks.ts";
 import { logSettings } from "./jetstream-banner.ts";
-import {
-  accountLimitsOf,
-  engineSettingsOf,
-  maxStoreOf,
-  ownDirectoryOf,
-  storeDirectoryOf,
-  systemAccountProblem,
-} from "./jetstream-settings.ts";
+import { isHeld, JetStreamError, StoreDirectory } from "./jetstream-directory.ts";
+import { engineSettingsOf, maxStoreOf, systemAccountProblem } from "./jetstream-settings.ts";
+import { tenantsOf } from "./jetstream-tenants.ts";
 import {
   loadClusterImport,
   loadEngine,
@@ -66,10 +53,6 @@ import { SpaceWatch } from "./space-watch.ts";
 const slowUploadMillis = 2000;
 const maxProbeWaitMillis = 100;
 
-/** Appended to the store directory's path to name the directory that holds the Raft state. */
-const clusterEnding = "-cluster";
-/** Below this much free space, a failed write means that storage is full for all streams, not just one. */
-const minFreeBytes = 64 * 1024 * 1024;
 const fullDisclosure = { isDetailed: true, namesServer: true, service: "" };
 const internalRequester: Requester = {
   account: "",
@@ -84,9 +67,6 @@ const internalRequester: Requester = {
   kind: "JetStream",
   clientType: "",
 };
-
-/** JetStream cannot start. */
-export class JetStreamError extends ServerError {}
 
 /** What JetStream needs to know about the other JetStream servers that this server is linked to. */
 export interface JetStreamPeers extends Pick<ClusteredEngineDeps, "onDuplicate"> {
@@ -136,9 +116,7 @@ export class JetStreamService implements Service {
   #bucket: Disposable | null = null;
   /** The engine's view of the disk. */
   #disk: Disk;
-  #storeDirectory = "";
-  /** A private store directory, created when another server holds the default one. It is removed when JetStream stops. */
-  #ownDirectory: string | null = null;
+  readonly #directory: StoreDirectory;
   #startNanos = 0n;
   readonly #spaceWatch: SpaceWatch;
   /** Set once the server is shutting down. */
@@ -159,7 +137,8 @@ export class JetStreamService implements Service {
 
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
-    this.#spaceWatch = new SpaceWatch(deps.host, () => this.#diskSpace());
+    this.#directory = new StoreDirectory(deps.host);
+    this.#spaceWatch = new SpaceWatch(deps.host, () => this.#directory.space());
     this.#progress = new DiskProgress(deps.host);
     this.#disk = deps.host.disk;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
@@ -198,7 +177,7 @@ export class JetStreamService implements Service {
 
   /** "" when JetStream is disabled. */
   get storeDirectory(): string {
-    return this.#engine === null ? "" : this.#storeDirectory;
+    return this.#engine === null ? "" : this.#directory.path;
   }
 
   /**
@@ -254,9 +233,9 @@ export class JetStreamService implements Service {
     const { host, options, serverName } = this.#deps;
     const { cluster, stores, context } = engine;
     const { abandonClusterImport, clusterImportFiles, serverNameHints } = loadImportDirectory();
-    const parent = this.#storeDirectory.slice(0, this.#storeDirectory.lastIndexOf("/"));
+    const { parent } = this.#directory;
     if (cluster === null) {
-      if (this.#storeDirectory !== "") {
+      if (this.#directory.path !== "") {
         abandonClusterImport(host, parent);
       }
       return null;
@@ -359,19 +338,9 @@ export class JetStreamService implements Service {
     this.#engine = null;
     this.#stopping = null;
     this.#memoryStores = this.#kept ? this.#memoryStores : null;
-    this.#removeOwnDirectory();
+    this.#directory.removeIfPrivate();
     log.notice("JetStream Shutdown");
     this.#endStart();
-  }
-
-  #removeOwnDirectory(): void {
-    const { disk, log } = this.#deps.host;
-    const directory = this.#ownDirectory;
-    this.#ownDirectory = null;
-    const failure = directory === null ? null : failureOf(() => disk.removeDirectory(directory));
-    if (failure !== null) {
-      log.warn(`JetStream: ${failure.message}`);
-    }
   }
 
   // --- a full disk
@@ -384,7 +353,7 @@ export class JetStreamService implements Service {
     const engine = this.#engine;
     const isRunning = (): boolean =>
       this.#engine === engine && this.#stopping === null && !this.#isLeaving;
-    if (engine === null || this.#awaitsSpace || this.#ownDirectory !== null || !isRunning()) {
+    if (engine === null || this.#awaitsSpace || this.#directory.isPrivate || !isRunning()) {
       return;
     }
     this.#awaitsSpace = true;
@@ -397,7 +366,7 @@ export class JetStreamService implements Service {
         // The probe would block on a disk that has stalled.
         this.#progress.waitMillis < maxProbeWaitMillis &&
         this.#spaceWatch.hasSpace() &&
-        hasSpaceAfter(this.#deps.host.disk, this.#storeDirectory, reason);
+        hasSpaceAfter(this.#deps.host.disk, this.#directory.path, reason);
       // After a failure of the queue the journal cannot reopen, so no peer could copy this server's replicas.
       return engine.mayRestart(hasSpace) || (hasSpace && Boolean(this.#disk.queue?.failure));
     };
@@ -495,7 +464,7 @@ export class JetStreamService implements Service {
     const concerned = new Set([global, ...added, ...changed, ...rerouted]);
     return this.#engine === null
       ? Promise.resolve()
-      : this.#follow(this.#engine.applyTenants(() => this.#tenants(concerned)));
+      : this.#follow(this.#engine.applyTenants(() => tenantsOf(this.#deps, concerned)));
   }
 
   #follow(work: Promise<void>): Promise<void> {
@@ -529,7 +498,7 @@ export class JetStreamService implements Service {
         serverName,
         serverId,
         version: serverVersion,
-        tenants: this.#tenants(),
+        tenants: tenantsOf(this.#deps),
         isOperatorMode: this.#deps.options().operatorMode !== null,
         systemClient: this.#systemClient(),
         hasWatchers: () => (accounts.system?.connections ?? 0) > 0,
@@ -543,8 +512,8 @@ export class JetStreamService implements Service {
         fetchAccount: this.#deps.fetchAccount,
         keptStreams: this.#kept ?? new Set(),
         onOutOfStorage: () => this.#restartWhenSpace(),
-        isStorageFull: () => this.#isStorageFull(),
-        diskSpace: () => this.#diskSpace(),
+        isStorageFull: () => this.#directory.isFull(),
+        diskSpace: () => this.#directory.space(),
       });
       return this.#engine;
     } catch (failure) {
@@ -587,7 +556,7 @@ export class JetStreamService implements Service {
     }
     const { clusterSealer, openClusterStorage } = loadStores();
     const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress, this.#disk);
-    const directory = `${this.#storeDirectory}${clusterEnding}`;
+    const directory = this.#directory.clusterPath;
     const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
     if (!this.#hasAdvertisedPeer && this.#deps.unanswered().length > 0) {
       const { serverName, serverId } = this.#deps;
@@ -636,30 +605,15 @@ export class JetStreamService implements Service {
   /** Creates the store directory, then logs and returns the engine's settings. */
   #prepare(): EngineSettings {
     const { host, options } = this.#deps;
-    const { disk, log } = host;
     const all = options();
-    const directory = storeDirectoryOf(all.jetStream, host);
-    this.#storeDirectory = all.jetStream.isInMemory ? "" : directory.path;
-    if (directory.isTemporary && !all.jetStream.isInMemory) {
-      log.warn("Temporary storage directory used, data could be lost on system reboot");
-    }
-    const problem =
-      this.#storeDirectory === "" ? null : natsServerStoreProblem(disk, directory.path);
-    if (problem !== null) {
-      throw new JetStreamError("storage", problem);
-    }
-    if (this.#storeDirectory !== "" && !disk.exists(directory.path)) {
-      makeDirectory(host, directory.path);
-    } else if (this.#storeDirectory !== "" && !disk.isDirectory(directory.path)) {
-      throw new JetStreamError("storage", "storage directory is not a directory");
-    }
+    const path = this.#directory.prepare(all.jetStream);
     const settings = engineSettingsOf(
       all,
       all.jetStream.maxStore ??
-        Math.max(this.#formerMaxStore, maxStoreOf(all.jetStream, directory.path, host)),
+        Math.max(this.#formerMaxStore, maxStoreOf(all.jetStream, path, host)),
       this.#deps.broker.memory,
     );
-    logSettings(log, settings, all, this.#storeDirectory);
+    logSettings(host.log, settings, all, this.#directory.path);
     return settings;
   }
 
@@ -678,72 +632,9 @@ export class JetStreamService implements Service {
       tieredStorage,
       budget: this.#deps.broker.memory,
     };
-    try {
-      return openStores({ ...deps, directory: this.#storeDirectory });
-    } catch (failure) {
-      if (!isHeld(failure) || jetStream.storeDir !== null) {
-        throw failure;
-      }
-    }
-    const shared = this.#storeDirectory;
-    const own = ownDirectoryOf(shared, serverId);
-    this.#ownDirectory = own;
-    this.#storeDirectory = `${own}/jetstream`;
-    host.log.warn(
-      `${shared} is in use by another server: streams are stored in ${this.#storeDirectory} until this server stops`,
+    return this.#directory.open(jetStream, serverId, (directory) =>
+      openStores({ ...deps, directory }),
     );
-    return openStores({ ...deps, directory: this.#storeDirectory });
-  }
-
-  /** False means that a write failed because of a quota, or because a volume that holds only some streams is full. */
-  #isStorageFull(): boolean {
-    return (this.#diskSpace()?.free ?? 0) < minFreeBytes;
-  }
-
-  #diskSpace(): ReturnType<DiskSpace> {
-    try {
-      return this.#deps.host.disk.space(this.#storeDirectory);
-    } catch {
-      return null;
-    }
-  }
-
-  /** The engine's view of all accounts, or of those in `concerned` that still exist. */
-  #tenants(concerned: ReadonlySet<Account> | null = null): readonly Tenant[] {
-    const { accounts } = this.#deps;
-    const isGlobalOnly = this.#deps.options().operatorMode === null && !this.#hasOrdinary;
-    const wanted = [...(concerned ?? accounts.all)];
-    return wanted
-      .filter((account) => accounts.find(account.name) === account)
-      .map((account) => this.#tenantOf(account, isGlobalOnly));
-  }
-
-  /** Whether there is an account other than the global and system accounts. */
-  get #hasOrdinary(): boolean {
-    const { accounts } = this.#deps;
-    for (const account of accounts.all) {
-      if (account !== accounts.global && !accounts.isSystem(account)) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  #tenantOf(account: Account, isGlobalOnly: boolean): Tenant {
-    const { accounts, broker } = this.#deps;
-    const { name, options, importsAndExports } = account;
-    const isSystem = accounts.isSystem(account);
-    const isByDefault = isGlobalOnly && account === accounts.global;
-    const limits = options.jetStream === null ? null : accountLimitsOf(options.jetStream);
-    return {
-      name,
-      isSystem,
-      accountClient: broker.internalClient(account),
-      limits: isByDefault ? noAccountLimits : limits,
-      isServedElsewhere: importsAndExports.serviceImports.some(({ from }) =>
-        isSubset("$JS.API.INFO", from),
-      ),
-    };
   }
 
   #systemClient(): AccountClient {
@@ -761,28 +652,7 @@ export class JetStreamService implements Service {
   }
 }
 
-/** Creates the directory and syncs its parent: files in it are only durable if its own entry is. */
-function makeDirectory({ disk, clock }: Host, path: string): void {
-  try {
-    new Directories(disk, new SyncGate(clock, 1)).settleNow(path);
-  } catch (failure) {
-    throw noDirectory(failure);
-  }
-}
-
-function noDirectory(cause: unknown): JetStreamError {
-  return new JetStreamError(
-    "storage",
-    `could not create storage directory - ${messageOf(cause)}`,
-    cause,
-  );
-}
-
 function startFailure(cause: unknown): JetStreamError {
   const why = isHeld(cause) ? "storage directory is in use by another server" : messageOf(cause);
   return new JetStreamError("jetstream", `Can't start JetStream: ${why}`, cause);
-}
-
-function isHeld(cause: unknown): boolean {
-  return cause instanceof DiskError && cause.code === "EWOULDBLOCK";
 }
