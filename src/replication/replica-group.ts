@@ -4,20 +4,21 @@ import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { clearList } from "../base/lists.ts";
 import type { TimeSlice } from "../base/scheduler.ts";
-import { TicketQueue } from "../base/ticket-queue.ts";
 import { ApplyPace } from "../raft/apply-pace.ts";
 import { ApplySlices } from "../raft/apply-slices.ts";
-import { type Entry, entryKind, type SnapshotPoint, sizeOf } from "../raft/entry.ts";
+import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import { allOf, isJoining, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
-import type { Action, Send } from "../raft/outbox.ts";
+import type { Action } from "../raft/outbox.ts";
 import { diverged, RaftNode } from "../raft/raft-node.ts";
 import type { WriteCache } from "../raft/write-cache.ts";
 import type { GroupItem, ReplicaMessage } from "./frame.ts";
 import { GroupPaths, type MemberPaths } from "./group-paths.ts";
+import { JournalWaits } from "./journal-waits.ts";
+import { LeaderWait } from "./leader-wait.ts";
 import { Lease } from "./lease.ts";
 import { Linger } from "./linger.ts";
 import { LogPurge } from "./log-purge.ts";
@@ -81,13 +82,9 @@ export class ReplicaGroup {
   readonly #owner: GroupOwner;
   readonly #levels: MemberLevels;
   #node: RaftNode;
-  #held: Send[] = [];
+  readonly #waits: JournalWaits = new JournalWaits(this);
   /** Reused by `work`. It is empty unless a call is in progress. */
   readonly #actions: Action[] = [];
-  /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
-  readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
-  #compactedBytes = 0;
-  #storedChange = 0;
   /** True during the state's `flush`, after which the node's actions are taken anyway. */
   #isFlushing = false;
   /** True while a busy leader's state collects its changes in one entry, because the journal could not write them yet. */
@@ -99,11 +96,7 @@ export class ReplicaGroup {
   #peersOf: Members | null = null;
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
-  #leaderlessTicks = 0;
-  /** The ticks until this replica campaigns, unless there is a leader by then. */
-  #turnTicks = 0;
-  /** The term when that wait began. A later one means an election, which a campaign would interrupt. */
-  #turnTerm = 0;
+  readonly #leaderWait: LeaderWait = new LeaderWait();
   /** The most recent serving leader since this process started; initially `noMember`. */
   lastLeader: MemberId = noMember;
   /** True if this replica has been the leader since this process started, so that peers may still believe that it is. */
@@ -178,7 +171,7 @@ export class ReplicaGroup {
 
   /** True if all of `saved` is durable. */
   get isStored(): boolean {
-    return this.#storedChange >= this.#node.saved.wantedChange;
+    return this.#waits.storedChange >= this.#node.saved.wantedChange;
   }
 
   /** The vote in the current term, or `noMember`. */
@@ -196,7 +189,7 @@ export class ReplicaGroup {
 
   /** The size of the entries in memory, including compacted ones that the journal still refers to. */
   get memoryBytes(): number {
-    return this.#node.log.bytes + this.#compactedBytes;
+    return this.#node.log.bytes + this.#waits.compactedBytes;
   }
 
   get applied(): number {
@@ -226,7 +219,7 @@ export class ReplicaGroup {
 
   /** The number of ticks that the group has been without a serving leader. */
   get leaderlessTicks(): number {
-    return this.isServed ? 0 : this.#leaderlessTicks;
+    return this.isServed ? 0 : this.#leaderWait.ticks;
   }
 
   /** True if no entry that this replica acknowledged is missing or damaged, so that it may vote. */
@@ -448,10 +441,7 @@ export class ReplicaGroup {
 
   /** Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted after a journal failure. */
   restart(saved: SavedMember): void {
-    this.#held = [];
-    this.#compacted.takeAll();
-    this.#compactedBytes = 0;
-    this.#storedChange = 0;
+    this.#waits.reset();
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
     const { log } = this;
     this.#node = this.#createNode(saved, stateIndex);
@@ -459,10 +449,9 @@ export class ReplicaGroup {
   }
 
   tick(): void {
-    this.#leaderlessTicks++;
-    this.#turnTicks--;
+    this.#leaderWait.tick();
     this.withNode((node) => node.tick());
-    if (this.#turnTicks === 0 && this.leader === noMember && this.term === this.#turnTerm) {
+    if (this.leader === noMember && this.#leaderWait.isCampaignDue(this.term)) {
       this.withNode((node) => node.campaign());
     }
   }
@@ -470,8 +459,8 @@ export class ReplicaGroup {
   /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at staggered times. */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
-    this.#turnTerm = this.term;
-    this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * this.#node.turnTicks;
+    const position = Math.max(this.members.voters.indexOf(this.id), 0);
+    this.#leaderWait.campaignAfter(1 + position * this.#node.turnTicks, this.term);
   }
 
   /** Reports that a member is down. A leader may step down now, so it first appends the changes that it has accepted. */
@@ -501,14 +490,14 @@ export class ReplicaGroup {
     const request =
       message.kind === "appended" ? this.#levels.responded(from, message.committed) : null;
     if (request !== null) {
-      this.#send(from, request);
+      this.sendNow(from, request);
     }
     this.#owner.touch(this);
   }
 
   stored(change: number): void {
     const { leader, committed } = this;
-    this.#storedChange = change;
+    this.#waits.storedChange = change;
     try {
       this.#node.stored(change);
       this.state.caching?.stored(this.#node.saved.storedIndex);
@@ -521,24 +510,11 @@ export class ReplicaGroup {
       this.committed > committed ||
       this.hasUnapplied ||
       this.saved.state.hasPartialCopy === true ||
-      this.#compactedBytes > 0
+      this.#waits.compactedBytes > 0
     ) {
       this.#owner.touch(this);
     }
-    // The messages are in the order of their changes.
-    for (
-      let held = this.#held[0];
-      held !== undefined && held.after <= change;
-      held = this.#held[0]
-    ) {
-      this.#held.shift();
-      this.#send(held.to, held.message);
-      held.recycle();
-    }
-    for (const entries of this.#compacted.takeUpTo(change)) {
-      this.#compactedBytes -= sizeOf(entries);
-      this.state.release?.(entries);
-    }
+    this.#waits.release(change);
   }
 
   /** Ends write caching before a clean stop, so that the replica may vote at once when it is resumed. */
@@ -595,8 +571,7 @@ export class ReplicaGroup {
       linger.wait(this.#owner.monotonicMillis);
     }
     if (this.isServed) {
-      this.#leaderlessTicks = 0;
-      this.#turnTicks = 0;
+      this.#leaderWait.end();
       this.lastLeader = this.leader;
     }
   }
@@ -701,12 +676,12 @@ export class ReplicaGroup {
     this.withNode((node) => {
       assert(index <= this.state.durableIndex, "entries are compacted before the state is durable");
       const entries = node.compact(index).filter(isData);
-      this.#compactedBytes += sizeOf(entries);
-      this.#compacted.add(node.saved.wantedChange, entries);
+      this.#waits.keep(entries, node.saved.wantedChange);
     });
   }
 
-  #send(to: MemberId, message: Message): void {
+  /** Sends a Raft message that depends on no unstored change. */
+  sendNow(to: MemberId, message: Message): void {
     const allowed = this.#levels.outgoing(to, message);
     if (allowed !== null) {
       this.state.beforeSend?.(to, allowed);
@@ -720,12 +695,7 @@ export class ReplicaGroup {
         this.#store(action.changes);
         break;
       case "send":
-        if (action.after <= this.#storedChange) {
-          this.#send(action.to, action.message);
-          action.recycle();
-        } else {
-          this.#held.push(action);
-        }
+        this.#waits.send(action);
         break;
       case "stopLeading":
         this.#stopLeading();
@@ -744,7 +714,7 @@ export class ReplicaGroup {
         this.#owner.requestSnapshot(this, action.from);
         break;
       case "halt":
-        this.#held = [];
+        this.#waits.dropMessages();
         this.state.halted(action.reason);
         break;
       default:

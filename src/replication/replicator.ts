@@ -1,7 +1,6 @@
 // Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
 // sync and one frame per peer. Idle groups cost nothing.
 
-import { entryBuffers } from "../base/buffer-pool.ts";
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
 import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
@@ -29,9 +28,11 @@ import {
 import { GroupDemand } from "./group-demand.ts";
 import { GroupTurns } from "./group-turns.ts";
 import { Journal } from "./journal/journal.ts";
+import { JournalCompaction, purgeTicks, trimTicks } from "./journal-compaction.ts";
 import { lingerMillis } from "./linger.ts";
 import { LogMemory } from "./log-memory.ts";
 import type { PeerPath } from "./peer-channel.ts";
+import { PeerGroups } from "./peer-groups.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { dataEntriesOf, endsBeforeState, withoutLog } from "./recovered-log.ts";
@@ -44,16 +45,8 @@ import { raftTickMillis, Ticker } from "./ticker.ts";
 import { UnstoredChanges } from "./unstored-changes.ts";
 import { blankOf, haltEndangeredCopy, VolatileLog, withoutCopy } from "./volatile-log.ts";
 
-/** How often logs are checked for compaction. */
-const trimTicks = 10;
-/** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
-const purgeTicks = 20;
-/** How often idle groups, whose state is not durable yet, are trimmed. */
-const rareTicks = 600;
 /** How often the journal is reopened after a disk failure. */
 const reopenTicks = 50;
-/** Limits the log bytes that one batch copies out of old segments. */
-const maxRewriteBytes = 4 * 1024 * 1024;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
@@ -82,10 +75,8 @@ export class Replicator {
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
   readonly #volatile: Map<string, VolatileLog> = new Map();
-  readonly #groupsByPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
+  readonly #peerGroups: PeerGroups;
   readonly #peerOf: typeof peerOf = cachedPeerOf();
-  /** Each group's peers as of the last call to `#updateTracking`. */
-  readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
   readonly #turns: GroupTurns<ReplicaGroup>;
   #isFlushDue = false;
   /** The items of the frame that is being delivered. */
@@ -97,7 +88,7 @@ export class Replicator {
   readonly #receiving: Set<string>;
   #ticks = 0;
   #failedTicks = 0;
-  #isRewriteDue = false;
+  readonly #compaction: JournalCompaction;
   readonly #ticker: Ticker;
   readonly #lingerTimer = new Timer();
   #isStopped = false;
@@ -109,10 +100,18 @@ export class Replicator {
     this.#turns = new GroupTurns(storage.timers.scheduler, this.#work.bind(this));
     this.#memory = new LogMemory(storage.budget);
     this.#journal = this.#open();
+    this.#compaction = new JournalCompaction({
+      journal: () => this.#journal,
+      untrimmed: this.#demand.untrimmed,
+      memory: this.#memory,
+      // A group with pending work may have changes that the journal has not seen.
+      settledLogOf: (name) => (this.#groups.get(name)?.isTouched ? undefined : this.#logOf(name)),
+    });
     this.peer = this.#journal.owner as PeerId;
     this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
     this.#peers = new Peers(transport, this, incarnation, storage.budget);
+    this.#peerGroups = new PeerGroups(this.#peers);
     this.fitness = new ServerFitness({
       self: this.peer,
       storage,
@@ -133,7 +132,7 @@ export class Replicator {
       connected: (peer) => {
         this.#peers.postHeartbeat(peer);
         this.#flushLater();
-        this.#notifyGroups(peer, (group, id) => group.connected(id));
+        this.#peerGroups.eachMember(peer, (group, id) => group.connected(id));
       },
       refused: (peer) => this.#peers.lose(peer),
     });
@@ -152,7 +151,7 @@ export class Replicator {
     for (const group of this.#groups.values()) {
       group.closeCache();
     }
-    this.#rewriteIfDue();
+    this.#compaction.rewriteIfDue();
     await this.#journal.close();
     this.#memory.close();
   }
@@ -248,7 +247,9 @@ export class Replicator {
     }
     if (state.isVolatile === true) {
       // The replica may have had its entries in the journal until now.
-      this.#isRewriteDue ||= found.saved.log.lastIndex > 0;
+      if (found.saved.log.lastIndex > 0) {
+        this.#compaction.requestRewrite();
+      }
       this.#journal.found.delete(name);
       const blank = { saved: blankOf(found.saved), isIntact: true };
       return this.#add(new ReplicaGroup(name, found.member, state, blank, this));
@@ -307,7 +308,9 @@ export class Replicator {
     this.#journal.found.delete(name);
     this.#receiving.delete(name);
     if (group !== undefined) {
-      this.#isRewriteDue ||= group.purge.isPending;
+      if (group.purge.isPending) {
+        this.#compaction.requestRewrite();
+      }
       this.#forget(group);
     }
     this.#flushLater();
@@ -315,14 +318,7 @@ export class Replicator {
 
   /** Deletes the entries of removed groups from the journal's files within a few seconds. */
   purgeRemoved(): void {
-    this.#isRewriteDue = true;
-  }
-
-  #rewriteIfDue(): void {
-    if (this.#isRewriteDue) {
-      this.#isRewriteDue = false;
-      this.#journal.rewrite();
-    }
+    this.#compaction.requestRewrite();
   }
 
   /**
@@ -344,14 +340,11 @@ export class Replicator {
     this.#volatile.delete(group.name);
     this.#groups.delete(group.name);
     this.#beginning.delete(group);
-    this.#peersOf.delete(group);
     this.#snapshots.forget(group);
     this.#demand.forget(group);
     this.#comparison.forget(group);
     this.#memory.forget(group);
-    for (const groups of this.#groupsByPeer.values()) {
-      groups.delete(group);
-    }
+    this.#peerGroups.forget(group);
   }
 
   /** True if no group needs ticks. */
@@ -433,7 +426,7 @@ export class Replicator {
   // --- peer liveness
 
   notLeadingAt(peer: PeerId): readonly NotLeading[] {
-    return this.#demand.notLeadingAmong(this.#groupsByPeer.get(peer));
+    return this.#demand.notLeadingAmong(this.#peerGroups.sharedWith(peer));
   }
 
   levelOf(id: MemberId): number | null {
@@ -472,11 +465,13 @@ export class Replicator {
 
   silent(peer: PeerId, mayReturn: boolean): void {
     this.#snapshots.peerLost(peer);
-    this.#notifyGroups(peer, (group, id) => group.silent(id, mayReturn));
+    this.#peerGroups.eachMember(peer, (group, id) => group.silent(id, mayReturn));
   }
 
   onPeerActive(peer: PeerId): void {
-    this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.onPeerActive(id)));
+    this.#peerGroups.eachMember(peer, (group, id) =>
+      group.withNode((node) => node.onPeerActive(id)),
+    );
   }
 
   // --- internals
@@ -504,14 +499,6 @@ export class Replicator {
     }
     this.touch(group);
     return group;
-  }
-
-  #notifyGroups(peer: PeerId, notify: (group: ReplicaGroup, id: MemberId) => void): void {
-    for (const group of this.#groupsByPeer.get(peer) ?? []) {
-      for (const id of group.peers.filter((one) => peerOf(one) === peer)) {
-        notify(group, id);
-      }
-    }
   }
 
   /** The items before the first one that cannot be decoded. */
@@ -603,13 +590,12 @@ export class Replicator {
     this.#snapshots.tick();
     this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
     if (this.#ticks % trimTicks === 0) {
-      this.#trim();
+      this.#reviewReceiving();
+      this.#compaction.trim(this.#ticks);
       this.#comparison.requestDue();
     }
     if (this.#ticks % purgeTicks === 0) {
-      const purged = [...this.#demand.untrimmed].filter((group) => group.purge.advance(purgeTicks));
-      this.#isRewriteDue ||= purged.length > 0;
-      this.#rewriteIfDue();
+      this.#compaction.purge();
     }
     if (this.#journal.failure !== null) {
       this.#reopen();
@@ -617,7 +603,7 @@ export class Replicator {
     this.#flushLater();
   }
 
-  #trim(): void {
+  #reviewReceiving(): void {
     for (const name of this.#receiving) {
       const group = this.#groups.get(name);
       if (group?.hasCaughtUp && group.isStored) {
@@ -625,21 +611,6 @@ export class Replicator {
       }
     }
     this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
-    this.#journal.rest();
-    entryBuffers.releaseIdle();
-    const isRare = this.#ticks % rareTicks === 0;
-    let busy = 1;
-    for (const group of this.#demand.untrimmed) {
-      busy += group.retention.isIdle ? 0 : 1;
-    }
-    for (const group of this.#demand.untrimmed) {
-      if (isRare || !group.retention.isIdle) {
-        group.retention.trim(trimTicks, busy, this.#memory.retainedBytes(busy));
-      }
-      if (!group.needsTrimming) {
-        this.#demand.untrimmed.delete(group);
-      }
-    }
   }
 
   /** Runs `work` at the end of a turn, then flushes the resulting changes together with all other pending work. */
@@ -698,7 +669,7 @@ export class Replicator {
 
   #flush(): void {
     this.#turns.beforeWrite(!this.#journal.isBusy);
-    this.#rewriteStragglers();
+    this.#compaction.rewriteStragglers();
     this.#peers.flush();
     this.#ticker.wake();
     this.#watchLingering();
@@ -720,46 +691,14 @@ export class Replicator {
     this.#watchLingering();
   };
 
-  /** Copies some of the logs that keep old segments alive into the next batch. */
-  #rewriteStragglers(): void {
-    let bytes = 0;
-    for (const name of this.#journal.stragglers()) {
-      const log = this.#logOf(name);
-      // A group with pending work may have changes that the journal has not seen.
-      if (log !== undefined && bytes < maxRewriteBytes && !this.#groups.get(name)?.isTouched) {
-        this.#journal.complete(name, log);
-        bytes += log.grossBytes;
-      }
-    }
-  }
-
   /** Updates the periodic work and the peers that are tracked for a group. */
   #updateTracking(group: ReplicaGroup): void {
-    const { peers } = group;
     if (!this.#has(group)) {
       return;
     }
     this.#demand.update(group);
     this.#memory.update(group);
-    if (this.#peersOf.get(group) !== peers) {
-      this.#peersOf.set(group, peers);
-      for (const id of peers) {
-        this.#trackMember(group, id);
-      }
-    }
-  }
-
-  #trackMember(group: ReplicaGroup, id: MemberId): void {
-    const peer = peerOf(id);
-    const known = this.#groupsByPeer.get(peer) ?? new Set();
-    this.#groupsByPeer.set(peer, known.add(group));
-    this.#peers.know(peer);
-    // A member that rejoins the group may have been marked as silent when it left.
-    if (this.#peers.isSilent(peer)) {
-      group.silent(id);
-    } else {
-      group.connected(id);
-    }
+    this.#peerGroups.update(group);
   }
 
   #onDurable(ticket: number): void {

@@ -1,0 +1,87 @@
+// Reclaims the space of the Raft logs, which share one journal: it trims the groups' logs, copies idle logs out of old segments, and
+// rewrites the journal when entries must disappear from its files.
+
+import { entryBuffers } from "../base/buffer-pool.ts";
+import type { RaftLog } from "../raft/log.ts";
+import type { Journal } from "./journal/journal.ts";
+import type { LogMemory } from "./log-memory.ts";
+import type { ReplicaGroup } from "./replica-group.ts";
+
+/** How often logs are checked for compaction. */
+export const trimTicks = 10;
+/** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
+export const purgeTicks = 20;
+/** How often idle groups, whose state is not durable yet, are trimmed. */
+const rareTicks = 600;
+/** Limits the log bytes that one batch copies out of old segments. */
+const maxRewriteBytes = 4 * 1024 * 1024;
+
+export interface JournalCompactionDeps {
+  /** The journal is replaced after a disk failure. */
+  readonly journal: () => Journal;
+  /** The groups whose logs can be compacted now or later. `trim` removes those that have nothing left. */
+  readonly untrimmed: Set<ReplicaGroup>;
+  readonly memory: Pick<LogMemory, "retainedBytes">;
+  /** Returns a group's log, if the journal has seen all of its changes. */
+  readonly settledLogOf: (name: string) => RaftLog | undefined;
+}
+
+export class JournalCompaction {
+  readonly #deps: JournalCompactionDeps;
+  #isRewriteDue = false;
+
+  constructor(deps: JournalCompactionDeps) {
+    this.#deps = deps;
+  }
+
+  /** Must be called every `trimTicks`, with the number of ticks since the start. */
+  trim(ticks: number): void {
+    const { journal, untrimmed, memory } = this.#deps;
+    journal().rest();
+    entryBuffers.releaseIdle();
+    const isRare = ticks % rareTicks === 0;
+    let busy = 1;
+    for (const group of untrimmed) {
+      busy += group.retention.isIdle ? 0 : 1;
+    }
+    for (const group of untrimmed) {
+      if (isRare || !group.retention.isIdle) {
+        group.retention.trim(trimTicks, busy, memory.retainedBytes(busy));
+      }
+      if (!group.needsTrimming) {
+        untrimmed.delete(group);
+      }
+    }
+  }
+
+  /** Must be called every `purgeTicks`. */
+  purge(): void {
+    const purged = [...this.#deps.untrimmed].filter((group) => group.purge.advance(purgeTicks));
+    this.#isRewriteDue ||= purged.length > 0;
+    this.rewriteIfDue();
+  }
+
+  requestRewrite(): void {
+    this.#isRewriteDue = true;
+  }
+
+  rewriteIfDue(): void {
+    if (this.#isRewriteDue) {
+      this.#isRewriteDue = false;
+      this.#deps.journal().rewrite();
+    }
+  }
+
+  /** Copies some of the logs that keep old segments alive into the next batch. */
+  rewriteStragglers(): void {
+    const journal = this.#deps.journal();
+    let bytes = 0;
+    for (const name of journal.stragglers()) {
+      const log = this.#deps.settledLogOf(name);
+      if (log !== undefined && bytes < maxRewriteBytes) {
+        journal.complete(name, log);
+        bytes += log.grossBytes;
+      }
+    }
+  }
+}
