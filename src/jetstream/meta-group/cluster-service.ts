@@ -4,7 +4,8 @@
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
-import { MetaGroup, type MetaGroupDeps } from "./meta-group.ts";
+import { MetaGroup } from "./meta-group.ts";
+import type { MetaGroupDeps } from "./meta-group-deps.ts";
 import { PlacedReplicas, type ReconcileScope, type ReplicaHost } from "./placed-replicas.ts";
 
 const tickMillis = 200;

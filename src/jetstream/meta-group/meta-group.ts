@@ -1,17 +1,13 @@
-// Manages this server's membership of the meta group and reports local events to the meta leader. The server bootstraps the group
+// Runs this server's replica of the meta group and reports local events to the meta leader. The server bootstraps the group
 // with its peers, joins an existing group, or resumes the group that it already belongs to.
 
 import { newToken } from "../../base/ids.ts";
 import { containedError } from "../../base/input-guard.ts";
 import { failureOf } from "../../base/server-error.ts";
-import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import { diverged } from "../../replication/replicated-state.ts";
-import type { Replicator } from "../../replication/replicator.ts";
-import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../storage/file/replaced-file.ts";
-import type { LogDeps } from "../../storage/log/log-deps.ts";
 import {
   type BootstrapAction,
   type BootstrapMessage,
@@ -21,29 +17,19 @@ import {
   type SavedBootstrap,
 } from "./bootstrap.ts";
 import { DivergedData } from "./diverged-data.ts";
-import { Announcements, formerIdentities, retire } from "./former-identities.ts";
-import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
-import {
-  admit,
-  dropLeft,
-  isDismissal,
-  isMember,
-  isOf,
-  mayReport,
-  PendingChanges,
-  promote,
-} from "./meta-members.ts";
+import type { MetaEntry } from "./meta-entry.ts";
+import type { MetaGroupDeps } from "./meta-group-deps.ts";
+import { isMember, PendingChanges } from "./meta-members.ts";
+import { MetaMembership } from "./meta-membership.ts";
 import {
   encodeBootstrap,
   encodeMetaMessage,
-  type MemberMessage,
   type MetaMessage,
   readMetaMessage,
   readSavedBootstrap,
 } from "./meta-message.ts";
-import { type MetaHistory, type MetaListener, MetaReplica, metaHistory } from "./meta-replica.ts";
+import { type MetaHistory, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
-import { nameToRegister, renamedServers, type ServerNames } from "./registered-name.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { StateCurrency } from "./state-currency.ts";
 
@@ -54,28 +40,6 @@ const repeatTicks = 5;
 const joinTicks = 50;
 /** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
 const currentTicks = 2;
-
-export interface MetaGroupDeps {
-  /** Storage for the cluster's own files. */
-  readonly storage: LogDeps;
-  readonly directory: string;
-  /** The parent of `directory`. */
-  readonly clusterDirectory: string;
-  /** Encrypts the meta state and the log entries on disk. Null if streams are not encrypted. */
-  readonly sealer: Sealer | null;
-  readonly replicator: Replicator;
-  /** Carries meta messages between servers. Raft traffic uses a separate transport. */
-  readonly messages: PeerTransport;
-  /** All other known servers of the cluster, or null while any of them is unreachable. */
-  readonly others: () => readonly PeerId[] | null;
-  /** Whether servers of the named cluster may vote. Other servers stay learners, but can still hold stream replicas. */
-  readonly isVotingCluster: (cluster: string) => boolean;
-  /** This server's record for the meta state. */
-  readonly describeServer: () => Omit<MetaServer, "peer">;
-  readonly listener: MetaListener;
-  /** Called when `presentGroup` has changed, possibly inside a Raft group's callback. */
-  readonly onGroupChanged: () => void;
-}
 
 /** The prefix of meta group names. No other group has it. */
 const groupMark = "M-";
@@ -88,7 +52,7 @@ export class MetaGroup {
   readonly #rescue: MetaRescue;
   readonly #file: ReplacedFile;
   readonly #pendingChanges: PendingChanges = new PendingChanges();
-  readonly #announcements: Announcements = new Announcements();
+  readonly #membership: MetaMembership;
   #saved: SavedBootstrap;
   readonly #actions: BootstrapAction[] = [];
   #isSaving = false;
@@ -102,8 +66,6 @@ export class MetaGroup {
   /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
   #isNewMember = false;
   #hasAskedForVote = false;
-  /** On the leader: join requests that wait for an earlier membership change. */
-  readonly #joining: Map<PeerId, ReplicaId> = new Map();
   /** Every peer that has connected since this server started. */
   readonly #peers: Set<PeerId> = new Set();
   readonly currency: StateCurrency;
@@ -123,6 +85,12 @@ export class MetaGroup {
       () => deps.listener.changed(),
     );
     this.#rescue = new MetaRescue((peer) => replicator.silenceOf(peer).isSilent);
+    this.#membership = new MetaMembership(this, {
+      ...deps,
+      rescue: this.#rescue,
+      peers: this.#peers,
+      send: (to, message) => this.#send(to, message),
+    });
     this.#file = new ReplacedFile(storage, directory, bootstrapFileName, () =>
       encodeBootstrap(this.#peer, this.#saved),
     );
@@ -147,7 +115,7 @@ export class MetaGroup {
         this.#bootstrap.receive(peer, { kind: "ask" });
         this.#work();
         if (this.#group !== null && !isMember(this.#group, this.#group.id)) {
-          this.#askToJoin();
+          this.#membership.askToJoin();
         }
       },
       refused: () => undefined,
@@ -253,7 +221,7 @@ export class MetaGroup {
   report(entry: MetaEntry): void {
     const group = this.#group;
     if (this.isLeading && entry.kind === "server") {
-      this.#register(entry.server);
+      this.#membership.register(entry.server);
     } else if (this.isLeading) {
       this.propose(entry);
     } else if (group !== null && group.leader.length > 0) {
@@ -272,9 +240,9 @@ export class MetaGroup {
     const group = this.#group;
     this.#ticks++;
     this.#rescue.tick(group);
-    this.#announcements.tick();
+    this.#membership.tick();
     if (group !== null) {
-      this.#reviewVoters(group);
+      this.#membership.reviewVoters(group, this.#ticks % repeatTicks === 0);
       group.readIndex.retry();
       this.currency.advance();
     }
@@ -314,7 +282,7 @@ export class MetaGroup {
       this.#leaderTicks = currentTicks;
     }
     if (this.isLeading) {
-      this.#admitJoining(group);
+      this.#membership.admitJoining(group);
     } else if (
       isRegistered &&
       !this.#hasAskedForVote &&
@@ -455,7 +423,7 @@ export class MetaGroup {
         if (this.#group?.name !== action.group && this.#mayLeave) {
           this.#leave();
           this.#open(action.group, null, false);
-          this.#askToJoin();
+          this.#membership.askToJoin();
         }
         break;
       case "abandon":
@@ -527,7 +495,7 @@ export class MetaGroup {
   #onMessage(from: PeerId, message: MetaMessage | null): void {
     if (message?.kind === "join" || message?.kind === "report" || message?.kind === "voter") {
       if (this.#group?.name === message.group) {
-        this.#onMemberMessage(this.#group, from, message);
+        this.#membership.receive(this.#group, from, message);
       }
     } else if (message !== null) {
       this.#onBootstrapMessage(from, message);
@@ -545,41 +513,6 @@ export class MetaGroup {
     this.#work();
     if (message.kind === "found") {
       this.#lead(message.group);
-    }
-  }
-
-  #onMemberMessage(group: ReplicaGroup, from: PeerId, message: MemberMessage): void {
-    if (message.kind === "voter") {
-      this.#onOtherVoter(group);
-      return;
-    }
-    if (message.kind === "join" && peerOf(message.replica) === from) {
-      this.#announcements.noteReplica(from, message.replica);
-    } else if (
-      message.kind === "report" &&
-      message.entry.kind === "server" &&
-      isOf(message.entry, from)
-    ) {
-      this.#announcements.noteName(from, message.entry.server.name);
-    }
-    if (message.kind === "report" && isDismissal(message.entry, this.#peer)) {
-      this.#deps.listener.dismissed();
-      return;
-    }
-    if (!this.isLeading) {
-      const isCalled = message.kind === "report" && isOf(message.entry, this.#peer);
-      if (isCalled) {
-        this.#send(from, { kind: "join", group: group.name, replica: group.id });
-      }
-      return;
-    }
-    if (message.kind === "join") {
-      // A member that asks to join does not know the leader, and may have lost its log.
-      group.withNode((node) => node.onPeerActive(message.replica));
-      this.#joining.set(from, message.replica);
-      this.#admitJoining(group);
-    } else if (mayReport(from, message.entry)) {
-      this.report(message.entry);
     }
   }
 
@@ -625,55 +558,9 @@ export class MetaGroup {
 
   // --- members
 
-  #askToJoin(): void {
-    const group = this.#group;
-    if (group === null) {
-      return;
-    }
-    const entry = { kind: "server", server: this.#self } as const;
-    for (const peer of this.#peers) {
-      if (group.members.voters.includes(group.id) && group.log.lastIndex > 0) {
-        this.#send(peer, { kind: "voter", group: group.name });
-      }
-      this.#send(peer, { kind: "report", group: group.name, entry });
-      this.#send(peer, { kind: "join", group: group.name, replica: group.id });
-    }
-  }
-
-  /**
-   * Another server has been a voter of this group. If this server leads the group alone and has no record of any other server, its
-   * store is a copy from before the cluster grew. Admitting that voter would replace the cluster's state with the copy's.
-   */
-  #onOtherVoter(group: ReplicaGroup): void {
-    const { state } = this;
-    const hasAlwaysBeenAlone = state !== null && state.servers.size <= 1 && state.left.size === 0;
-    if (this.isLeading && hasAlwaysBeenAlone && group.members.voters.length === 1) {
-      group.halt(diverged);
-    }
-  }
-
-  /** Only one membership change can be in progress, so this runs again after each. */
-  #admitJoining(group: ReplicaGroup): void {
-    for (const [peer, replica] of this.#joining) {
-      admit(group, replica, peer);
-      if (isMember(group, replica)) {
-        this.#joining.delete(peer);
-      }
-    }
-    this.#promote(group);
-  }
-
-  #promote(group: ReplicaGroup): void {
-    const { replicator, isVotingCluster } = this.#deps;
-    if (this.state !== null) {
-      promote(group, this.state, isVotingCluster, (peer) => replicator.silenceOf(peer).isSilent);
-    }
-  }
-
   #maintainMembership(): void {
     const group = this.#group;
-    // A server that still wants to join repeats its request.
-    this.#joining.clear();
+    this.#membership.forgetJoining();
     if (this.#isAlone) {
       this.#ask(this.#peers);
     }
@@ -681,66 +568,13 @@ export class MetaGroup {
     // A server that sees no leader may have been removed from the group while it was down.
     if (!isIn || group.leader.length === 0) {
       this.#ask(this.#peers);
-      this.#askToJoin();
+      this.#membership.askToJoin();
       return;
     }
     if (this.isLeading) {
-      dropLeft(group, (peer) => this.state?.left.has(peer) === true);
-      this.#promptToRejoin(group);
-      this.#updateMembers(group);
+      this.#membership.maintain(group);
     }
     this.introduce();
-  }
-
-  /** A server that returned while it was being removed may not know that it is no longer a member. This prompts it to rejoin. */
-  #promptToRejoin(group: ReplicaGroup): void {
-    for (const server of this.state?.servers.values() ?? []) {
-      if (!group.peers.some((id) => peerOf(id) === server.peer) && server.peer !== this.#peer) {
-        this.#send(server.peer, {
-          kind: "report",
-          group: group.name,
-          entry: { kind: "server", server },
-        });
-      }
-    }
-  }
-
-  /** On the leader: promotes learners, completes changes of name, and retires former identities. */
-  #updateMembers(group: ReplicaGroup): void {
-    const { replicator, storage } = this.#deps;
-    const { state } = this;
-    if (state === null) {
-      return;
-    }
-    this.#promote(group);
-    for (const server of renamedServers(state.servers.values(), this.#names())) {
-      this.propose({ kind: "server", server });
-    }
-    for (const pair of formerIdentities(state, replicator)) {
-      for (const entry of retire(pair, state, group, storage.random)) {
-        this.propose(entry);
-      }
-    }
-  }
-
-  /** Tells the group which voters are dead, and from which members it must hear before it may vote while recovering. */
-  #reviewVoters(group: ReplicaGroup): void {
-    const { replicator, others } = this.#deps;
-    const isSilent = (id: ReplicaId): boolean => replicator.silenceOf(peerOf(id)).isSilent;
-    if (this.#ticks % repeatTicks === 0) {
-      for (const peer of this.state?.servers.keys() ?? []) {
-        replicator.watch(peer);
-      }
-      group.setDeadMembers(this.#announcements.deadVoters(group, () => this.#names(), replicator));
-    }
-    if (group.isRecovering) {
-      const { voters, leaving } = group.members;
-      const living = [...voters, ...leaving].filter((id) => !group.log.deadMembers.includes(id));
-      // The truncated log may lack membership changes, so it must at least list every server that is known now.
-      const isListed = (peer: PeerId): boolean => group.peers.some((id) => peerOf(id) === peer);
-      const complete = others()?.every(isListed) === true ? living : null;
-      group.electorate = this.#rescue.isActive ? living.filter((id) => !isSilent(id)) : complete;
-    }
   }
 
   /** After a restart the snapshot may predate a server's record, and the log is not applied until there is a leader. */
@@ -749,38 +583,9 @@ export class MetaGroup {
     return applied ?? (this.isCurrent ? undefined : this.history()?.serverNames.get(peer));
   }
 
-  #names(): ServerNames {
-    const { replicator, describeServer } = this.#deps;
-    const registered = new Map(this.isCurrent ? [] : this.history()?.serverNames);
-    for (const { peer, name } of this.state?.servers.values() ?? []) {
-      registered.set(peer, name);
-    }
-    return this.#announcements.namesOf(registered, replicator, describeServer().name);
-  }
-
-  /** On the leader: proposes a server's record if it has changed. */
-  #register(reported: MetaServer): void {
-    const known = this.state?.servers.get(reported.peer);
-    const server = {
-      ...reported,
-      name: nameToRegister(reported.peer, reported.name, this.#names()),
-    };
-    if (known === undefined || !isSameServer(known, server)) {
-      this.propose({ kind: "server", server });
-    }
-  }
-
-  get #self(): MetaServer {
-    return { peer: this.#peer, ...this.#deps.describeServer() };
-  }
-
   /** Reports this server's record to the meta leader if the meta state lacks it or has an outdated one. */
   introduce(): void {
-    const known = this.state?.servers.get(this.#peer);
-    const server = this.#self;
-    if (known === undefined || !isSameServer(known, server)) {
-      this.report({ kind: "server", server });
-    }
+    this.#membership.introduce();
   }
 }
 

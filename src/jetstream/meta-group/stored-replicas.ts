@@ -10,7 +10,8 @@ import {
   type StreamLocation,
 } from "../store/stores.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { MetaGroup, MetaGroupDeps } from "./meta-group.ts";
+import type { MetaGroup } from "./meta-group.ts";
+import type { MetaGroupDeps } from "./meta-group-deps.ts";
 import type { MetaState, PlacedStream } from "./meta-state.ts";
 
 export interface StoredReplicasDeps
