@@ -1,10 +1,9 @@
-// Manages one socket from open to close: it passes input to the fabric, writes the outbox, applies backpressure and sends the
-// final bytes on close. It acts only on the fabric's outcomes; the session implements the protocol.
+// Manages one socket from open to close: it passes input to the fabric, stalls for full receivers and decides when the output
+// ends. It acts only on the fabric's outcomes; the session implements the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
 import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
@@ -15,7 +14,7 @@ import {
   errorLine,
   type Violation,
 } from "../../protocol/violation.ts";
-import { type Fabric, noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
@@ -23,6 +22,7 @@ import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
+import { ConnectionOutput, type OutputDeps, pingLength } from "./connection-output.ts";
 import {
   type ConnectionSession,
   type Decoder,
@@ -31,23 +31,19 @@ import {
   type PendingHandshake,
 } from "./connection-session.ts";
 import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
-import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
-import type { FlushList, FlushTarget } from "./flush-list.ts";
+import { FinalWrites, withoutFinalWrites } from "./final-writes.ts";
+import type { FlushTarget } from "./flush-list.ts";
 import type { InputPauses } from "./input-pauses.ts";
-import type { Lingering } from "./lingering.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
   LinkKind,
   PublisherKind,
   Receiver,
-  SlowConsumers,
   Waiter,
   WriteLimits,
 } from "./slow-consumer.ts";
 
-/** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
-const pingLength = 6;
 const letterO = 0x4f;
 
 /**
@@ -58,14 +54,9 @@ const firstPartRows = 128;
 const laterPartRows = 1024;
 
 /** The dependencies shared by all connections of a broker. */
-export interface ConnectionDeps {
-  readonly fabric: Fabric;
+export interface ConnectionDeps extends OutputDeps {
   readonly router: Router;
-  readonly clock: Clock;
   readonly log: Log;
-  readonly flushList: FlushList;
-  readonly slowConsumers: SlowConsumers;
-  readonly lingering: Lingering;
   readonly inputPauses: InputPauses;
   readonly closingSlots: ClosingSlots;
   readonly wheel: DeadlineWheel<Connection>;
@@ -130,14 +121,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #isSocketClosed = false;
   /** Set if no more input is accepted, while a rate limit holds back some of the earlier input. */
   #reasonAfterInput: ClosedReason | null = null;
-  /** The socket has been given its final bytes, although the connection stays for the rest of its input. */
-  #isOutputEnded = false;
   /** Set by `halfClose`. It replaces the reason with which the peer then closes the connection. */
   #halfClosedReason: ClosedReason | null = null;
   #mustSendViolation = false;
   #waiting: Uint8Array[] | null = null;
-  #finalWrites: FinalWrites | null = null;
-  #trace: ProtocolTrace | null = null;
+  readonly #output: ConnectionOutput;
   /** Set until the PROXY and TLS phases are complete. */
   #handshake: PendingHandshake | null = null;
 
@@ -149,6 +137,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     origin: ConnectionOrigin | null = null,
   ) {
     this.#deps = deps;
+    this.#output = new ConnectionOutput(this, deps);
     this.socket = socket;
     this.#decoder = deps.fabric;
     this.origin = origin;
@@ -170,7 +159,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#session = session;
     this.#decoder = session.decoder ?? this.#deps.fabric;
     this.#handshake = handshake;
-    this.#trace = trace;
+    this.#output.trace = trace;
     if (handshake === null) {
       session.greet();
       if (this.#isClosed) {
@@ -208,7 +197,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   get #isDiscardingInput(): boolean {
-    return this.#isOutputEnded && this.#halfClosedReason === null;
+    return this.#output.isEnded && this.#halfClosedReason === null;
   }
 
   get isHeld(): boolean {
@@ -239,7 +228,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   set trace(trace: ProtocolTrace | null) {
-    this.#trace = trace;
+    this.#output.trace = trace;
   }
 
   // --- socket events
@@ -277,8 +266,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   drain(): void {
-    if (this.#finalWrites !== null) {
-      this.#sendFinalWrites(this.#finalWrites);
+    if (this.#output.hasFinalWrites) {
+      this.#output.continueFinalWrites();
     } else if (!this.#isClosed) {
       this.flush();
       this.#deps.slowConsumers.releaseReady();
@@ -302,13 +291,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.resumeInput();
     }
     this.#isSocketClosed = true;
-    this.#finalWrites = null;
+    this.#output.dropFinalWrites();
     this.#deps.lingering.forget(this.socket);
     if (
       error !== undefined &&
       this.kind === "websocket" &&
       !this.#isClosed &&
-      !this.#isOutputEnded
+      !this.#output.isEnded
     ) {
       this.#deps.log.error(`${this.label} - read error: ${error.message}`);
     }
@@ -396,7 +385,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   #receive(chunk: Uint8Array, now: number): void {
-    this.#trace?.received(chunk);
+    this.#output.trace?.received(chunk);
     const first = this.#decoder.ingest(this.slot, chunk, now);
     const ownsChunk = this.socket.kind === "tcp" || this.origin?.httpGateway !== undefined;
     if (ownsChunk && this.#decoder.keepsChunks !== true) {
@@ -583,63 +572,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.blockedState === null ||
       !this.#deps.slowConsumers.isSkipped(this, this.blockedState)
     ) {
-      this.flush();
+      this.#output.flush();
     }
   }
 
   flush(): void {
-    const { fabric, slowConsumers, flushList } = this.#deps;
-    while (!this.#isClosed) {
-      const waiting = fabric.outboxLength(this.slot);
-      if (waiting === 0) {
-        break;
-      }
-      const length = flushList.shareOf(this, waiting);
-      if (length === 0) {
-        slowConsumers.onPutOff(this);
-        return;
-      }
-      const taken = this.#writeBlock(length);
-      if (taken < 0) {
-        this.closeFor(closedReason.writeError);
-        return;
-      }
-      if (taken > 0) {
-        fabric.took(this.slot, taken);
-        flushList.wrote(taken);
-        slowConsumers.onProgress(this, taken);
-      }
-      if (taken < length) {
-        slowConsumers.onShortWrite(this);
-        return;
-      }
-    }
-    if (this.blockedState !== null) {
-      slowConsumers.onUnblocked(this);
-    }
-  }
-
-  /** Returns the number of bytes that the socket accepted, or -1 if it is closed. */
-  #writeBlock(length: number): number {
-    if (this.#isOutputEnded) {
-      return length;
-    }
-    const { fabric } = this.#deps;
-    const bytes = fabric.outboxBytes(this.slot);
-    const offset = fabric.outboxOffset(this.slot);
-    const taken = this.socket.write(bytes, offset, length);
-    if (taken < 0 && this.#limited !== null) {
-      // The peer's last messages may still wait for a rate limit. The socket's close event ends the connection after them.
-      return length;
-    }
-    this.#limited?.deliveries?.scanner.scan(bytes.subarray(offset, offset + taken));
-    if (taken > 0 && this.#trace !== null) {
-      this.#trace.sent(bytes.subarray(offset, offset + taken));
-    }
-    if (taken > pingLength) {
-      this.lastActiveMillis = this.#deps.clock.monotonicMillis();
-    }
-    return taken;
+    this.#output.flush();
   }
 
   overflowed(): void {
@@ -693,17 +631,17 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** Disconnects the peer, and stays for its backlog. Without a backlog, it returns false and changes nothing. */
   disconnectKeepingInput(reason: ClosedReason, lastLine: Uint8Array | null = null): boolean {
     const stays = this.#closesAfterInput(reason);
-    if (stays && !this.#isSocketClosed && !this.#isOutputEnded) {
+    if (stays && !this.#isSocketClosed && !this.#output.isEnded) {
       const session = this.#session;
       const last = session?.closingPacket ? session.closingPacket(reason) : lastLine;
       if (last !== null) {
         this.write(last);
       }
-      const finalBytes = this.#takeFinalWrites();
-      this.#isOutputEnded = true;
+      const finalBytes = this.#output.takeFinalWrites();
+      this.#output.isEnded = true;
       this.#deps.slowConsumers.onUnblocked(this);
       this.#setPaused(false);
-      this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
+      this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
     }
     return stays;
   }
@@ -717,7 +655,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (this.#handshake !== null) {
       this.closeFor(reason);
     }
-    if (this.#isClosed || this.#isOutputEnded || this.blockedState !== null) {
+    if (this.#isClosed || this.#output.isEnded || this.blockedState !== null) {
       return false;
     }
     const lastPacket = this.#session?.closingPacket?.(reason);
@@ -726,7 +664,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.flush();
     }
     this.#halfClosedReason = reason;
-    this.#isOutputEnded = true;
+    this.#output.isEnded = true;
     this.socket.shutdown(reason);
     return true;
   }
@@ -763,7 +701,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#handshake?.end();
     this.#handshake = null;
     const isMute = this.#isSocketClosed || withoutFinalWrites.has(reason);
-    const finalBytes = isMute ? [] : this.#takeFinalWrites();
+    const finalBytes = isMute ? [] : this.#output.takeFinalWrites();
     deps.slowConsumers.onUnblocked(this);
     deps.closingSlots.close(this.slot);
     this.#session?.onClosed(reason);
@@ -772,29 +710,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (this.#isSocketClosed || this.#isDiscardingInput) {
       return;
     }
-    if (withoutFinalWrites.has(reason) || this.#isOutputEnded) {
+    if (withoutFinalWrites.has(reason) || this.#output.isEnded) {
       this.#isSocketClosed = true;
       this.socket.end(reason);
       return;
     }
     // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would lose the final writes.
     this.#setPaused(false);
-    this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
-  }
-
-  /** Copies out the bytes that the socket does not accept now, because the slot is about to be closed. */
-  #takeFinalWrites(): Uint8Array[] {
-    const write = (length: number): number => this.#writeBlock(length);
-    return takeFinalWrites(this.#deps.fabric, this.slot, this.blockedState !== null, write);
-  }
-
-  #sendFinalWrites(finalWrites: FinalWrites): void {
-    if (finalWrites.write(this.socket)) {
-      this.#finalWrites = null;
-      this.#deps.lingering.finish(this.socket, finalWrites.reason);
-    } else if (this.#finalWrites === null) {
-      this.#finalWrites = finalWrites;
-      this.#deps.lingering.giveUpLater(this.socket);
-    }
+    this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
   }
 }

@@ -1,0 +1,141 @@
+// Writes a connection's outbox to its socket, and reports the socket's progress for back-pressure. When the output ends, it keeps the
+// final bytes until the socket has accepted them.
+
+import type { Clock } from "../../ports/clock.ts";
+import type { Socket } from "../../ports/network.ts";
+import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { LimitedInput } from "../rate/limited-input.ts";
+import type { ProtocolTrace } from "../session/protocol-trace.ts";
+import { type FinalWrites, takeFinalWrites } from "./final-writes.ts";
+import type { FlushList, FlushTarget } from "./flush-list.ts";
+import type { Lingering } from "./lingering.ts";
+import type { Receiver, SlowConsumers } from "./slow-consumer.ts";
+
+/** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
+export const pingLength = 6;
+
+export interface OutputDeps {
+  readonly fabric: Fabric;
+  readonly clock: Clock;
+  readonly flushList: FlushList;
+  readonly slowConsumers: SlowConsumers;
+  readonly lingering: Lingering;
+}
+
+/** The part of a connection that its output uses. */
+interface Writer extends FlushTarget, Receiver {
+  readonly socket: Socket;
+  readonly isClosed: boolean;
+  readonly limited: LimitedInput | null;
+  lastActiveMillis: number;
+  closeFor(reason: ClosedReason): void;
+}
+
+export class ConnectionOutput {
+  /** The socket has been given its final bytes, although the connection stays for the rest of its input. */
+  isEnded = false;
+  trace: ProtocolTrace | null = null;
+  readonly #connection: Writer;
+  readonly #deps: OutputDeps;
+  #finalWrites: FinalWrites | null = null;
+
+  constructor(connection: Writer, deps: OutputDeps) {
+    this.#connection = connection;
+    this.#deps = deps;
+  }
+
+  flush(): void {
+    const connection = this.#connection;
+    const { fabric, slowConsumers, flushList } = this.#deps;
+    while (!connection.isClosed) {
+      const waiting = fabric.outboxLength(connection.slot);
+      if (waiting === 0) {
+        break;
+      }
+      const length = flushList.shareOf(connection, waiting);
+      if (length === 0) {
+        slowConsumers.onPutOff(connection);
+        return;
+      }
+      const taken = this.#writeBlock(length);
+      if (taken < 0) {
+        connection.closeFor(closedReason.writeError);
+        return;
+      }
+      if (taken > 0) {
+        fabric.took(connection.slot, taken);
+        flushList.wrote(taken);
+        slowConsumers.onProgress(connection, taken);
+      }
+      if (taken < length) {
+        slowConsumers.onShortWrite(connection);
+        return;
+      }
+    }
+    if (connection.blockedState !== null) {
+      slowConsumers.onUnblocked(connection);
+    }
+  }
+
+  /** Returns the number of bytes that the socket accepted, or -1 if it is closed. */
+  #writeBlock(length: number): number {
+    if (this.isEnded) {
+      return length;
+    }
+    const connection = this.#connection;
+    const { fabric } = this.#deps;
+    const bytes = fabric.outboxBytes(connection.slot);
+    const offset = fabric.outboxOffset(connection.slot);
+    const taken = connection.socket.write(bytes, offset, length);
+    if (taken < 0 && connection.limited !== null) {
+      // The peer's last messages may still wait for a rate limit. The socket's close event ends the connection after them.
+      return length;
+    }
+    connection.limited?.deliveries?.scanner.scan(bytes.subarray(offset, offset + taken));
+    if (taken > 0 && this.trace !== null) {
+      this.trace.sent(bytes.subarray(offset, offset + taken));
+    }
+    if (taken > pingLength) {
+      connection.lastActiveMillis = this.#deps.clock.monotonicMillis();
+    }
+    return taken;
+  }
+
+  /** Copies out the bytes that the socket does not accept now, because the slot is about to be closed. */
+  takeFinalWrites(): Uint8Array[] {
+    const connection = this.#connection;
+    const write = (length: number): number => this.#writeBlock(length);
+    return takeFinalWrites(
+      this.#deps.fabric,
+      connection.slot,
+      connection.blockedState !== null,
+      write,
+    );
+  }
+
+  sendFinalWrites(finalWrites: FinalWrites): void {
+    const connection = this.#connection;
+    if (finalWrites.write(connection.socket)) {
+      this.#finalWrites = null;
+      this.#deps.lingering.finish(connection.socket, finalWrites.reason);
+    } else if (this.#finalWrites === null) {
+      this.#finalWrites = finalWrites;
+      this.#deps.lingering.giveUpLater(connection.socket);
+    }
+  }
+
+  get hasFinalWrites(): boolean {
+    return this.#finalWrites !== null;
+  }
+
+  continueFinalWrites(): void {
+    if (this.#finalWrites !== null) {
+      this.sendFinalWrites(this.#finalWrites);
+    }
+  }
+
+  dropFinalWrites(): void {
+    this.#finalWrites = null;
+  }
+}
