@@ -1,17 +1,13 @@
 // Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
 // the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
-import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
+import type { RecordRange } from "../../../base/delivery-batch.ts";
 import { atOnce } from "../../../base/gradual.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { Timer } from "../../../base/timer.ts";
-import type { Block } from "../../../storage/block/block.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import type { LogOwner } from "../../../storage/log/log-owner.ts";
-import { fieldOffset } from "../../../storage/log/record.ts";
 import { SegmentedLog } from "../../../storage/log/segmented-log.ts";
-import { coldRead, type Load } from "../../../storage/segment/cold-reads.ts";
-import { ReadAhead } from "../../../storage/segment/read-ahead.ts";
 import type { WalkPosition } from "../../../subjects/subject-walk.ts";
 import type { FileTier } from "../../tier/local/file-tier.ts";
 import { LazyTier } from "../../tier/local/lazy-tier.ts";
@@ -19,15 +15,7 @@ import type { RemoteMessages } from "../../tier/local/remote-messages.ts";
 import type { OpenedTier } from "../../tier/local/tier-recovery.ts";
 import type { MessageIndex } from "../index/message-index.ts";
 import { MessageSearch } from "../index/message-search.ts";
-import { RecordPass } from "../index/record-pass.ts";
-import {
-  backPointer,
-  fillView,
-  fillViewFromHead,
-  messageAt,
-  sequenceBack,
-} from "../index/record-view.ts";
-import { noRecord } from "../index/subject-chains.ts";
+import type { RecordPass } from "../index/record-pass.ts";
 import { sequenceAtTime, surveyTimes } from "../index/time-search.ts";
 import { type CostKind, runCost } from "../message-cost.ts";
 import type {
@@ -41,13 +29,7 @@ import type {
 import { MessageView } from "../message-view.ts";
 import { PinnedMessages } from "../pinned-messages.ts";
 import type { SubjectFilter } from "../subject-filter.ts";
-import {
-  attemptRead,
-  loading,
-  ReadErrorLog,
-  UnreadableError,
-  unavailableOrRethrow,
-} from "../unreadable.ts";
+import { attemptRead, ReadErrorLog, UnreadableError, unavailableOrRethrow } from "../unreadable.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
 import { FileRemovalLoads } from "./file-removal-loads.ts";
@@ -58,6 +40,7 @@ import type {
 } from "./file-store-recovery.ts";
 import { LocalRemoval } from "./local-removal.ts";
 import type { LostList } from "./lost-list.ts";
+import { RecordReader } from "./record-reader.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
 export class FileStore implements MessageStore {
@@ -82,8 +65,7 @@ export class FileStore implements MessageStore {
   readonly #syncs: WaitingSyncs;
   /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
-  /** The load that the latest failed read has to wait for. */
-  #awaited: Load | null = null;
+  readonly #records: RecordReader;
   #pins: PinnedMessages | null = null;
   #removalLoads: FileRemovalLoads | null = null;
   #isClosed = false;
@@ -120,6 +102,13 @@ export class FileStore implements MessageStore {
       },
       this.#logOwner(),
     );
+    this.#records = new RecordReader({
+      deps,
+      log: this.#log,
+      readErrors: this.#readErrors,
+      scratch: this.#own,
+      store: this,
+    });
     this.#removal = new LocalRemoval({
       log: this.#log,
       index,
@@ -223,7 +212,9 @@ export class FileStore implements MessageStore {
   get pins(): PinnedMessages {
     this.#pins ??= new PinnedMessages(
       (sequence, into) =>
-        this.isPresent(sequence) && this.#tierOf(sequence) === null && this.#fill(sequence, into),
+        this.isPresent(sequence) &&
+        this.#records.tierOf(sequence) === null &&
+        this.#records.readLocal(sequence, into),
     );
     return this.#pins;
   }
@@ -438,30 +429,15 @@ export class FileStore implements MessageStore {
   }
 
   whenReadable(onReadable: () => void): Disposable | null {
-    if (this.#awaited?.hasEnded === false) {
-      return this.#awaited.waiters.add(() => this.#isClosed || onReadable());
+    const { awaited } = this.#records;
+    if (awaited?.hasEnded === false) {
+      return awaited.waiters.add(() => this.#isClosed || onReadable());
     }
     return this.tier.active?.reader.whenReadable(onReadable) ?? null;
   }
 
   readRecords(first: MessageView, maxBytes: number, into: RecordRange): void {
-    const tier = this.#tierOf(first.sequence);
-    if (tier !== null) {
-      tier.reader.readRecords(first, maxBytes, into);
-      return;
-    }
-    first.exposeBlock(recordLayout.file, maxBytes, into);
-    const { list } = this.#log;
-    const segment = into.end - into.start < maxBytes ? list.segmentOf(first.sequence) : null;
-    if (segment === null || !ReadAhead.suits(segment, into.end - into.start)) {
-      return;
-    }
-    const ahead = new ReadAhead(this.#deps, first.coldMode);
-    ahead.add(into.bytes, into.start, into.end);
-    ahead.addBlocksAfter(segment, first.sequence, maxBytes, list.reader.salt);
-    into.bytes = ahead.bytes;
-    into.start = 0;
-    into.end = Math.min(ahead.end, maxBytes);
+    this.#records.readRecords(first, maxBytes, into);
   }
 
   lastAt(bytes: Uint8Array, start: number, length: number): number {
@@ -537,7 +513,7 @@ export class FileStore implements MessageStore {
   }
 
   readRemoved(sequence: number, into: MessageView): boolean {
-    return !this.index.isPresent(sequence) && this.#fill(sequence, into);
+    return !this.index.isPresent(sequence) && this.#records.readLocal(sequence, into);
   }
 
   // --- used by the search. These methods throw UnreadableError if a read fails.
@@ -547,45 +523,18 @@ export class FileStore implements MessageStore {
   }
 
   describePresent(sequence: number, into: MessageView): boolean {
-    if (this.#describe(sequence, into)) {
+    if (this.#records.describe(sequence, into)) {
       return true;
     }
-    return this.#isTakenOver(sequence) && this.#describe(sequence, into);
+    return this.#isTakenOver(sequence) && this.#records.describe(sequence, into);
   }
 
   beginPass(from: number, view: MessageView): RecordPass | null {
-    const { list } = this.#log;
-    const borrow = (sequence: number): Block | null => {
-      try {
-        return list.reader.heads.find(sequence)
-          ? null
-          : list.uncachedBlockOf(sequence, "borrowed", view.coldMode);
-      } catch (failure) {
-        throw this.#unreadable(failure, sequence, view);
-      }
-    };
-    return this.#tierOf(from) === null ? new RecordPass(borrow) : null;
+    return this.#records.beginPass(from, view);
   }
 
   backLink(subject: TextBytes, sequence: number): number {
-    const tier = this.#tierOf(sequence);
-    if (tier !== null) {
-      return tier.remote.backLink(subject, sequence);
-    }
-    const head = this.#log.list.reader.heads.find(sequence);
-    if (head !== null) {
-      const isSame = subject.equalsAt(head.bytes, head.subjectStart, head.subjectLength);
-      return isSame ? sequenceBack(sequence, head.back) : noRecord;
-    }
-    const block = this.#blockOf(sequence);
-    const at = block?.find(sequence) ?? -1;
-    if (block === null || at < 0) {
-      return noRecord;
-    }
-    const { bytes, view } = block;
-    const length = view.getUint16(at + fieldOffset.subjectLength, true);
-    const isSame = subject.equalsAt(bytes, at + fieldOffset.content, length);
-    return isSame ? backPointer(view, at, sequence) : noRecord;
+    return this.#records.backLink(subject, sequence);
   }
 
   isPresent(sequence: number): boolean {
@@ -594,58 +543,12 @@ export class FileStore implements MessageStore {
 
   // --- internals
 
-  #blockOf(sequence: number, view: MessageView = this.#own): Block | null {
-    try {
-      return this.#log.list.blockOf(sequence, view.coldMode);
-    } catch (failure) {
-      throw this.#unreadable(failure, sequence, view);
-    }
-  }
-
-  #unreadable(failure: unknown, sequence: number, view: MessageView): UnreadableError {
-    if (failure !== coldRead) {
-      this.#awaited = null;
-      return this.#readErrors.report(failure);
-    }
-    this.#awaited = this.#deps.coldReads.awaited;
-    view.sequence = sequence;
-    view.isCold = true;
-    return loading;
-  }
-
-  #fill(sequence: number, into: MessageView): boolean {
-    const block = this.#blockOf(sequence, into);
-    const at = messageAt(block, sequence);
-    if (block === null || at < 0) {
-      return false;
-    }
-    fillView(into, block.bytes, block.view, at);
-    into.recordStart = at;
-    into.recordsEnd = block.used;
-    return true;
-  }
-
-  /** Returns false if the log does not remember the head of the message's record. */
-  #fillFromHead(sequence: number, into: MessageView): boolean {
-    const head = this.#log.list.reader.heads.find(sequence);
-    if (head !== null) {
-      fillViewFromHead(into, head);
-    }
-    return head !== null;
-  }
-
   /** Reads a message that is in the index. Returns false if it is damaged, and marks it as lost. */
   #readPresent(sequence: number, into: MessageView, filter?: SubjectFilter): boolean {
-    if (this.#read(sequence, into, filter)) {
+    if (this.#records.read(sequence, into, filter)) {
       return true;
     }
-    return this.#isTakenOver(sequence) && this.#read(sequence, into, filter);
-  }
-
-  /** Returns null if the sequence is local. */
-  #tierOf(sequence: number): FileTier | null {
-    const { active } = this.tier;
-    return active !== null && sequence < active.remote.firstLocalSequence ? active : null;
+    return this.#isTakenOver(sequence) && this.#records.read(sequence, into, filter);
   }
 
   #whenTierSaved(onDone: (isSaved: boolean) => void): void {
@@ -654,19 +557,6 @@ export class FileStore implements MessageStore {
     } else {
       this.tier.active.saving.whenSaved(onDone);
     }
-  }
-
-  #describe(sequence: number, into: MessageView): boolean {
-    const tier = this.#tierOf(sequence);
-    return tier === null
-      ? this.#fillFromHead(sequence, into) || this.#fill(sequence, into)
-      : tier.remote.describe(sequence, into);
-  }
-
-  #read(sequence: number, into: MessageView, filter: SubjectFilter | undefined): boolean {
-    const tier = this.#tierOf(sequence);
-    this.#awaited = null;
-    return tier === null ? this.#fill(sequence, into) : tier.read(sequence, into, filter);
   }
 
   /** Handles a present message whose record is missing. Returns true if the tier has it; otherwise it is lost. */
@@ -722,7 +612,7 @@ export class FileStore implements MessageStore {
     const { state } = this.index;
     const { bytes } = state;
     const isFirst = sequence === state.firstSequence;
-    const tier = this.#tierOf(sequence);
+    const tier = this.#records.tierOf(sequence);
     if (
       tier === null
         ? !this.#removal.remove(sequence, erases, below)
@@ -769,7 +659,7 @@ export class FileStore implements MessageStore {
     this.#owesFirstTime = true;
     try {
       // A damaged first message is lost, and the next one becomes the first.
-      while (state.messages > 0 && !this.#describe(state.firstSequence, view)) {
+      while (state.messages > 0 && !this.#records.describe(state.firstSequence, view)) {
         this.integrity.noteLost(state.firstSequence);
       }
     } catch (failure) {
