@@ -10,13 +10,13 @@ import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
 import { integerBetween, stringOrNull, stringsOf } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
-import { decodeTls } from "./tls.ts";
+import { decodeHttpTls } from "./tls.ts";
 
 const readers: BlockKeys<HttpGatewayOptions> = {
   listen: (reading, node, diagnostics) => {
     Object.assign(reading, decodeListen(node, diagnostics));
   },
-  tls: section("tls", decodeTls),
+  tls: section("tls", decodeHttpTls),
   allowed_origins: field("allowedOrigins", stringsOf),
   no_auth_user: field("noAuthUser", stringOrNull),
   max_sessions: field("maxSessions", (node) => integerBetween(node, 1, 1_000_000)),

@@ -32,8 +32,8 @@ import {
 import { decodeOcspPeer } from "./ocsp.ts";
 import { isOff } from "./unsupported.ts";
 
-/** The peers that a block applies to: incoming clients, servers in both directions, or only outgoing connections. */
-type TlsPeers = "clients" | "servers" | "dialled";
+/** The peers that a block applies to: incoming clients, HTTP callers, servers in both directions, or only outgoing connections. */
+type TlsPeers = "clients" | "http" | "servers" | "dialled";
 
 type Reading = Writable<TlsOptions> & {
   readonly peers: TlsPeers;
@@ -58,6 +58,18 @@ const storeReason = "is not supported: the certificate store is specific to Wind
 const ignoredKeys: Readonly<Record<TlsPeers, readonly [keys: readonly string[], reason: string]>> =
   {
     clients: [["insecure"], "it applies only to outgoing connections"],
+    http: [
+      [
+        "insecure",
+        "ca_file",
+        "timeout",
+        "connection_rate_limit",
+        "handshake_first",
+        "first",
+        "immediate",
+      ],
+      "it does not apply to the HTTP gateway",
+    ],
     servers: [
       ["handshake_first", "first", "immediate"],
       "routes and gateways always begin with the TLS handshake",
@@ -152,6 +164,11 @@ export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOption
   return reading && finished(reading);
 }
 
+export function decodeHttpTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
+  const reading = readTls(node, "http", diagnostics);
+  return reading && finished(reading);
+}
+
 export interface LinkTls {
   readonly tls: DialTlsOptions;
   readonly checksKnownUrls: boolean;
@@ -209,7 +226,8 @@ function errorOf(reading: Reading): string | null {
     return "error parsing tls config, cannot combine 'verify: optional' with options requiring client certificates";
   }
   const requiresCertificate = reading.verifiesClients || reading.mapsUsers;
-  if (reading.ocspPeer !== null && reading.peers === "clients" && !requiresCertificate) {
+  const isIncoming = reading.peers === "clients" || reading.peers === "http";
+  if (reading.ocspPeer !== null && isIncoming && !requiresCertificate) {
     return "OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled";
   }
   if (!reading.allowsWeakCiphers && weakCiphers.length > 0) {

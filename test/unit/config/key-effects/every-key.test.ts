@@ -122,6 +122,8 @@ describe("a key that does not apply to its block says so", () => {
   const files = "cert_file: c, key_file: k";
   test.each([
     ["insecure", `tls { ${files}, insecure: true }`],
+    ["connection_rate_limit", `http_gateway { tls { ${files}, connection_rate_limit: 5 } }`],
+    ["timeout", `http_gateway { tls { ${files}, timeout: 5 } }`],
     ["handshake_first", `cluster { tls { ${files}, handshake_first: true } }`],
     [
       "connection_rate_limit",
