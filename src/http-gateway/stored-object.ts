@@ -26,7 +26,7 @@ const maxChunksInFlight = 8;
 /** Attempts to replace an object's info while other writers replace it too. */
 const maxCommitAttempts = 16;
 /** Left to itself, the runtime lets hundreds of megabytes of used chunks accumulate. */
-const collectionIntervalBytes: number = 8 * 1024 * 1024;
+const collectionIntervalBytes: number = 4 * 1024 * 1024;
 const damaged = new HttpFailure(502, "the object is damaged, or was replaced during the download");
 
 export interface ObjectInfo {
@@ -216,7 +216,7 @@ export class StoredObject {
         chunks += 1;
         const stored = store(call, this.#stream, { subject, payload }).catch(asFailure);
         // A chunk in flight can survive a collection, so its memory is freed explicitly.
-        inFlight.push(stored.finally(() => payload.buffer.transfer(0)));
+        inFlight.push(stored.finally(() => free(payload)));
         // The server rejects a chunk that waits too long for a rate limit, so the window opens gradually.
         await awaitAllBut(
           call.connection.isThrottled ? 0 : Math.min(chunks >> 2, maxChunksInFlight - 1),
@@ -272,6 +272,13 @@ function moved(bytes: Uint8Array): Uint8Array {
     : bytes;
 }
 
+/** Frees bytes that have a buffer of their own. */
+function free({ buffer, length }: Uint8Array): void {
+  if (buffer instanceof ArrayBuffer && buffer.byteLength === length) {
+    buffer.transfer(0);
+  }
+}
+
 function digestOf(hasher: Hasher): string {
   return `SHA-256=${hasher.digest().toBase64({ alphabet: "base64url" })}`;
 }
@@ -285,6 +292,7 @@ function normalDigest(digest: string): string {
     .replaceAll("/", "_");
 }
 
+/** Frees each part, because one that has waited for the stream is too old for a young collection. */
 async function* chunksOf(
   parts: AsyncIterable<Uint8Array>,
   chunkBytes: number,
@@ -303,6 +311,7 @@ async function* chunksOf(
         filled = 0;
       }
     }
+    free(part);
   }
   if (filled > 0) {
     yield chunk.subarray(0, filled);
