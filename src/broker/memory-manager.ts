@@ -117,6 +117,8 @@ export class MemoryManager implements Disposable {
     const excess = Math.max(0, this.#outboxMemory.takenBytes() - quietBytes);
     const wanted = Math.min(
       2 * excess,
+      // A backlog grows no faster than publishers send. A consumer that replays a stream waits for its reader instead.
+      2 * this.#outboxMemory.ingestedBytes(),
       maxReadyBytes,
       this.#budget.isTight ? 0 : this.#budget.share("outboxes") / 4,
     );

@@ -776,6 +776,8 @@ export interface OutboxMemory {
   readonly blockBytes: number;
   /** Bytes written to sockets since the last call. Only correct for less than 4 GiB. */
   takenBytes(): number;
+  /** Bytes passed to `Fabric.ingest` since the last call. */
+  ingestedBytes(): number;
   /**
    * Sets the number of idle blocks to keep pre-faulted. Passes up to `max` of the missing ones to `prepare`, which faults their
    * pages in and may destroy their contents. Returns whether all are ready.

@@ -86,7 +86,7 @@ export class WasmFabric implements Fabric {
   readonly #freeAccounts: number[] = [];
   readonly op: PendingOp;
   readonly rows: HandoffRows;
-  readonly outboxMemory: OutboxMemory;
+  readonly outboxMemory: WasmOutboxMemory;
   readonly links: Links;
   readonly holds: Holds;
   readonly mqtt: MqttPackets;
@@ -308,6 +308,7 @@ export class WasmFabric implements Fabric {
   }
 
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
+    this.outboxMemory.countInput(chunk.length);
     return this.#ingress.ingest(slot, chunk, nowMillis);
   }
 
@@ -665,6 +666,7 @@ class WasmOutboxMemory implements OutboxMemory {
   readonly #exports: FabricExports;
   readonly #bytes: Uint8Array;
   readonly blockBytes: number;
+  #ingestedBytes = 0;
 
   constructor(exports: FabricExports, bytes: Uint8Array) {
     this.#exports = exports;
@@ -674,6 +676,16 @@ class WasmOutboxMemory implements OutboxMemory {
 
   takenBytes(): number {
     return unsigned(this.#exports.takenBytes());
+  }
+
+  countInput(bytes: number): void {
+    this.#ingestedBytes += bytes;
+  }
+
+  ingestedBytes(): number {
+    const bytes = this.#ingestedBytes;
+    this.#ingestedBytes = 0;
+    return bytes;
   }
 
   keepReady(blocks: number, max: number, prepare: OnPages): boolean {

@@ -586,6 +586,7 @@ export class PlainFabric implements Fabric {
   readonly outboxMemory: OutboxMemory = {
     blockBytes: 0,
     takenBytes: () => 0,
+    ingestedBytes: () => 0,
     keepReady: () => true,
     *releaseIdle() {
       yield;

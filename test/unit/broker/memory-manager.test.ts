@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";
+import { noSlot } from "../../../src/wasm/fabric.ts";
 import { wasmImplementationsFound } from "../../contract/fabric/fabric-implementations.ts";
 import { bytes, type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
@@ -150,6 +151,25 @@ for (const { name, create } of wasmImplementationsFound) {
         pass(publisher, receiver, 20);
         await time.run(250);
       }
+      expect(seen.prepared).toBe(0);
+      stateWriter[Symbol.dispose]();
+    });
+
+    test("pre-allocates nothing for messages that the server itself sends", async () => {
+      const { time, stage, seen, stateWriter, receiver } = openScene(create);
+      const message = {
+        account: stage.account,
+        origin: noSlot,
+        subject: "a",
+        reply: "",
+        headers: bytes(""),
+        body: thousand,
+      };
+      for (let megabytes = 0; megabytes < 150; megabytes += 1) {
+        expect(stage.fabric.publish(message)).toBe(1);
+        receiver.discard();
+      }
+      await time.run(aWhile);
       expect(seen.prepared).toBe(0);
       stateWriter[Symbol.dispose]();
     });
