@@ -25,6 +25,8 @@ import {
   SystemTransport,
 } from "../jetstream/meta-group/system-transport.ts";
 import type { ClusterImport } from "../jetstream/nats-import/cluster-import.ts";
+import { hasSpaceAfter } from "../jetstream/store/file/space-probe.ts";
+import { SpaceWatch } from "../jetstream/store/file/space-watch.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { TieredStorage } from "../jetstream/tier/tiered-storage.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -47,8 +49,6 @@ import {
   loadUnjoinedStore,
 } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
-import { hasSpaceAfter } from "./space-probe.ts";
-import { SpaceWatch } from "./space-watch.ts";
 
 const slowUploadMillis = 2000;
 const maxProbeWaitMillis = 100;

@@ -16,9 +16,9 @@ import { infoKind } from "../api/streams.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerRequest } from "../consumer/config/consumer-config-json.ts";
 import { deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
-import { isFastBatchReply } from "../stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest } from "../stream/config/stream-config-json.ts";
+import { isFastBatchReply } from "../stream/publish/fast-batch-reply.ts";
 import { type Rights, unknownRights } from "./rights.ts";
 
 type HeaderRules<User> = ReadonlyMap<string, HeaderRule<User>>;

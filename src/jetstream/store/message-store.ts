@@ -324,3 +324,6 @@ export interface MessageStore {
   /** The store's memory use excluding the messages themselves, for the monitoring endpoints. */
   readonly memoryBytes: number;
 }
+
+/** The highest sequence that a stream may skip to. It leaves about four billion safe integers for further messages. */
+export const largestJump: number = 2 ** 53 - 2 ** 32;

@@ -63,3 +63,20 @@ export interface StoreIntegrity {
   /** Keeps readers waiting, because a replica that may have an awaited message has not replied yet. */
   keepWaiting(): void;
 }
+
+export type SequenceState = "present" | "lost" | "removed";
+
+/** The state of a sequence that the store has reached, and the last sequence of the run that has the same state. */
+export function runAt(
+  integrity: StoreIntegrity,
+  sequence: number,
+): { readonly state: SequenceState; readonly last: number } {
+  const present = integrity.nextPresent(sequence);
+  if (present === sequence) {
+    return { state: "present", last: integrity.nextAbsent(sequence) - 1 };
+  }
+  const lost = integrity.lost.nextPresent(sequence);
+  return lost === sequence
+    ? { state: "lost", last: integrity.lost.nextAbsent(sequence) - 1 }
+    : { state: "removed", last: (lost < 0 ? present : Math.min(present, lost)) - 1 };
+}

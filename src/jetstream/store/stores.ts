@@ -6,9 +6,9 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { HistogramView } from "../../base/histogram.ts";
 import type { DiskStatus } from "../../storage/file/disk-progress.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
-import type { ArchiveDeletions, DeletionStatus } from "../tier/archive/archive-deletions.ts";
 import type { CostKind } from "./message-cost.ts";
 import type { MessageStore } from "./message-store.ts";
+import type { DeletionStatus, PendingDeletions } from "./pending-deletions.ts";
 import type { ScrubStatus } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
 
@@ -124,7 +124,7 @@ export interface Stores {
    */
   removeStream(location: StreamLocation, onDone: OnDone, isDeleted?: boolean): void;
   /** Absent for stores in memory. */
-  readonly archiveDeletions?: ArchiveDeletions;
+  readonly archiveDeletions?: PendingDeletions;
   removeConsumer(location: StreamLocation, name: string, onDone: OnDone): void;
   /** Moves a stream's files to `directory`, in the layout that a standalone server expects. Its stores must be closed. */
   setAside(location: StreamLocation, directory: string, onDone: OnDone): void;

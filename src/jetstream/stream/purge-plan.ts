@@ -4,10 +4,9 @@
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { maxStepCost } from "../store/index/search-costs.ts";
-import type { MessageStore } from "../store/message-store.ts";
+import { largestJump, type MessageStore } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { coldSequence } from "../store/unreadable.ts";
-import { largestJump } from "./publish/rules/limits.ts";
 import { maxIndividualNotifications } from "./removal.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { PurgeEntry } from "./stream-entry.ts";

@@ -4,11 +4,11 @@
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { CostKind } from "../../store/message-cost.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
-import type { StagedView } from "../../stream/batch/batch-view.ts";
 import type { CommitTarget } from "../../stream/committer.ts";
 import { DuplicateWindow } from "../../stream/publish/duplicate-window.ts";
 import { IdHash } from "../../stream/publish/id-hash.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
+import type { StagedView } from "../../stream/publish/staged-view.ts";
 import { mayRemove, type StreamEntry } from "../../stream/stream-entry.ts";
 import type { RetentionView } from "../../stream/stream-view.ts";
 import { ChangesReader } from "./changes-reader.ts";

@@ -6,6 +6,7 @@
 // applied every entry that the peers had.
 
 import type { ReplicaId } from "../../../replication/replica-id.ts";
+import type { SequenceState } from "../../store/store-integrity.ts";
 import { readModeOf } from "../../stream/config/read-config.ts";
 import {
   decide,
@@ -13,7 +14,6 @@ import {
   digestOf,
   eachHash,
   HashCursor,
-  type SequenceState,
   takeInventory,
   uniformRanges,
 } from "./range-inventory.ts";

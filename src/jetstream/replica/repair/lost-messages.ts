@@ -6,13 +6,12 @@ import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { MessageView } from "../../store/message-view.ts";
-import type { SequenceView } from "../../store/store-integrity.ts";
+import { runAt, type SequenceView } from "../../store/store-integrity.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
 import { readEntry } from "../log/entry-reader.ts";
 import { EntryWriter } from "../log/entry-writer.ts";
 import { draftedFrom, eachEntry } from "../snapshot/stream-snapshot.ts";
 import { FetchPipeline } from "./fetch-pipeline.ts";
-import { runAt } from "./range-inventory.ts";
 import { addRun, eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";
 
 const maxWantedRuns = 500;

@@ -1,7 +1,7 @@
 // Lists what a replica has in a range of sequences, and decides which side is right where replicas differ.
 
 import { MessageView } from "../../store/message-view.ts";
-import type { StoreIntegrity } from "../../store/store-integrity.ts";
+import { runAt, type SequenceState, type StoreIntegrity } from "../../store/store-integrity.ts";
 import { addRun, eachRun, type Inventory, type Runs } from "./repair-message.ts";
 
 /** An inventory ends early at any of these limits, so that taking it is one short step. */
@@ -13,23 +13,6 @@ export const deepInventoryBytes: number = 3 * maxHashedBytes;
 
 /** Stands for the hash of an uploaded message, which is not compared: all replicas share one copy of it. */
 const notHashed = 0;
-
-export type SequenceState = "present" | "lost" | "removed";
-
-/** The state of a sequence that the store has reached, and the last sequence of the run that has the same state. */
-export function runAt(
-  integrity: StoreIntegrity,
-  sequence: number,
-): { readonly state: SequenceState; readonly last: number } {
-  const present = integrity.nextPresent(sequence);
-  if (present === sequence) {
-    return { state: "present", last: integrity.nextAbsent(sequence) - 1 };
-  }
-  const lost = integrity.lost.nextPresent(sequence);
-  return lost === sequence
-    ? { state: "lost", last: integrity.lost.nextAbsent(sequence) - 1 }
-    : { state: "removed", last: (lost < 0 ? present : Math.min(present, lost)) - 1 };
-}
 
 export interface TakenInventory extends Inventory {
   readonly readBytes: number;

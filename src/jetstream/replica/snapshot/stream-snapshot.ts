@@ -9,7 +9,7 @@ import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { type SnapshotSource, TermHistory } from "../../../replication/replicated-state.ts";
 import { MessageView } from "../../store/message-view.ts";
-import type { SequenceView } from "../../store/store-integrity.ts";
+import { runAt, type SequenceView } from "../../store/store-integrity.ts";
 import type { Archive, RemoteObject } from "../../store/store-tier.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
@@ -20,7 +20,6 @@ import type { Stream } from "../../stream/stream.ts";
 import { objectFrom } from "../../tier/upload/upload-plan.ts";
 import { entryKind } from "../log/entry-layout.ts";
 import { EntryWriter, originEntries } from "../log/entry-writer.ts";
-import { runAt } from "../repair/range-inventory.ts";
 
 /** A piece ends after the message that reaches this size or count. Publishers wait while a piece is built or applied. */
 const maxPieceBytes = 256 * 1024;

@@ -6,17 +6,8 @@ import { hasWildcard } from "../../../subjects/subject.ts";
 import type { CostKind } from "../../store/message-cost.ts";
 import type { IdHash } from "../publish/id-hash.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
+import { isStagedView, type StagedView } from "../publish/staged-view.ts";
 import type { StreamView } from "../stream-view.ts";
-
-/** A view that also includes messages that are not stored yet. */
-export interface StagedView extends StreamView {
-  /** Returns null if the sequence is already stored or not assigned yet. */
-  stagedAt(sequence: number): MessageDraft | null;
-}
-
-export function isStagedView(view: StreamView): view is StagedView {
-  return "stagedAt" in view;
-}
 
 interface SubjectInBatch {
   last: number;

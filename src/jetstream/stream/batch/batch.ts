@@ -3,6 +3,7 @@
 
 import { byteTextAt } from "../../../base/byte-text.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
+import { isFastBatchReply } from "../publish/fast-batch-reply.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
@@ -10,7 +11,6 @@ import type { BatchTotals } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
 import { AtomicBatches, type StagedBatch } from "./atomic-batch.ts";
 import { FastBatches, type FastBatchState } from "./fast-batch.ts";
-import { isFastBatchReply } from "./fast-batch-reply.ts";
 
 export interface UnfinishedBatches {
   readonly atomic: readonly StagedBatch[];

@@ -4,16 +4,16 @@
 import { byteTextAt, readableText } from "../../../base/byte-text.ts";
 import { withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import {
+  type FastBatchPublish,
+  isFastBatchReply,
+  parseFastBatchReply,
+} from "../publish/fast-batch-reply.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import { needsLaterApi } from "../publish/rules/headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { BatchTotals } from "../stream-deps.ts";
-import {
-  type FastBatchPublish,
-  isFastBatchReply,
-  parseFastBatchReply,
-} from "./fast-batch-reply.ts";
 import {
   batchAck,
   flowAck,

@@ -8,7 +8,7 @@ import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { inUtc } from "../../../formats/json-kinds.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import { largestJump } from "../publish/rules/limits.ts";
+import { largestJump } from "../../store/message-store.ts";
 import { cachingRefusal } from "./caching-config.ts";
 import { readModeRefusal } from "./read-config.ts";
 import { originRefusal } from "./source-config-check.ts";

@@ -7,7 +7,7 @@ import type { MessageContent } from "../../../storage/log/record.ts";
 import { unknownSender } from "../../failover/publishes/receipts.ts";
 import { type CostKind, messageCost, runCost } from "../../store/message-cost.ts";
 import { emptyMessage, type MessageRun, messageTag } from "../../store/message-store.ts";
-import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
+import { isFastBatchReplyAt } from "./fast-batch-reply.ts";
 import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";
 

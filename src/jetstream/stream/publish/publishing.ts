@@ -12,7 +12,6 @@ import { type Receipts, receiptOf, senderOf } from "../../failover/publishes/rec
 import { resolveRepeated } from "../../failover/publishes/repeated-publish.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
-import { isFastBatchReplyAt } from "../batch/fast-batch-reply.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { Expiry } from "../expiry.ts";
@@ -22,6 +21,7 @@ import { holdOf, nameOf } from "../stream-name.ts";
 import type { StreamView } from "../stream-view.ts";
 import type { Visibility } from "../visibility.ts";
 import { Admission, type AdmittingStream } from "./admission.ts";
+import { isFastBatchReplyAt } from "./fast-batch-reply.ts";
 import { type GrowingStream, GrowthLimit } from "./growth-limit.ts";
 import type { MessageClock } from "./message-clock.ts";
 import type { MessageDraft } from "./message-draft.ts";

@@ -6,6 +6,7 @@ import { messageOrRethrow } from "../../../base/server-error.ts";
 import { TimerSet } from "../../../base/timer.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
 import type { Timers } from "../../../ports/timers.ts";
+import type { PendingDeletions } from "../../store/pending-deletions.ts";
 import type { Archive } from "../../store/store-tier.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import {
@@ -16,7 +17,6 @@ import {
   streamPrefix,
   type TieredStorage,
 } from "../tiered-storage.ts";
-import type { ArchiveDeletions } from "./archive-deletions.ts";
 import { markerKey, namedOwners, unlistedRootProblem } from "./archive-owners.ts";
 import type { RestoreProgress } from "./archive-restore.ts";
 import { BucketError, BucketRequests, inParallel } from "./bucket-requests.ts";
@@ -73,7 +73,7 @@ const identityKind = shape("description", {
 
 export class ArchiveCatalog implements Disposable {
   readonly tieredStorage: TieredStorage;
-  readonly deletions: ArchiveDeletions;
+  readonly deletions: PendingDeletions;
   readonly #timers: Timers;
   readonly #tasks: Set<BucketRequests> = new Set();
   /** By the restored stream's owner. */
@@ -83,7 +83,7 @@ export class ArchiveCatalog implements Disposable {
   readonly #searches: Promise<unknown>[] = [];
   #isDisposed = false;
 
-  constructor(tieredStorage: TieredStorage, deletions: ArchiveDeletions, timers: Timers) {
+  constructor(tieredStorage: TieredStorage, deletions: PendingDeletions, timers: Timers) {
     this.tieredStorage = tieredStorage;
     this.deletions = deletions;
     this.#timers = timers;

@@ -11,17 +11,11 @@ import type { ObjectStore } from "../../../ports/object-store.ts";
 import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { decode, encode, flag, list, record, text } from "../../codec.ts";
+import type { DeletionStatus, PendingDeletions } from "../../store/pending-deletions.ts";
 import type { StreamName } from "../tiered-storage.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { ManifestLocation } from "./manifest.ts";
-
-/** The deleted streams whose objects may still be in the bucket. */
-export interface DeletionStatus {
-  readonly streams: number;
-  /** Why the latest attempt to delete them failed; null if it did not. */
-  readonly problem: string | null;
-}
 
 /** The account and stream say where its files are stored. */
 interface Entry extends ManifestLocation, StreamName {
@@ -43,7 +37,7 @@ const entriesCodec = list(
   }),
 );
 
-export class ArchiveDeletions implements Disposable {
+export class ArchiveDeletions implements PendingDeletions, Disposable {
   readonly #deps: LogDeps;
   readonly #directory: string;
   /** Null on a server without `tiered_storage`, which only records deletions. */
@@ -102,7 +96,6 @@ export class ArchiveDeletions implements Disposable {
     }
   }
 
-  /** Returns the reason if the entry is not durable; it is then still carried out unless the server stops. */
   prepare({ directory, owner }: ManifestLocation, { account, stream }: StreamName): string | null {
     if (!this.#entries.has(owner)) {
       this.#entries.set(owner, { directory, owner, account, stream, isConfirmed: false });
@@ -110,7 +103,6 @@ export class ArchiveDeletions implements Disposable {
     return this.#save();
   }
 
-  /** Drops a prepared entry. Returns the reason if that is not durable, and the entry then stays. */
   cancel(owner: string): string | null {
     const entry = this.#entries.get(owner);
     this.#entries.delete(owner);
@@ -121,7 +113,6 @@ export class ArchiveDeletions implements Disposable {
     return failure;
   }
 
-  /** Starts a prepared deletion. Does nothing if it was cancelled. */
   confirm(owner: string): void {
     const entry = this.#entries.get(owner);
     if (entry?.isConfirmed === false && !this.#isDisposed) {
@@ -130,7 +121,6 @@ export class ArchiveDeletions implements Disposable {
     }
   }
 
-  /** Starts the deletion of a copy that has no files on this server. Returns the reason if the entry is not durable. */
   release({ directory, owner }: ManifestLocation): string | null {
     if (!this.#entries.has(owner)) {
       this.#begin({ directory, owner, account: "", stream: "", isConfirmed: true });

@@ -5,8 +5,6 @@ import { assert } from "../../../base/assert.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
-import type { FileCheckpoints } from "../../store/file/file-checkpoints.ts";
-import type { LostList } from "../../store/file/lost-list.ts";
 import type { MessageIndex } from "../../store/index/message-index.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -35,13 +33,25 @@ export interface TierIntegrity {
   reviewSoon(): void;
 }
 
+/** The part of the store's list of lost messages that the tier uses. */
+interface TierLostList {
+  readonly all: SequenceSet;
+  restored(sequence: number): void;
+}
+
+/** The part of the store's checkpoints that the tier uses. */
+interface TierCheckpoints {
+  isTierSaved: () => boolean;
+  request(): void;
+}
+
 export interface FileTierDeps {
   readonly context: TierContext & { readonly isReplayable: boolean };
   readonly log: SegmentedLog;
   readonly index: MessageIndex;
-  readonly lost: LostList;
+  readonly lost: TierLostList;
   readonly integrity: TierIntegrity;
-  readonly checkpoints: FileCheckpoints;
+  readonly checkpoints: TierCheckpoints;
   readonly store: Pick<MessageStore, "describe" | "remove" | "removeBelow" | "nextPresent">;
   readonly whenLogSynced: (onSynced: () => void) => void;
 }

@@ -10,11 +10,11 @@ import { apiLevel } from "../../../engine-settings.ts";
 import { throwIfAwaited } from "../../../store/message-reads.ts";
 import type { MessageStore } from "../../../store/message-store.ts";
 import { MessageView } from "../../../store/message-view.ts";
-import { isStagedView } from "../../batch/batch-view.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
 import { NatsHeaders, natsHeader } from "../nats-headers.ts";
+import { isStagedView } from "../staged-view.ts";
 
 /** The largest header length that fits the length field of a stored record. */
 export const maxHeaderBytes = 65_535;

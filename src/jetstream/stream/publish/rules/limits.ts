@@ -20,9 +20,6 @@ export type Admitted = number | ApiError;
 /** Larger records are rejected because nats-server treats them as corrupt in a file store. */
 export const maxFileRecordBytes: number = 32 * 1024 * 1024;
 
-/** The highest sequence that a stream may skip to. It leaves about four billion safe integers for further messages. */
-export const largestJump: number = 2 ** 53 - 2 ** 32;
-
 const usedUp: ApiError = apiErrors.streamStoreFailed("sequence numbers exhausted");
 const subjectTooLong: ApiError = apiErrors.streamStoreFailed("subject too long");
 const tooLarge: ApiError = apiErrors.streamStoreFailed("message too large");

@@ -2,15 +2,13 @@
 
 import { expect, test } from "bun:test";
 import { VarintReader } from "../../../../../src/formats/varint-reader.ts";
-import {
-  decide,
-  type SequenceState,
-} from "../../../../../src/jetstream/replica/repair/range-inventory.ts";
+import { decide } from "../../../../../src/jetstream/replica/repair/range-inventory.ts";
 import {
   decodeRepair,
   encodeRepair,
   type RepairMessage,
 } from "../../../../../src/jetstream/replica/repair/repair-message.ts";
+import type { SequenceState } from "../../../../../src/jetstream/store/store-integrity.ts";
 
 const inventory = { below: 9, present: [1, 2], lost: [4, 4], hashes: [7, 2 ** 32 - 1] };
 const messages: readonly RepairMessage[] = [

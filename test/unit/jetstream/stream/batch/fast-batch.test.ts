@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { parseFastBatchReply } from "../../../../../src/jetstream/stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { parseFastBatchReply } from "../../../../../src/jetstream/stream/publish/fast-batch-reply.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
 import { AccountRig, type Headers } from "../stream-rig.ts";

@@ -1,8 +1,8 @@
 // Finds out whether a store has space again after a failure that its volume's free space does not explain: a quota, a lack of inodes,
 // or another volume that holds some of the streams.
 
-import { failureOf } from "../base/server-error.ts";
-import type { Disk } from "../ports/disk.ts";
+import { failureOf } from "../../../base/server-error.ts";
+import type { Disk } from "../../../ports/disk.ts";
 
 /** A restart creates several files. */
 const probeFiles = 16;

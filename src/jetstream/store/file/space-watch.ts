@@ -1,9 +1,9 @@
 // Waits until a full volume has space again, so that JetStream can be restarted on it.
 
-import { backoffMillis } from "../base/backoff.ts";
-import { Timer } from "../base/timer.ts";
-import type { DiskSpace } from "../jetstream/disk-headroom.ts";
-import type { Host } from "../ports/host.ts";
+import { backoffMillis } from "../../../base/backoff.ts";
+import { Timer } from "../../../base/timer.ts";
+import type { Host } from "../../../ports/host.ts";
+import type { DiskSpace } from "../../disk-headroom.ts";
 
 /** JetStream restarts after a full disk when this much is free, or `minFreeShare` of a small volume. */
 const minResumeBytes = 16 * 1024 * 1024;
