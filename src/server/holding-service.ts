@@ -4,22 +4,23 @@
 import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
+import { domainQueue } from "../jetstream/api/domain-subjects.ts";
 import { heldStreamOf } from "../jetstream/failover/hold/held-stream.ts";
 import { Holding } from "../jetstream/failover/hold/holding.ts";
 import type { HoldingDeps } from "../jetstream/failover/hold/holding-deps.ts";
 import type { Sender } from "../jetstream/failover/hold/notice.ts";
+import { watchLinkedPulls } from "../jetstream/failover/pulls/unconfirmed-pulls.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import { flushAll, type LinkSession, maxRoundTripOf } from "../links/link-session.ts";
+import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
-import type { SlotIndex } from "../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
-import { watchLinkedPulls } from "./unconfirmed-pulls.ts";
 
 /** These are read on each use, because the links and JetStream are created later. */
 export interface HoldingServiceDeps extends ServerParts {
@@ -117,7 +118,17 @@ export class HoldingService implements Service {
     broker.memory.report("held_messages", () => this.holding.heldBytes);
     broker.accountListeners.add({ onAccountClosing: (one) => this.holding.dropAccount(one) });
     const { leafnodes } = this.#deps.leafnodes;
-    const watchPulls = watchLinkedPulls({ ...this.#deps.host, broker, later: this.#later });
+    const watchPulls = watchLinkedPulls({
+      ...this.#deps.host,
+      later: this.#later,
+      silentPeers: broker.silentPeers,
+      linkAt: (slot) => {
+        const session = broker.connections.at(slot)?.session;
+        return session instanceof LinkSession ? session : null;
+      },
+      internalSlot: noSlot,
+      domainQueue,
+    });
     leafnodes.onJoined = (link): void => {
       if (link.account) {
         watchPulls(broker.internalClient(link.account));

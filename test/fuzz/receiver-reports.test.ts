@@ -8,7 +8,7 @@ import {
   encodeReport,
   type Report,
   type ReportMessage,
-} from "../../src/jetstream/failover/pulls/receiver-report.ts";
+} from "../../src/jetstream/failover/pulls/copies/receiver-report.ts";
 import { type ReceiverState, unknownOrigin } from "../../src/jetstream/stream/receiver-state.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import { scaled, seedOr } from "../support/seeds.ts";

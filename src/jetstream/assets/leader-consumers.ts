@@ -18,11 +18,11 @@ import { copyPending, type StateClock } from "../consumer/state/consumer-state.t
 import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
 import { areAllStored } from "../consumer/state/removals.ts";
 import { LeaderPause } from "../failover/leader-pause.ts";
-import { AnnouncedConsumers } from "../failover/pulls/announced-consumers.ts";
-import { CopyFetch, sendCopy } from "../failover/pulls/copy-exchange.ts";
-import { ReceiverCopy } from "../failover/pulls/receiver-copy.ts";
-import { decodeReport } from "../failover/pulls/receiver-report.ts";
-import { ReceiverReporter } from "../failover/pulls/receiver-reporter.ts";
+import { AnnouncedConsumers } from "../failover/pulls/copies/announced-consumers.ts";
+import { CopyFetch, sendCopy } from "../failover/pulls/copies/copy-exchange.ts";
+import { ReceiverCopy } from "../failover/pulls/copies/receiver-copy.ts";
+import { decodeReport } from "../failover/pulls/copies/receiver-report.ts";
+import { ReceiverReporter } from "../failover/pulls/copies/receiver-reporter.ts";
 import { unsentPollMillis } from "../failover/timing.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";

@@ -6,7 +6,7 @@ import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/ti
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
-import { passOnUnsent } from "../failover/pulls/departing-pulls.ts";
+import { passOnUnsent } from "../failover/pulls/leader/departing-pulls.ts";
 import { failoverActiveMillis } from "../failover/timing.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";

@@ -26,11 +26,11 @@ import {
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
+import { termBefore } from "../failover/previous-term.ts";
 import { ElectionGrace } from "../failover/publishes/election-grace.ts";
 import { LateReplies } from "../failover/publishes/late-replies.ts";
 import { ReceiptReports } from "../failover/publishes/receipt-reports.ts";
 import { uncommittedPublishes } from "../failover/publishes/uncommitted-publishes.ts";
-import { termBefore } from "../failover/pulls/receiver-reporter.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { usesCaching } from "../stream/config/caching-config.ts";
 import { readModeOf } from "../stream/config/read-config.ts";

@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import { featureLevels } from "../../../src/formats/peer-features.ts";
 import { StreamHold } from "../../../src/jetstream/failover/hold/stream-hold.ts";
-import { decodeReport } from "../../../src/jetstream/failover/pulls/receiver-report.ts";
+import { decodeReport } from "../../../src/jetstream/failover/pulls/copies/receiver-report.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { leaderOf, prepare, stream } from "./maintained-stream.ts";

@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { required } from "../../../src/base/assert.ts";
-import { RecentAcks } from "../../../src/jetstream/failover/pulls/recent-acks.ts";
+import { RecentAcks } from "../../../src/jetstream/failover/pulls/acks/recent-acks.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { seeds } from "../../support/seeds.ts";
 import { withoutGrace } from "./leader-failures.ts";

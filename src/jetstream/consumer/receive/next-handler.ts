@@ -4,7 +4,7 @@ import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
-import { streamNameOf } from "../../failover/pulls/departing-pulls.ts";
+import { streamNameOf } from "../../failover/pulls/leader/departing-pulls.ts";
 import {
   continuedReplyOf,
   endedReplyOf,
@@ -18,7 +18,7 @@ import type { StreamName } from "../../stream/stream-name.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { PullRequest } from "./pull-queue.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
-import { PullRequestReader } from "./pull-request.ts";
+import { PullRequestReader } from "./pull-spec.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
@@ -138,7 +138,7 @@ export class NextHandler implements Subscriber {
     return ways.includes("route") || ways.includes("gateway");
   }
 
-  /** The sender of such a request forgets it at the next PONG (server/unconfirmed-pulls.ts). */
+  /** The sender of such a request forgets it at the next PONG (jetstream/failover/pulls/unconfirmed-pulls.ts). */
   #isConfirmedByPong(message: PassingMessage): boolean {
     const source = this.#core.accountClient.sourceOf?.(message);
     return source === "leafnode" || source === "hub" || isOfHub(message);

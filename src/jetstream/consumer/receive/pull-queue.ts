@@ -11,7 +11,7 @@ import {
   unknownEntry,
   unknownOrigin,
 } from "../../stream/receiver-state.ts";
-import type { PullSpec } from "./pull-request.ts";
+import type { PullSpec } from "./pull-spec.ts";
 
 const noPriority = Number.MAX_SAFE_INTEGER;
 const never = Number.POSITIVE_INFINITY;

@@ -13,11 +13,11 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { standbySubject } from "../../../subjects/reserved.ts";
-import { DepartingPulls } from "../../failover/pulls/departing-pulls.ts";
-import { InboxRequests } from "../../failover/pulls/inbox-requests.ts";
-import { OrderedPosition } from "../../failover/pulls/ordered-position.ts";
-import { ParkedPulls } from "../../failover/pulls/parked-pulls.ts";
-import { PullTakeover, type TakeoverTarget } from "../../failover/pulls/pull-takeover.ts";
+import { DepartingPulls } from "../../failover/pulls/leader/departing-pulls.ts";
+import { InboxRequests } from "../../failover/pulls/leader/inbox-requests.ts";
+import { OrderedPosition } from "../../failover/pulls/leader/ordered-position.ts";
+import { ParkedPulls } from "../../failover/pulls/leader/parked-pulls.ts";
+import { PullTakeover, type TakeoverTarget } from "../../failover/pulls/leader/pull-takeover.ts";
 import type { Resumption } from "../../failover/pulls/resumed-pull.ts";
 import {
   importCheckMillis,
@@ -41,7 +41,7 @@ import { OneShotTimer } from "../one-shot-timer.ts";
 import { isShortLived } from "../state/consumer-store.ts";
 import { PinnedClient } from "./pinned-client.ts";
 import { PullQueue, type PullRequest } from "./pull-queue.ts";
-import type { PullSpec } from "./pull-request.ts";
+import type { PullSpec } from "./pull-spec.ts";
 import type { Receiver } from "./receiver.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 

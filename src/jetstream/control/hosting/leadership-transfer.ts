@@ -10,7 +10,7 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import type { Holding } from "../../failover/hold/holding.ts";
 import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
-import { canHandOver } from "../../failover/pulls/receiver-reporter.ts";
+import { canHandOver } from "../../failover/pulls/handover-support.ts";
 import {
   handoverPollMillis,
   handoverRetryMillis,

@@ -436,7 +436,8 @@ export class LocalReplicas implements ReplicaHost {
       );
     } else {
       state.replicated.maintain();
-      this.#registry.pulls.note(replica.id, state);
+      const copy = state.local.leaderConsumers?.receivers;
+      this.#registry.pulls.note(replica.id, state.replicated.stream, copy);
     }
   }
 

@@ -19,6 +19,7 @@ import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
 import { heldStreamOf } from "../../failover/hold/held-stream.ts";
 import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
+import { PullCheckpoint } from "../../failover/pulls/pull-checkpoint.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StoredReplicas } from "../../meta-group/stored-replicas.ts";
 import type { StreamLocation } from "../../store/stores.ts";
@@ -26,7 +27,6 @@ import type { ReceiverState } from "../../stream/receiver-state.ts";
 import { idOf, nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
-import { PullCheckpoint } from "./pull-checkpoint.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 
 export interface LocalReplicasDeps

@@ -5,7 +5,10 @@ import { ServerError } from "../../../base/server-error.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import { decodeSavedStates, encodeSavedStates } from "../../failover/pulls/receiver-report.ts";
+import {
+  decodeSavedStates,
+  encodeSavedStates,
+} from "../../failover/pulls/copies/receiver-report.ts";
 import { maxOrphanMillis } from "../../failover/timing.ts";
 import { statesOf } from "../../stream/receiver-state.ts";
 import { nameOf } from "../../stream/stream-name.ts";

@@ -9,7 +9,7 @@ import { hasFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { Message } from "../../../replication/replicated-state.ts";
-import { termBefore } from "../pulls/receiver-reporter.ts";
+import { termBefore } from "../previous-term.ts";
 import { Receipts, unknownSender } from "./receipts.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */

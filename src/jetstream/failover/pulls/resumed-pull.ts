@@ -6,7 +6,7 @@ import { holdHashOf } from "../../../base/holds.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { headerValue, withHeader } from "../../../protocol/headers.ts";
-import { PullRequestReader, type PullSpec } from "../../consumer/receive/pull-request.ts";
+import { PullRequestReader, type PullSpec } from "../../consumer/receive/pull-spec.ts";
 import {
   anyTerm,
   type ContinuedReply,

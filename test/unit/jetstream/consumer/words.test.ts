@@ -13,7 +13,7 @@ import {
   ackPattern,
   flowControlPrefix,
 } from "../../../../src/jetstream/consumer/ack/ack-subject.ts";
-import { parsePullRequest } from "../../../../src/jetstream/consumer/receive/pull-request.ts";
+import { parsePullRequest } from "../../../../src/jetstream/consumer/receive/pull-spec.ts";
 import { ChangeWriter, replay } from "../../../../src/jetstream/consumer/state/consumer-changes.ts";
 import { ConsumerLedger } from "../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import {

@@ -1,9 +1,9 @@
 // Encodes the messages in which a leader reports the receiver state of its consumers. Times travel relative to the moment of sending,
 // so the servers' clocks need not agree.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { hasFeature } from "../../../formats/peer-features.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import { concatBytes, utf8Bytes, utf8Text } from "../../../../base/bytes.ts";
+import { hasFeature } from "../../../../formats/peer-features.ts";
+import type { Clock } from "../../../../ports/clock.ts";
 import {
   bytes,
   type Codec,
@@ -17,7 +17,7 @@ import {
   record,
   text,
   variants,
-} from "../../codec.ts";
+} from "../../../codec.ts";
 import {
   type FlowState,
   type PullOrigin,
@@ -25,7 +25,7 @@ import {
   type ReceiverState,
   type StreamStates,
   unknownOrigin,
-} from "../../stream/receiver-state.ts";
+} from "../../../stream/receiver-state.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc0);

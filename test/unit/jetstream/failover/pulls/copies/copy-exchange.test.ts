@@ -1,13 +1,13 @@
 // Checks how long a new leader waits for another replica's copy of the receiver state, which arrives in parts.
 
 import { expect, test } from "bun:test";
-import { protocolLevel } from "../../../../../src/formats/peer-features.ts";
-import { CopyFetch } from "../../../../../src/jetstream/failover/pulls/copy-exchange.ts";
-import { ReceiverCopy } from "../../../../../src/jetstream/failover/pulls/receiver-copy.ts";
-import type { CopyPart } from "../../../../../src/jetstream/failover/pulls/receiver-report.ts";
-import type { ReplicaGroup } from "../../../../../src/replication/replica-group.ts";
-import type { ReplicaId } from "../../../../../src/replication/replica-id.ts";
-import { SimulatedTime } from "../../../../simulation/host/simulated-time.ts";
+import { protocolLevel } from "../../../../../../src/formats/peer-features.ts";
+import { CopyFetch } from "../../../../../../src/jetstream/failover/pulls/copies/copy-exchange.ts";
+import { ReceiverCopy } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-copy.ts";
+import type { CopyPart } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-report.ts";
+import type { ReplicaGroup } from "../../../../../../src/replication/replica-group.ts";
+import type { ReplicaId } from "../../../../../../src/replication/replica-id.ts";
+import { SimulatedTime } from "../../../../../simulation/host/simulated-time.ts";
 
 const peer = "peer-1" as ReplicaId;
 const group = {

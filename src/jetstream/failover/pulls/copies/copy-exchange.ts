@@ -1,15 +1,15 @@
 // Gives a new leader the best copy of the receiver state that the other replicas have. Raft elects a replica by its log, so the winner
 // may have restarted, or missed the last reports of its predecessor.
 
-import type { Gradual } from "../../../base/gradual.ts";
-import { Timer } from "../../../base/timer.ts";
-import { hasFeature } from "../../../formats/peer-features.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import type { Timers } from "../../../ports/timers.ts";
-import type { ReplicaMessage } from "../../../replication/frame.ts";
-import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import type { ReceiverState } from "../../stream/receiver-state.ts";
-import { maxCopyMillis, maxCopyPartMillis } from "../timing.ts";
+import type { Gradual } from "../../../../base/gradual.ts";
+import { Timer } from "../../../../base/timer.ts";
+import { hasFeature } from "../../../../formats/peer-features.ts";
+import type { Clock } from "../../../../ports/clock.ts";
+import type { Timers } from "../../../../ports/timers.ts";
+import type { ReplicaMessage } from "../../../../replication/frame.ts";
+import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
+import type { ReceiverState } from "../../../stream/receiver-state.ts";
+import { maxCopyMillis, maxCopyPartMillis } from "../../timing.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import { type CopyPart, type CopyRequest, encodeReport } from "./receiver-report.ts";
 

@@ -1,18 +1,18 @@
 // Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once. It also
 // tells that leader which deliveries were never sent.
 
-import type { ConsumerCore } from "../../consumer/consumer-core.ts";
-import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
+import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
 import {
   type ContinuedReply,
   mayBeReplaced,
   noEntry,
   type OpenPull,
   unknownEntry,
-} from "../../stream/receiver-state.ts";
-import type { StreamName } from "../../stream/stream-name.ts";
-import { maxContinuedWaitMillis, maxOrphanMillis } from "../timing.ts";
-import { continuedMessage, unsentMessages } from "./resumed-pull.ts";
+} from "../../../stream/receiver-state.ts";
+import type { StreamName } from "../../../stream/stream-name.ts";
+import { maxContinuedWaitMillis, maxOrphanMillis } from "../../timing.ts";
+import { continuedMessage, unsentMessages } from "../resumed-pull.ts";
 
 export function streamNameOf({ deps: { settings, stream } }: ConsumerCore): StreamName {
   return { domain: settings.domain, account: stream.account, name: stream.name };

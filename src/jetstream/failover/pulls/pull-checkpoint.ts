@@ -5,12 +5,12 @@ import type { Gradual } from "../../../base/gradual.ts";
 import { failureOf } from "../../../base/server-error.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
-import type { LocalReplica } from "../../assets/local-replica.ts";
 import { bytes, decode, encode, list, record, text } from "../../codec.ts";
-import { decodeSavedStates, encodeSavedStates } from "../../failover/pulls/receiver-report.ts";
 import type { OpenPull } from "../../stream/receiver-state.ts";
-import { nameOf, type StreamName } from "../../stream/stream-name.ts";
-import type { ClusterBasis } from "../cluster-deps.ts";
+import { type NamedStream, nameOf, type StreamName } from "../../stream/stream-name.ts";
+import type { ReceiverCopy } from "./copies/receiver-copy.ts";
+import { decodeSavedStates, encodeSavedStates } from "./copies/receiver-report.ts";
+import type { PullFileDeps } from "./pull-file-deps.ts";
 
 const fileName = "pull-checkpoint";
 /** A larger checkpoint of pull requests is written less often than once a second. */
@@ -18,8 +18,6 @@ const maxBytesPerSecond = 128 * 1024;
 const stepPulls = 256;
 /** After a failed write, the next attempt waits this many rounds. */
 const retryRounds = 10;
-
-type Deps = Pick<ClusterBasis, "storage" | "directory" | "sealer">;
 
 interface Part {
   readonly replica: string;
@@ -34,7 +32,7 @@ interface ReplicaPulls {
 const fileCodec = list(record<Part>({ replica: text(), states: bytes }));
 
 export class PullCheckpoint {
-  readonly #deps: Deps;
+  readonly #deps: PullFileDeps;
   readonly #file: ReplacedFile;
   #found: Map<string, Part[]> = new Map();
   /** The replicas with requests: in the file, and in the current round. Null if the file must be written again. */
@@ -45,7 +43,7 @@ export class PullCheckpoint {
   #skippedRounds = 0;
   #isClosed = false;
 
-  constructor(deps: Deps) {
+  constructor(deps: PullFileDeps) {
     const { storage, directory, sealer } = deps;
     const content = (): Uint8Array => encode(fileCodec, this.#parts);
     this.#deps = deps;
@@ -62,21 +60,19 @@ export class PullCheckpoint {
   }
 
   /** Call it before the replica joins its group. */
-  restore(id: ReplicaId, { local }: LocalReplica): void {
+  restore(id: ReplicaId, copy: ReceiverCopy | undefined): void {
     for (const part of this.#found.get(`${id}`) ?? []) {
       const streams = decodeSavedStates(part.states, this.#deps.storage.clock, Infinity);
-      local.leaderConsumers?.receivers.restore(streams.flatMap(({ states }) => states));
+      copy?.restore(streams.flatMap(({ states }) => states));
     }
     this.#found.delete(`${id}`);
   }
 
   /** Call it once a second for each replica, and then `endRound`. */
-  note(id: ReplicaId, { local, replicated }: LocalReplica): void {
-    const pulls = local.leaderConsumers?.receivers.longPulls(
-      this.#deps.storage.clock.monotonicMillis(),
-    );
+  note(id: ReplicaId, stream: NamedStream, copy: ReceiverCopy | undefined): void {
+    const pulls = copy?.longPulls(this.#deps.storage.clock.monotonicMillis());
     if (pulls !== undefined && pulls.length > 0) {
-      this.#noted.set(id, { stream: nameOf(replicated.stream), pulls });
+      this.#noted.set(id, { stream: nameOf(stream), pulls });
     }
   }
 

@@ -1,9 +1,9 @@
 // Keeps the acknowledgements of deliveries that a failed leader had sent but not replicated. They arrive in any order, and possibly while
 // the consumer is still counting. When it reaches such a message, it records the delivery instead of sending it again.
 
-import type { Cursor } from "../../consumer/cursor.ts";
-import type { ConsumerLedger } from "../../consumer/state/consumer-ledger.ts";
-import { MessageView } from "../../store/message-view.ts";
+import type { Cursor } from "../../../consumer/cursor.ts";
+import type { ConsumerLedger } from "../../../consumer/state/consumer-ledger.ts";
+import { MessageView } from "../../../store/message-view.ts";
 
 /** The acknowledgements of unreplicated deliveries that a consumer keeps on a new leader. Further messages are delivered again. */
 const maxLostDeliveries = 2048;

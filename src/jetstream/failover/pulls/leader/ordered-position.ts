@@ -1,9 +1,9 @@
 // Lets an ordered pull consumer continue its sequences after a failure of its leader. The log has its position only with a delay, but
 // the entry server or the followers know the last delivery.
 
-import { bigNanosPerMilli } from "../../../base/time-units.ts";
-import type { ConsumerCore } from "../../consumer/consumer-core.ts";
-import type { LastDelivery, Reportable } from "../../stream/receiver-state.ts";
+import { bigNanosPerMilli } from "../../../../base/time-units.ts";
+import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
+import type { LastDelivery, Reportable } from "../../../stream/receiver-state.ts";
 
 export class OrderedPosition implements Reportable {
   reportId = 0;

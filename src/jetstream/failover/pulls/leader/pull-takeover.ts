@@ -1,10 +1,10 @@
 // Continues a consumer's pull requests on a new leader. It merges the copies that it has from the previous leader with the requests that
 // other servers resume, so that each is served once.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
-import { hasReturnAddress } from "../../../broker/imports/return-address.ts";
-import type { ConsumerCore } from "../../consumer/consumer-core.ts";
-import { ownEntry, PullRequest } from "../../consumer/receive/pull-queue.ts";
+import { byteTextBytes } from "../../../../base/byte-text.ts";
+import { hasReturnAddress } from "../../../../broker/imports/return-address.ts";
+import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
+import { ownEntry, PullRequest } from "../../../consumer/receive/pull-queue.ts";
 import {
   anyTerm,
   type ContinuedReply,
@@ -14,16 +14,16 @@ import {
   type Reportable,
   unknownEntry,
   unknownOrigin,
-} from "../../stream/receiver-state.ts";
+} from "../../../stream/receiver-state.ts";
 import {
   farPullSettleMillis,
   maxLateStatusMillis,
   maxOrphanMillis,
   resumeBurstMillis,
-} from "../timing.ts";
+} from "../../timing.ts";
+import type { Resumption } from "../resumed-pull.ts";
 import type { InboxRequests } from "./inbox-requests.ts";
 import type { ParkedPulls } from "./parked-pulls.ts";
-import type { Resumption } from "./resumed-pull.ts";
 import { applyTally } from "./tally-correction.ts";
 
 /** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */

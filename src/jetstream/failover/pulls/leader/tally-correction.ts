@@ -1,11 +1,11 @@
 // Decides which of a reply subject's open pull requests an entry server's resumed ones replace, and how much of them must stay because
 // its tally lacks it. In doubt a client gets too much, because it may wait forever for too little.
 
-import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
-import { noEntry, type PullOrigin, unknownEntry } from "../../stream/receiver-state.ts";
-import { maxResumeDelayMillis } from "../timing.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import { noEntry, type PullOrigin, unknownEntry } from "../../../stream/receiver-state.ts";
+import { maxResumeDelayMillis } from "../../timing.ts";
+import type { Owed, ResumedTally } from "../resumed-pull.ts";
 import { mayHaveEnteredAt, owedTo } from "./inbox-requests.ts";
-import type { Owed, ResumedTally } from "./resumed-pull.ts";
 
 const nothing: Owed = { messages: 0, bytes: 0 };
 

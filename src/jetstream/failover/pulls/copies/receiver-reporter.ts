@@ -1,16 +1,18 @@
 // Reports the receiver state of a leader's consumers to the other replicas, outside the Raft log, so that no pull request waits for a disk.
 // It sends changes while it leads, and the whole state when a follower lacks it or the leadership is handed over.
 
-import { assert } from "../../../base/assert.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
-import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import type { ReplicaId } from "../../../replication/replica-id.ts";
-import { mayBeReplaced, type Reportable, type Reporter } from "../../stream/receiver-state.ts";
-import type { Stream } from "../../stream/stream.ts";
-import type { LeaderPause } from "../leader-pause.ts";
-import { pullReportIntervalMillis } from "../timing.ts";
+import { assert } from "../../../../base/assert.ts";
+import type { PassingMessage } from "../../../../broker/message.ts";
+import { hasFeature, lacksFeature } from "../../../../formats/peer-features.ts";
+import type { Clock } from "../../../../ports/clock.ts";
+import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
+import type { ReplicaId } from "../../../../replication/replica-id.ts";
+import { mayBeReplaced, type Reportable, type Reporter } from "../../../stream/receiver-state.ts";
+import type { Stream } from "../../../stream/stream.ts";
+import type { LeaderPause } from "../../leader-pause.ts";
+import { termBefore } from "../../previous-term.ts";
+import { pullReportIntervalMillis } from "../../timing.ts";
+import { canHandOver, takesReports } from "../handover-support.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
 import {
   encodeOlderReport,
@@ -42,27 +44,6 @@ interface Listing {
   readonly hasBegun: boolean;
   /** Set in a handover. */
   readonly onSent: (() => void) | null;
-}
-
-/** Whether all followers that are up can continue from the reports. One whose first heartbeat has not arrived gets none. */
-export function canHandOver(group: ReplicaGroup): boolean {
-  return group.peers.every((peer) =>
-    group.levelOf(peer) === null ? !group.canTransferLeadership(peer) : takesReports(group, peer),
-  );
-}
-
-function takesReports(group: ReplicaGroup, peer: ReplicaId): boolean {
-  return hasFeature(group.levelOf(peer), "handover");
-}
-
-/** The term of the last entry before the current term, or 0 if it is compacted. */
-export function termBefore({ log, term }: ReplicaGroup): number {
-  for (let index = log.lastIndex; index >= log.snapshotPoint.index; index--) {
-    if (log.termAt(index) < term) {
-      return log.termAt(index);
-    }
-  }
-  return 0;
 }
 
 export class ReceiverReporter implements Reporter {

@@ -1,17 +1,17 @@
 // Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
 // is reconnecting or still connected to a silent server. A request returns to the queue when its time has come and its reply subject has a subscriber.
 
-import { assert } from "../../../base/assert.ts";
-import { backoffMillis } from "../../../base/backoff.ts";
-import type { ConsumerCore } from "../../consumer/consumer-core.ts";
-import { OneShotTimer } from "../../consumer/one-shot-timer.ts";
-import type { PullRequest } from "../../consumer/receive/pull-queue.ts";
+import { assert } from "../../../../base/assert.ts";
+import { backoffMillis } from "../../../../base/backoff.ts";
+import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
+import { OneShotTimer } from "../../../consumer/one-shot-timer.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
 import {
   maxOrphanMillis,
   maxParkedPollMillis,
   maxReconnectMillis,
   minParkedPollMillis,
-} from "../timing.ts";
+} from "../../timing.ts";
 
 /** An "answered" request has got a status at its return address. */
 export type ParkOutcome = "reachable" | "answered" | "abandoned";

@@ -1,10 +1,10 @@
 // Finds the open pull requests of a reply subject, and records how much of them each request's entry server does not count. A tally
 // lacks the requests that a client sent before it reconnected, or while its own server was the leader.
 
-import type { ConsumerCore } from "../../consumer/consumer-core.ts";
-import { ownEntry, type PullRequest } from "../../consumer/receive/pull-queue.ts";
-import { noEntry, type PullOrigin, unknownEntry } from "../../stream/receiver-state.ts";
-import type { Owed } from "./resumed-pull.ts";
+import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
+import { ownEntry, type PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import { noEntry, type PullOrigin, unknownEntry } from "../../../stream/receiver-state.ts";
+import type { Owed } from "../resumed-pull.ts";
 
 /** A new request is compared with this many earlier ones of its reply subject. An entry server remembers no more. */
 const maxComparedPulls = 512;

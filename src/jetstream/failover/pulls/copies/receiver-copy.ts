@@ -1,10 +1,10 @@
 // Keeps a replica's copy of the receiver state that the stream's leader reports. The replica continues from
 // it if it becomes the leader.
 
-import { hasFeature } from "../../../formats/peer-features.ts";
-import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import type { Inheritance, OpenPull, ReceiverState } from "../../stream/receiver-state.ts";
-import { minCheckpointedPullMillis, minPullSettleMillis } from "../timing.ts";
+import { hasFeature } from "../../../../formats/peer-features.ts";
+import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
+import type { Inheritance, OpenPull, ReceiverState } from "../../../stream/receiver-state.ts";
+import { minCheckpointedPullMillis, minPullSettleMillis } from "../../timing.ts";
 import { type CopyPart, type CopyRequest, encodeReport, type Report } from "./receiver-report.ts";
 
 export class ReceiverCopy {

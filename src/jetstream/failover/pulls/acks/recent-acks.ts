@@ -1,12 +1,12 @@
 // Remembers the acknowledgements that a replicated consumer has received directly, until they are committed. No other server can repeat
 // them, so a leader that is replaced sends them to its successor.
 
-import { byteTextAt } from "../../../base/byte-text.ts";
-import { utf8Bytes } from "../../../base/bytes.ts";
-import type { Lease } from "../../../replication/lease.ts";
-import type { LeaderNotice, LeaderNotices } from "../../stream/receiver-state.ts";
-import { ackLoggedMillis, recentAckMillis } from "../timing.ts";
-import { repeatedAck } from "./repeated-ack.ts";
+import { byteTextAt } from "../../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../../base/bytes.ts";
+import type { Lease } from "../../../../replication/lease.ts";
+import type { LeaderNotice, LeaderNotices } from "../../../stream/receiver-state.ts";
+import { ackLoggedMillis, recentAckMillis } from "../../timing.ts";
+import { repeatedAck } from "../repeated-ack.ts";
 
 /** The acknowledgements of one consumer that a former leader sends to its successor. The messages of earlier ones are delivered again. */
 const maxRecentAcks = 8192;

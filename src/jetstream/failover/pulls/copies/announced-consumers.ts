@@ -1,19 +1,19 @@
 // Keeps a new watch alive if its leader fails before the consumer is in the log. The leader announces the consumer to the other
 // replicas without a log entry or a sync, and they hand it to the next leader.
 
-import { hasFeature } from "../../../formats/peer-features.ts";
-import { VarintReader } from "../../../formats/varint-reader.ts";
-import { VarintWriter } from "../../../formats/varint-writer.ts";
-import type { ReplicaMessage } from "../../../replication/frame.ts";
-import type { ReplicaGroup } from "../../../replication/replica-group.ts";
+import { hasFeature } from "../../../../formats/peer-features.ts";
+import { VarintReader } from "../../../../formats/varint-reader.ts";
+import { VarintWriter } from "../../../../formats/varint-writer.ts";
+import type { ReplicaMessage } from "../../../../replication/frame.ts";
+import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
 import {
   type ConsumerDescription,
   decodeConsumerDescription,
   encodeConsumerDescription,
-} from "../../consumer/config/consumer-config-json.ts";
-import { snapshotOf } from "../../consumer/state/consumer-state.ts";
-import type { LoggedConsumer } from "../../consumer/state/consumer-store.ts";
-import { maxAnnouncementSeconds } from "../timing.ts";
+} from "../../../consumer/config/consumer-config-json.ts";
+import { snapshotOf } from "../../../consumer/state/consumer-state.ts";
+import type { LoggedConsumer } from "../../../consumer/state/consumer-store.ts";
+import { maxAnnouncementSeconds } from "../../timing.ts";
 
 /** Consumers that a follower remembers for one stream until they are logged. It ignores further announcements. */
 const maxAnnouncedConsumers = 4096;
