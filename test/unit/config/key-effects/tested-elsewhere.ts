@@ -238,7 +238,7 @@ export const pointers: readonly Pointer[] = [
   ["jetstream.tiered_storage: role_arn web_identity_token_file", s3, "a configuration file's role"],
   [
     "jetstream.tiered_storage: cache_size",
-    "unit/jetstream/tier/remote-reader",
+    "unit/jetstream/tier/download/remote-reader",
     "let many readers finish with a tiny cache",
   ],
   [

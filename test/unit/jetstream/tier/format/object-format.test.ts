@@ -18,7 +18,14 @@ import { SealError } from "../../../../../src/storage/crypto/sealing.ts";
 import { fieldOffset, recordKind } from "../../../../../src/storage/log/record.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { seeds } from "../../../../support/seeds.ts";
-import { formatDeps, objectOf, RemoteRig, range, recordOf, type Sample } from "../remote-rig.ts";
+import {
+  formatDeps,
+  objectOf,
+  RemoteRig,
+  range,
+  recordOf,
+  type Sample,
+} from "../download/remote-rig.ts";
 
 function decoded(bytes: Uint8Array): ObjectIndex {
   const index = ObjectIndex.decode(bytes);

@@ -4,20 +4,20 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BunClock, BunTimers } from "../../../../src/host/bun-clock.ts";
-import { BunCiphers } from "../../../../src/host/crypto/bun-ciphers.ts";
-import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
-import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
-import { SilentLog } from "../../../../src/host/logging/silent-log.ts";
-import { openFileStores } from "../../../../src/jetstream/store/file/file-stores.ts";
-import { MemoryStores } from "../../../../src/jetstream/store/memory/memory-stores.ts";
-import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
-import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
-import type { StreamStoreOptions } from "../../../../src/jetstream/store/stores.ts";
-import { KeyedSealers } from "../../../../src/storage/crypto/keyed-sealers.ts";
+import { BunClock, BunTimers } from "../../../../../src/host/bun-clock.ts";
+import { BunCiphers } from "../../../../../src/host/crypto/bun-ciphers.ts";
+import { BunRandom } from "../../../../../src/host/crypto/bun-random.ts";
+import { BunDisk } from "../../../../../src/host/disk/bun-disk.ts";
+import { SilentLog } from "../../../../../src/host/logging/silent-log.ts";
+import { openFileStores } from "../../../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
+import { type MessageStore, runOfOne } from "../../../../../src/jetstream/store/message-store.ts";
+import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import type { StreamStoreOptions } from "../../../../../src/jetstream/store/stores.ts";
+import { KeyedSealers } from "../../../../../src/storage/crypto/keyed-sealers.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
-  readFileSync(join(import.meta.dir, "../../../../wasm/checksum.wasm")),
+  readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
 );
 const none: Uint8Array = new Uint8Array(0);
 

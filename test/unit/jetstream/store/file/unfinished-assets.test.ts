@@ -13,16 +13,16 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BunClock, BunTimers } from "../../../../src/host/bun-clock.ts";
-import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
-import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
-import { SilentLog } from "../../../../src/host/logging/silent-log.ts";
-import { openFileStores } from "../../../../src/jetstream/store/file/file-stores.ts";
-import { MemoryStores } from "../../../../src/jetstream/store/memory/memory-stores.ts";
-import type { Stores } from "../../../../src/jetstream/store/stores.ts";
+import { BunClock, BunTimers } from "../../../../../src/host/bun-clock.ts";
+import { BunRandom } from "../../../../../src/host/crypto/bun-random.ts";
+import { BunDisk } from "../../../../../src/host/disk/bun-disk.ts";
+import { SilentLog } from "../../../../../src/host/logging/silent-log.ts";
+import { openFileStores } from "../../../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
+import type { Stores } from "../../../../../src/jetstream/store/stores.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
-  readFileSync(join(import.meta.dir, "../../../../wasm/checksum.wasm")),
+  readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
 );
 const location = { account: "A", stream: "S" };
 const description: Uint8Array = new TextEncoder().encode("{}");

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
-import { maxDownloads } from "../../../../src/jetstream/tier/download/download-cache.ts";
-import { seeds } from "../../../support/seeds.ts";
+import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
+import { maxDownloads } from "../../../../../src/jetstream/tier/download/download-cache.ts";
+import { seeds } from "../../../../support/seeds.ts";
 import { RemoteRig, range } from "./remote-rig.ts";
 
 const mebibyte: number = 1024 * 1024;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { snapshotOfBackup } from "../../../../src/jetstream/consumer/state/consumer-backup.ts";
+import { snapshotOfBackup } from "../../../../../src/jetstream/consumer/state/consumer-backup.ts";
 
 test("a restored consumer has nothing pending beyond its last delivery", () => {
   const snapshotWith = (sequences: readonly number[]): Uint8Array => {

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import {
   type Part,
   SharedWindow,
-} from "../../../../src/jetstream/consumer/receive/shared-window.ts";
+} from "../../../../../src/jetstream/consumer/receive/shared-window.ts";
 
 const requestBytes = 60;
 const runMillis = 200_000;

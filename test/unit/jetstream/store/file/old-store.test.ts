@@ -1,12 +1,12 @@
 // Tests that stores written by older versions open without losing data.
 
 import { expect, test } from "bun:test";
-import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
-import { KeepingLog } from "../../../simulation/host/keeping-log.ts";
-import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { openStores, storeDirectory } from "../../../simulation/storage/store-stage.ts";
+import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import { KeepingLog } from "../../../../simulation/host/keeping-log.ts";
+import { SimulatedDisk } from "../../../../simulation/host/simulated-disk.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { SimulatedTime } from "../../../../simulation/host/simulated-time.ts";
+import { openStores, storeDirectory } from "../../../../simulation/storage/store-stage.ts";
 import { oldStore } from "./old-store.ts";
 
 const location = { account: "$G", stream: "OLD" };

@@ -1,13 +1,16 @@
 // The changes of a turn share one log entry. These tests check what goes into it, and that damaged ones are handled.
 
 import { expect, spyOn, test } from "bun:test";
-import { ChangesReader, isChanges } from "../../../../src/jetstream/replica/log/changes-reader.ts";
-import { lastSequenceIn } from "../../../../src/jetstream/replica/log/stored-effects.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";
-import { ConsumerRig } from "../consumer/consumer-rig.ts";
-import { type Headers, TestListener, type TogetherPublished } from "../stream/stream-rig.ts";
-import { HeldRig } from "./held-rig.ts";
+import {
+  ChangesReader,
+  isChanges,
+} from "../../../../../src/jetstream/replica/log/changes-reader.ts";
+import { lastSequenceIn } from "../../../../../src/jetstream/replica/log/stored-effects.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { sequenceOfId } from "../../../../support/jetstream/stream-difference.ts";
+import { ConsumerRig } from "../../consumer/consumer-rig.ts";
+import { type Headers, TestListener, type TogetherPublished } from "../../stream/stream-rig.ts";
+import { HeldRig } from "../held-rig.ts";
 
 function puts(count: number, headersOf: (at: number) => Headers = () => ({})): TogetherPublished[] {
   return Array.from({ length: count }, (_, at) => ({

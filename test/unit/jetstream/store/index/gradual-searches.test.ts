@@ -1,17 +1,17 @@
 // Counts and searches that run in steps are exact, whatever is stored or removed between the steps.
 
 import { expect, spyOn, test } from "bun:test";
-import { atOnce, type Gradual } from "../../../../src/base/gradual.ts";
-import { RunningCounts } from "../../../../src/jetstream/store/index/running-counts.ts";
-import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store.ts";
-import { type MessageStore, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
-import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
-import { findLastMessages } from "../../../../src/jetstream/stream/read/last-messages.ts";
-import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
-import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { location, openStores } from "../../../simulation/storage/store-stage.ts";
+import { atOnce, type Gradual } from "../../../../../src/base/gradual.ts";
+import { RunningCounts } from "../../../../../src/jetstream/store/index/running-counts.ts";
+import { MemoryStore } from "../../../../../src/jetstream/store/memory/memory-store.ts";
+import { type MessageStore, runOfOne } from "../../../../../src/jetstream/store/message-store.ts";
+import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
+import { findLastMessages } from "../../../../../src/jetstream/stream/read/last-messages.ts";
+import { newMessage } from "../../../../contract/message-store/message-store-contract.ts";
+import { SimulatedDisk } from "../../../../simulation/host/simulated-disk.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { SimulatedTime } from "../../../../simulation/host/simulated-time.ts";
+import { location, openStores } from "../../../../simulation/storage/store-stage.ts";
 
 const size = 24_000;
 const patterns = [

@@ -1,33 +1,33 @@
 // Builds remote objects in a simulated bucket, and reads them through a RemoteReader without a file store.
 
-import { copyBytes, utf8Bytes } from "../../../../src/base/bytes.ts";
-import { TextBytes } from "../../../../src/base/text-bytes.ts";
-import { defaultTieredStorageOptions } from "../../../../src/config/options/tiered-storage-options.ts";
-import { BunCiphers } from "../../../../src/host/crypto/bun-ciphers.ts";
-import { checksumModule } from "../../../../src/host/wasm-modules.ts";
-import { fillView } from "../../../../src/jetstream/store/index/record-view.ts";
-import { emptyMessage } from "../../../../src/jetstream/store/message-store.ts";
-import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
-import type { Archive, RemoteObject } from "../../../../src/jetstream/store/store-tier.ts";
-import type { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
-import { attemptRead } from "../../../../src/jetstream/store/unreadable.ts";
-import { DownloadCache } from "../../../../src/jetstream/tier/download/download-cache.ts";
-import { RemoteReader } from "../../../../src/jetstream/tier/download/remote-reader.ts";
-import type { RemoteSource } from "../../../../src/jetstream/tier/download/remote-scan.ts";
+import { copyBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { TextBytes } from "../../../../../src/base/text-bytes.ts";
+import { defaultTieredStorageOptions } from "../../../../../src/config/options/tiered-storage-options.ts";
+import { BunCiphers } from "../../../../../src/host/crypto/bun-ciphers.ts";
+import { checksumModule } from "../../../../../src/host/wasm-modules.ts";
+import { fillView } from "../../../../../src/jetstream/store/index/record-view.ts";
+import { emptyMessage } from "../../../../../src/jetstream/store/message-store.ts";
+import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import type { Archive, RemoteObject } from "../../../../../src/jetstream/store/store-tier.ts";
+import type { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
+import { attemptRead } from "../../../../../src/jetstream/store/unreadable.ts";
+import { DownloadCache } from "../../../../../src/jetstream/tier/download/download-cache.ts";
+import { RemoteReader } from "../../../../../src/jetstream/tier/download/remote-reader.ts";
+import type { RemoteSource } from "../../../../../src/jetstream/tier/download/remote-scan.ts";
 import {
   ObjectWriter,
   type WrittenObject,
-} from "../../../../src/jetstream/tier/format/object-format.ts";
-import { ObjectIndex } from "../../../../src/jetstream/tier/format/object-index.ts";
-import { objectKey, TieredStorage } from "../../../../src/jetstream/tier/tiered-storage.ts";
-import type { Sealer } from "../../../../src/storage/crypto/sealing.ts";
-import { messageLength, writeMessage } from "../../../../src/storage/log/record.ts";
-import { RecordChecksum } from "../../../../src/storage/log/record-checksum.ts";
-import { Checksum } from "../../../../src/wasm/checksum.ts";
-import { SimulatedObjectStore } from "../../../simulation/host/simulated-object-store.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { KeptLog } from "../../broker/broker-rig.ts";
+} from "../../../../../src/jetstream/tier/format/object-format.ts";
+import { ObjectIndex } from "../../../../../src/jetstream/tier/format/object-index.ts";
+import { objectKey, TieredStorage } from "../../../../../src/jetstream/tier/tiered-storage.ts";
+import type { Sealer } from "../../../../../src/storage/crypto/sealing.ts";
+import { messageLength, writeMessage } from "../../../../../src/storage/log/record.ts";
+import { RecordChecksum } from "../../../../../src/storage/log/record-checksum.ts";
+import { Checksum } from "../../../../../src/wasm/checksum.ts";
+import { SimulatedObjectStore } from "../../../../simulation/host/simulated-object-store.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { SimulatedTime } from "../../../../simulation/host/simulated-time.ts";
+import { KeptLog } from "../../../broker/broker-rig.ts";
 
 export const formatDeps: { checksum: RecordChecksum; copyBytes: typeof copyBytes } = {
   checksum: new RecordChecksum(Checksum.shared(checksumModule())),

@@ -1,12 +1,12 @@
 // Limits give the same result whether entries are applied at once or committed later, in any grouping.
 
 import { expect, test } from "bun:test";
-import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
-import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
-import { seeds } from "../../../support/seeds.ts";
-import { type Headers, StreamRig, type TogetherPublished } from "../stream/stream-rig.ts";
-import { HeldRig } from "./held-rig.ts";
+import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { seeds } from "../../../../support/seeds.ts";
+import { type Headers, StreamRig, type TogetherPublished } from "../../stream/stream-rig.ts";
+import { HeldRig } from "../held-rig.ts";
 
 /** The low five bits of the seed select the limits, so every combination is drawn. */
 function limitsOf(seed: number, random: SimulatedRandom): Partial<StreamConfig> {

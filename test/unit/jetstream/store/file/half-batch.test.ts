@@ -13,24 +13,24 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BunClock, BunTimers } from "../../../../src/host/bun-clock.ts";
-import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
-import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
-import { SilentLog } from "../../../../src/host/logging/silent-log.ts";
-import { openFileStores } from "../../../../src/jetstream/store/file/file-stores.ts";
-import { MemoryStores } from "../../../../src/jetstream/store/memory/memory-stores.ts";
+import { BunClock, BunTimers } from "../../../../../src/host/bun-clock.ts";
+import { BunRandom } from "../../../../../src/host/crypto/bun-random.ts";
+import { BunDisk } from "../../../../../src/host/disk/bun-disk.ts";
+import { SilentLog } from "../../../../../src/host/logging/silent-log.ts";
+import { openFileStores } from "../../../../../src/jetstream/store/file/file-stores.ts";
+import { MemoryStores } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
 import {
   type MessageStore,
   messageTag,
   type NewMessage,
   runOfOne,
-} from "../../../../src/jetstream/store/message-store.ts";
-import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
-import type { Stores } from "../../../../src/jetstream/store/stores.ts";
+} from "../../../../../src/jetstream/store/message-store.ts";
+import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
+import type { Stores } from "../../../../../src/jetstream/store/stores.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "midge-half-batch-"));
 const checksumModule = new WebAssembly.Module(
-  readFileSync(join(import.meta.dir, "../../../../wasm/checksum.wasm")),
+  readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
 );
 const messages = "A/streams/S/messages";
 const none = new Uint8Array(0);

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { concatBytes } from "../../../../src/base/bytes.ts";
-import { readEntry } from "../../../../src/jetstream/replica/log/entry-reader.ts";
-import { EntryWriter } from "../../../../src/jetstream/replica/log/entry-writer.ts";
-import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
-import type { StreamEntry } from "../../../../src/jetstream/stream/stream-entry.ts";
-import { headerBlock } from "../../../../src/protocol/headers.ts";
-import { plainConfig } from "../stream/stream-rig.ts";
+import { concatBytes } from "../../../../../src/base/bytes.ts";
+import { readEntry } from "../../../../../src/jetstream/replica/log/entry-reader.ts";
+import { EntryWriter } from "../../../../../src/jetstream/replica/log/entry-writer.ts";
+import { MessageDraft } from "../../../../../src/jetstream/stream/publish/message-draft.ts";
+import type { StreamEntry } from "../../../../../src/jetstream/stream/stream-entry.ts";
+import { headerBlock } from "../../../../../src/protocol/headers.ts";
+import { plainConfig } from "../../stream/stream-rig.ts";
 
 function bytesOf(entry: StreamEntry): Uint8Array {
   return new EntryWriter(1_700_000_000_000_000_000n).write(entry).slice();
