@@ -1,5 +1,6 @@
 // Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per server, not per group.
 
+import { FreezeDetector, missedElection, missedHeartbeats } from "../base/freeze-detector.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
 import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
@@ -17,10 +18,7 @@ const windowShare = 1 / 8;
 export const heartbeatTicks = 4;
 /** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
 const maxInputGapMillis = 1000;
-/** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
-const sleptMillis = 700;
-/** After a gap of this length, the peers may have elected other leaders. Their frames are read within `catchUpMillis`. */
-const replacedMillis = 1200;
+/** After a freeze of this process, the peers' frames are read within this time. */
 const catchUpMillis = 150;
 /** Ticks that are this close together belong to one batch of a server at rest, which needs only one review of its fitness. */
 const batchMillis = 10;
@@ -70,6 +68,8 @@ export class Peers {
   /** The channels of `#peers`. Every turn visits them, and an array needs no iterator. */
   readonly #channels: PeerChannel[] = [];
   readonly #maxWindowBytes: number;
+  readonly #shortFreezes: FreezeDetector;
+  readonly #longFreezes: FreezeDetector;
   #ticks = 0;
   #tickMillis: number;
   #resumedMillis = Number.NEGATIVE_INFINITY;
@@ -84,6 +84,8 @@ export class Peers {
     this.#owner = owner;
     this.#incarnation = incarnation;
     this.#tickMillis = owner.monotonicMillis;
+    this.#shortFreezes = new FreezeDetector(missedHeartbeats, owner.monotonicMillis);
+    this.#longFreezes = new FreezeDetector(missedElection, owner.monotonicMillis);
     this.#maxWindowBytes = Math.floor(
       Math.min(maxWindowBytes, budget.fullShare("outboxes") * windowShare),
     );
@@ -173,22 +175,22 @@ export class Peers {
   /** Whether this process was paused, and may not have read what the peers have sent meanwhile. */
   get hasJustResumed(): boolean {
     const now = this.#owner.monotonicMillis;
-    return now - this.#tickMillis > replacedMillis || now - this.#resumedMillis < catchUpMillis;
+    return this.#longFreezes.wasFrozen(now) || now - this.#resumedMillis < catchUpMillis;
   }
 
   tick(nowMillis: number): void {
-    if (nowMillis - this.#tickMillis > replacedMillis) {
+    if (this.#longFreezes.noteRunning(nowMillis)) {
       this.#resumedMillis = nowMillis;
     }
-    const hasSlept = nowMillis - this.#tickMillis > sleptMillis;
     const isRepeated = nowMillis - this.#tickMillis < batchMillis;
+    const wasFrozen = this.#shortFreezes.noteRunning(nowMillis);
     this.#tickMillis = nowMillis;
     this.#ticks++;
     this.isInGrace = false;
     const hasNewHandicap = !isRepeated && this.#owner.fitness.review(nowMillis);
     const isDue = hasNewHandicap || this.#ticks % heartbeatTicks === 0;
     for (const [id, peer] of this.#peers) {
-      if (hasSlept) {
+      if (wasFrozen) {
         peer.lastSeenMillis = nowMillis;
         peer.lastFrameMillis = nowMillis;
       }

@@ -2,14 +2,13 @@
 // this process. A connection stops being read when it first sends something, so idle ones cost nothing.
 
 import type { Account } from "../../accounts/account.ts";
+import { FreezeDetector, missedInterest } from "../../base/freeze-detector.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 
 const watchMillis = 1000;
-/** After this long without input or a timer, other servers may have changed a stream's leader without this one. */
-const minFreezeMillis = 1200;
 /** A server that was frozen waits this long for its routes to confirm that it has read their buffered input. */
 const maxCatchUpMillis = 1000;
 /** The time that it then gets to act on that input, and to read its other links. */
@@ -36,7 +35,7 @@ export class InputPauses {
   readonly #work: JobQueue;
   readonly #pauses: Set<Pause> = new Set();
   readonly #waiting: Set<Pausable> = new Set();
-  #runningAt: number = Number.POSITIVE_INFINITY;
+  readonly #freezes: FreezeDetector = new FreezeDetector(missedInterest);
   #onFreezeEnded: (() => void) | null = null;
 
   constructor(senderAt: SenderAt, work: JobQueue) {
@@ -74,7 +73,7 @@ export class InputPauses {
         const pause = this.begin(null);
         const resume = (): void => {
           // Otherwise a server whose turns are all long would never read its clients.
-          this.#runningAt = clock.monotonicMillis();
+          this.#freezes.noteRunning(clock.monotonicMillis());
           pause[Symbol.dispose]();
         };
         timer.start(timers, maxCatchUpMillis, resume);
@@ -90,9 +89,7 @@ export class InputPauses {
 
   /** Call this before any input is processed. */
   noteRunning(nowMillis: number): void {
-    const wasFrozen = nowMillis - this.#runningAt >= minFreezeMillis;
-    this.#runningAt = nowMillis;
-    if (wasFrozen) {
+    if (this.#freezes.noteRunning(nowMillis)) {
       this.#onFreezeEnded?.();
     }
   }

@@ -1,37 +1,41 @@
-// Notices that a leader's process was paused, and may have been replaced meanwhile. Until a quorum confirms the leadership, its
-// consumers wait, because a successor may already have answered their pull requests. So do its rejections of publishes.
+// Pauses a stream's leader after its process was frozen, because it may have been replaced meanwhile. Until a quorum confirms the
+// leadership, its consumers wait, since a successor may have answered their pull requests. Its rejections of publishes wait too.
 
+import { FreezeDetector, missedReplacement } from "../../base/freeze-detector.ts";
 import type { Lease } from "../../replication/lease.ts";
-import { leaderFreezeMillis, unconfirmedLeaderSeconds } from "./timing.ts";
+import { unconfirmedLeaderSeconds } from "./timing.ts";
 
 /** The rejected publishes of one stream whose errors wait for a quorum after the leader was frozen. Further ones get no response. */
 const maxWaitingRejections = 65_536;
 const never: number = Number.POSITIVE_INFINITY;
 
+/** A leader is "unconfirmed" after a freeze, and "confirming" once it has work to do and has asked the quorum. */
+type State = "confirmed" | "unconfirmed" | "confirming";
+
 export class LeaderPause {
   readonly #lease: Lease;
   readonly #onEnded: () => void;
-  #runningAt: number;
-  #since: number = never;
-  #rounds = 0;
+  readonly #freezes: FreezeDetector;
+  #state: State = "confirmed";
+  #frozenSinceMillis: number = never;
+  #unconfirmedSeconds = 0;
   #rejections = 0;
-  #isAwaited = false;
 
   constructor(lease: Lease, onEnded: () => void) {
     this.#lease = lease;
     this.#onEnded = onEnded;
-    this.#runningAt = lease.nowMillis;
+    this.#freezes = new FreezeDetector(missedReplacement, lease.nowMillis);
   }
 
-  /** See `Reporter.pausedSince`. The first call after a pause asks the quorum, so an idle stream sends nothing. */
+  /** When the freeze began, or infinity for a confirmed leader. The first call after a freeze asks the quorum, so an idle stream sends nothing. */
   since(): number {
     const now = this.#lease.nowMillis;
-    this.#detect(now);
-    if (this.#since !== never && !this.#isAwaited && !this.#lease.hasEnded) {
-      this.#isAwaited = true;
+    this.#pauseIfFrozen(now);
+    if (this.#state === "unconfirmed" && !this.#lease.hasEnded) {
+      this.#state = "confirming";
       this.#lease.whenConfirmed(now, () => this.#end());
     }
-    return this.#since;
+    return this.#frozenSinceMillis;
   }
 
   get isUnconfirmed(): boolean {
@@ -51,27 +55,35 @@ export class LeaderPause {
 
   /** Call this once a second. */
   maintain(): void {
-    this.#detect(this.#lease.nowMillis);
-    this.#runningAt = this.#lease.nowMillis;
-    if (this.#since !== never && ++this.#rounds > unconfirmedLeaderSeconds) {
-      this.#end();
+    this.#pauseIfFrozen(this.#lease.nowMillis);
+    this.#freezes.noteRunning(this.#lease.nowMillis);
+    if (this.#state !== "confirmed") {
+      this.#unconfirmedSeconds++;
+      if (this.#unconfirmedSeconds > unconfirmedLeaderSeconds) {
+        this.#end();
+      }
     }
   }
 
-  #detect(now: number): void {
-    if (now - this.#runningAt >= leaderFreezeMillis) {
-      this.#since = Math.min(this.#since, this.#runningAt);
-      this.#runningAt = now;
+  #pauseIfFrozen(now: number): void {
+    if (!this.#freezes.wasFrozen(now)) {
+      return;
     }
+    if (this.#state === "confirmed") {
+      this.#state = "unconfirmed";
+      this.#frozenSinceMillis = this.#freezes.runningMillis;
+    }
+    this.#freezes.noteRunning(now);
   }
 
   #end(): void {
+    const isAwaited = this.#state === "confirming";
     // Otherwise a server whose turns are all long would never deliver.
-    this.#runningAt = this.#lease.nowMillis;
-    this.#since = never;
-    this.#rounds = 0;
-    if (this.#isAwaited) {
-      this.#isAwaited = false;
+    this.#freezes.noteRunning(this.#lease.nowMillis);
+    this.#state = "confirmed";
+    this.#frozenSinceMillis = never;
+    this.#unconfirmedSeconds = 0;
+    if (isAwaited) {
       this.#onEnded();
     }
   }

@@ -2,9 +2,10 @@
 // from it, and an independent one is a plain number. docs/internals/timeouts.md explains how to change one.
 
 import { assert } from "../../base/assert.ts";
+import { electionFreezeMillis, leaderFreezeMillis } from "../../base/freeze-detector.ts";
 import { electionGraceMillis, silentPeerMillis } from "../../replication/peer-timeouts.ts";
 
-// --- base values, in addition to the two imported ones
+// --- base values, in addition to the imported ones
 
 /** The default request timeout of most clients. This is a fact about them: a later response is of no use. */
 const clientTimeoutMillis = 5000;
@@ -101,8 +102,6 @@ export const minTakeoverMillis = 300;
 export const maxTakeoverMillis = 500;
 /** A publish that cannot be repeated gives its stream an election grace for this long. Seconds without a new message do not count. */
 export const maxGraceSeconds = 600;
-/** A leader whose maintenance, which is due once a second, has not run for this long was frozen, and may have been replaced. */
-export const leaderFreezeMillis: number = silentPeerMillis;
 /** A server that still leads this many seconds after a freeze needs no confirmation by a quorum. */
 export const unconfirmedLeaderSeconds = 4;
 
@@ -362,4 +361,13 @@ assertShorter(
 assert(
   leaderQueryMillis % holdTickMillis === 0,
   "leaderQueryMillis must be a multiple of holdTickMillis, because a hold asks for the leader only on a tick",
+);
+assertShorter(
+  { electionFreezeMillis },
+  { silentPeerMillis },
+  "a server can miss an election without detecting that it was frozen",
+);
+assert(
+  leaderFreezeMillis <= silentPeerMillis,
+  "leaderFreezeMillis must not exceed silentPeerMillis, or a replaced leader delivers messages after a freeze",
 );
