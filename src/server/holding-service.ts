@@ -5,10 +5,8 @@ import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
 import { domainQueue } from "../jetstream/api/domain-subjects.ts";
-import { heldStreamOf } from "../jetstream/failover/hold/held-stream.ts";
-import { Holding } from "../jetstream/failover/hold/holding.ts";
-import type { HoldingDeps } from "../jetstream/failover/hold/holding-deps.ts";
-import type { Sender } from "../jetstream/failover/hold/notice.ts";
+import type { HoldingDeps, Sender } from "../jetstream/failover/hold/holding-deps.ts";
+import { Holding } from "../jetstream/failover/holding.ts";
 import { watchLinkedPulls } from "../jetstream/failover/pulls/unconfirmed-pulls.ts";
 import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
 import type { StreamName } from "../jetstream/stream/stream-name.ts";
@@ -61,12 +59,10 @@ export class HoldingService implements Service {
         [...deps.leafnodes.leafnodes.toHubs].filter(({ account }) => account?.name === name),
       meshPeerOf: (slot) => {
         const session = sessionAt(slot);
-        const isRoute = session instanceof MeshSession && session.kind === "route";
-        return isRoute
-          ? session.info.serverId
-          : session?.kind === "gateway"
-            ? unknownEntry
-            : noEntry;
+        if (session instanceof MeshSession && session.kind === "route") {
+          return session.info.serverId;
+        }
+        return session?.kind === "gateway" ? unknownEntry : noEntry;
       },
       leafLinkOf: ({ origin }) => {
         const session = sessionAt(origin);
@@ -136,18 +132,18 @@ export class HoldingService implements Service {
       this.holding.onLinkJoined(link);
     };
     leafnodes.onLeft = (link): void => {
-      if (!this.#resources.disposed) {
-        this.holding.leaves.onUnlinked(link);
-      }
+      this.holding.onLinkClosed(link);
       this.#repeatGets(link);
     };
     leafnodes.onMoveStep = (link, step): void => this.#onMoveStep(link, step === "arrived");
-    leafnodes.onNotice = (link, notice): unknown =>
-      this.#resources.disposed || this.holding.leaves.onLinkNotice(link, notice);
+    leafnodes.onNotice = (link, notice): void => this.holding.onLinkNotice(link, notice);
     broker.silentPeers.listeners.add(({ links: [link], isSilent }) => {
-      const session = isSilent && link && broker.connections.at(link.slot)?.session;
+      if (!isSilent || link === undefined) {
+        return;
+      }
+      const session = broker.connections.at(link.slot)?.session;
       if (session instanceof MeshSession && session.kind === "route") {
-        this.holding.onLost(session.info.serverId, "mesh", "silent");
+        this.holding.onServerLost(session.info.serverId, "silent");
       } else if (session instanceof LeafnodeSession && !session.isSpoke) {
         // Another server of the leaf cluster can respond.
         this.#repeatGets(session);
@@ -159,7 +155,7 @@ export class HoldingService implements Service {
     this.holding.listen(broker.internalClient(accounts.system));
     const flush = (onDone: () => void): unknown => flushAll(this.#linksTo("cluster"), onDone);
     this.#resources.use(broker.inputPauses.watchFreezes(this.#deps.host, flush));
-    cluster.mesh.onRouteClosed = (server): void => this.holding.onLost(server);
+    cluster.mesh.onRouteClosed = (server): void => this.holding.onServerLost(server, "closed");
   }
 
   close(): void {
@@ -171,17 +167,15 @@ export class HoldingService implements Service {
   #onMoveStep(link: LeafnodeSession, hasArrived: boolean): void {
     const account = this.#deps.jetStream.engine?.account(link.account?.name ?? "");
     if (account && link.isSpoke) {
-      const streams = [...account.streams()].flatMap(({ stream }) =>
-        stream?.ingest.isListening ? heldStreamOf(stream) : [],
-      );
-      this.holding.led.onLinkMove(link, hasArrived, streams);
+      const streams = [...account.streams()].flatMap(({ stream }) => stream ?? []);
+      this.holding.onLinkMove(link, hasArrived, streams);
     }
   }
 
   /** After a planned move, the responses to direct gets arrive on the next link. */
   #repeatGets({ connection, isMoving, account }: LeafnodeSession): void {
     if (account !== null && !isMoving) {
-      this.holding.lostGets.linkLost(account.name, connection.slot, connection.startMillis);
+      this.holding.repeatGets(account.name, connection.slot, connection.startMillis);
     }
   }
 

@@ -18,7 +18,7 @@ import { type AccountClient, nullAccountClient } from "../jetstream/client/accou
 import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
 import type { Engine } from "../jetstream/engine.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
-import type { Holding } from "../jetstream/failover/hold/holding.ts";
+import type { Holding } from "../jetstream/failover/holding.ts";
 import {
   framesPrefix,
   messagesPrefix,

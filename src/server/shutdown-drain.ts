@@ -109,7 +109,7 @@ export class ShutdownDrain implements Disposable {
     const { holding } = this.#deps.holding;
     link.announceMove();
     const unread = flushAll([link]);
-    await this.#until(() => unread.size === 0 && holding.leaves.mayClose(link), maxLastInputMillis);
+    await this.#until(() => unread.size === 0 && holding.mayCloseLink(link), maxLastInputMillis);
     if (link instanceof LeafnodeSession && link.movesStreams && link.needsLinkOfRequest) {
       await this.#until(() => false, lastResponsesMillis);
     }

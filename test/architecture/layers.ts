@@ -364,16 +364,11 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
 
 /** The files through which the other directories of JetStream use failover and tiered storage. */
 export const jetStreamEntryFiles: readonly string[] = [
-  "failover/hold/held-stream.ts",
-  "failover/hold/holding.ts",
+  "failover/holding.ts",
   "failover/leader-pause.ts",
   "failover/publishes/carried-batches.ts",
-  "failover/publishes/election-grace.ts",
-  "failover/publishes/late-replies.ts",
-  "failover/publishes/receipt-reports.ts",
-  "failover/publishes/receipts.ts",
-  "failover/publishes/repeated-publish.ts",
-  "failover/publishes/uncommitted-publishes.ts",
+  "failover/publish-path.ts",
+  "failover/replica-failover.ts",
   "failover/pulls/copies/announced-consumers.ts",
   "failover/pulls/copies/copy-exchange.ts",
   "failover/pulls/leader/departing-pulls.ts",

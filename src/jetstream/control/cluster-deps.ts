@@ -6,7 +6,7 @@ import type { PeerId } from "../../replication/replica-id.ts";
 import type { ApiContext } from "../api/api-context.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountDeps } from "../assets/account-deps.ts";
-import type { Holding } from "../failover/hold/holding.ts";
+import type { Holding } from "../failover/holding.ts";
 import type { ClusterHealthDeps } from "../meta-group/cluster-health.ts";
 import type { ClusterServiceDeps } from "../meta-group/cluster-service.ts";
 import type { FormerPlacement, PlacementRules } from "../meta-group/placement.ts";

@@ -26,38 +26,22 @@ import {
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
-import { termBefore } from "../failover/previous-term.ts";
-import { ElectionGrace } from "../failover/publishes/election-grace.ts";
-import { LateReplies } from "../failover/publishes/late-replies.ts";
-import { ReceiptReports } from "../failover/publishes/receipt-reports.ts";
-import { uncommittedPublishes } from "../failover/publishes/uncommitted-publishes.ts";
+import { ReplicaFailover } from "../failover/replica-failover.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import { usesCaching } from "../stream/config/caching-config.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
-import {
-  consumersOf,
-  type Definitions,
-  KeptDefinitions,
-  progressWithOnly,
-} from "./kept-definitions.ts";
+import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
 import { isChanges, isChangesAt } from "./log/changes-reader.ts";
-import { isConfiguration, isErasure, isOfTier, isPurgeStep } from "./log/entry-layout.ts";
+import { isConfiguration, isOfTier, isPurgeStep } from "./log/entry-layout.ts";
 import { loadForEntry } from "./log/entry-loads.ts";
-import { readEntry } from "./log/entry-reader.ts";
-import { originEntries } from "./log/entry-writer.ts";
 import { LogCommitter, type ReplicatedLog } from "./log/log-committer.ts";
 import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./log/stored-effects.ts";
+import { ProgressKeeper } from "./progress-keeper.ts";
 import { ReplicaReads } from "./reads/replica-reads.ts";
 import { ReplicaRepair } from "./repair/replica-repair.ts";
-import {
-  noTier,
-  type SavedProgress,
-  type TierProgress,
-  tierProgressOf,
-  writeProgress,
-} from "./replica-progress.ts";
+import type { SavedProgress } from "./replica-progress.ts";
 import { SnapshotReceiver } from "./snapshot/snapshot-receiver.ts";
 import {
   eachEntry,
@@ -103,80 +87,39 @@ export interface ReplicatedStreamDeps {
   readonly onHalted: (reason: string) => void;
 }
 
-/** A replica that missed more erasures than this removes the older messages without overwriting them. */
-const maxErasures = 10_000;
-/** Each second counts as this many applied bytes towards the next save. A smaller progress file is saved whenever the log asks. */
-const savedBytesPerSecond = 512 * 1024;
+/** A replica is "starting" from its election until the entry servers hold and its consumers run. Only then does it serve clients. */
+type Role = "follower" | "starting" | "serving";
 
 export class ReplicatedStream implements ReplicatedState {
   readonly appliesInSlices = true;
   readonly stream: Stream;
   readonly replica: StreamReplica;
   readonly caching: WriteCaching;
-  readonly electionGrace: ElectionGrace;
+  readonly failover: ReplicaFailover;
   readonly isVolatile: boolean;
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   /** Called when this replica has become the leader and its stream accepts messages. */
   onStarted: (() => void) | null = null;
-  /** Called after an election. The replica starts at `onHeld`. With `wasReplaced`, it has served before another leader. */
-  takeOver: (wasReplaced: boolean, onHeld: () => void) => void = (_, onHeld) => onHeld();
-  /** Set while the stream stops because the leadership has ended. */
-  uncommitted: ReturnType<typeof uncommittedPublishes> = null;
-  durableIndex = 0;
-  terms: TermHistory;
-  /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
-  hasLostRemovals = false;
-  /** Whether the log shows that no other server has led the stream since this one last served it. */
-  isReelected = false;
   readonly #deps: ReplicatedStreamDeps;
   readonly #committer: LogCommitter;
-  readonly #file: ReplacedFile | null;
+  readonly #progress: ProgressKeeper;
   readonly #definitions: KeptDefinitions | null;
   readonly #reads: ReplicaReads;
   readonly #repair: ReplicaRepair | null;
-  readonly #erased: ErasedMessages = new ErasedMessages();
-  readonly #lateReplies: LateReplies = new LateReplies();
-  readonly #reports: ReceiptReports = new ReceiptReports();
-  /** The terms in which this replica was last elected, and in which it last served clients. */
+  /** The term in which this replica was last elected. */
   #term = 0;
-  #servedTerm = -1;
-  /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
-  #configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
-  #applied = 0;
-  /**
-   * The log index of the consumers that were loaded at the start, or from a snapshot whose sender was replaying its log. Until the log is
-   * replayed up to it, they are ahead, and deleted ones may exist again.
-   */
-  #recoveredIndex = 0;
-  /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
-  #stored = 0;
-  #storedSequence = 0;
-  #storedRemovals = 0;
-  #storedTier: TierProgress = noTier;
-  #idsIndex = 0;
-  /** Synced message ids were missing at startup, and no snapshot has brought them since. */
-  #hasLostIds = false;
   /** The index of the last snapshot that the store has received a part of. Below it, the store says nothing about the local log. */
   #snapshotIndex = 0;
-  #isSaving = false;
   /** Takes over the consumers of a snapshot. Anything that uses the consumers completes it first. */
   #installing: Scan | null = null;
-  #encoding: Scan | null = null;
-  /** The content for the next write of the progress file. */
-  #encoded: Uint8Array | null = null;
-  /** The size of the last progress file, and the bytes to apply before writing it again is worth its cost. */
-  #savedBytes = 0;
-  #bytesUntilSave = 0;
-  #isLeading = false;
-  #isStarting = false;
+  #role: Role = "follower";
   #isTransferring = false;
 
   constructor(deps: ReplicatedStreamDeps) {
     const { definitions, openFile, isVolatile = false } = deps;
     this.#deps = deps;
     this.isVolatile = isVolatile;
-    this.terms = deps.saved?.terms ?? new TermHistory();
     this.caching = new WriteCaching(this, definitions ?? null);
     // `release` gives back only these entries.
     entryBuffers.isGivenBack = isChangesAt;
@@ -189,18 +132,25 @@ export class ReplicatedStream implements ReplicatedState {
       throw new TypeError("the stream did not create its committer");
     }
     this.#committer = committer;
-    this.stream.publishing.receipts = this.#reports.receipts;
-    this.electionGrace = new ElectionGrace(this);
-    this.#reports.receipts.onUnrepeatable = (): void => this.electionGrace.renew();
+    this.failover = new ReplicaFailover(this);
+    this.stream.publishing.receipts = this.failover.receipts;
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
     this.replica = new StreamReplica(this.stream, deps.clock, (index) => this.#replayRuleAt(index));
     this.#reads = new ReplicaReads(this.stream, () => this.#repair?.isVerified !== false);
-    this.#file = openFile && !isVolatile ? openFile(() => this.#takeEncoded()) : null;
+    this.#progress = new ProgressKeeper({
+      stream: this.stream,
+      replica: this.replica,
+      caching: this.caching,
+      group: () => this.group,
+      openFile: isVolatile ? null : openFile,
+      isUnverified: () => this.#repair?.isVerified === false,
+      finishSnapshot: () => this.#installing?.finish(),
+    });
     this.#definitions =
       openFile && isVolatile && definitions ? new KeptDefinitions(definitions, openFile) : null;
     try {
       if (deps.saved !== null) {
-        this.#recover(deps.saved);
+        this.#progress.recover(deps.saved);
       }
     } catch (error) {
       this.contain(error);
@@ -211,7 +161,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   /** Loads the saved consumers and source positions. It must end before the replica joins its group. */
   *recoverEntries({ entries, index }: SavedProgress): Gradual<void> {
-    this.#recoveredIndex = index;
+    this.#progress.recoveredIndex = index;
     try {
       yield* this.replica.take(entries, index);
     } catch (error) {
@@ -220,46 +170,46 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   get isLeading(): boolean {
-    return this.#isLeading && !this.#isStarting;
+    return this.#role === "serving";
+  }
+
+  get #isElected(): boolean {
+    return this.#role !== "follower";
+  }
+
+  get electionGrace(): ReplicaFailover["electionGrace"] {
+    return this.failover.electionGrace;
   }
 
   /** This replica has been elected and is starting its consumers. The stream does not serve clients yet. */
   get isStarting(): boolean {
-    return this.#isStarting;
+    return this.#role === "starting";
   }
 
   /** Periodic maintenance, called once a second. */
   maintain(): void {
-    this.#lateReplies.maintain();
+    this.failover.maintain();
     if (this.stream.failure !== null) {
       // The group halts when it next does any work.
       this.group?.wantFlush();
       return;
     }
     this.stream.ages.compareClocks();
-    this.#sampleSequence();
-    this.#reports.receipts.expire(this.stream.clock.monotonicMillis());
-    this.electionGrace.maintain();
     this.caching.maintain();
     this.#definitions?.maintain();
     this.#keepDefinitions();
-    this.#bytesUntilSave -= savedBytesPerSecond;
+    this.#progress.maintain();
     this.#repair?.tick();
     this.#deps.consumers.maintain?.();
     this.#reads.checkVerified();
-    if (!this.#isLeading) {
+    if (!this.#isElected) {
       this.#reads.maintain(this.group);
     }
   }
 
-  #sampleSequence(): void {
-    const { store, clock } = this.stream;
-    this.#reports.receipts.applied(store.state.lastSequence, clock.monotonicMillis());
-  }
-
   /** Called at the end of each turn to append the consumers' changes to the log. */
   turnEnded(): void {
-    if (this.#isLeading) {
+    if (this.#isElected) {
       try {
         this.#committer.flush();
         this.#deps.consumers.turnEnded?.();
@@ -302,7 +252,7 @@ export class ReplicatedStream implements ReplicatedState {
   // --- the log
 
   flush(mayWait: boolean): boolean {
-    const group = this.#isLeading ? this.group : null;
+    const group = this.#isElected ? this.group : null;
     this.#isTransferring = group?.refusal === "transferring";
     // A membership change may remove this leader, which then steps down without a transfer.
     if (group !== null && (this.#isTransferring || group.members.leaving.length > 0)) {
@@ -313,10 +263,7 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   beforeSend(to: ReplicaId, message: Message): void {
-    const { group, stream } = this;
-    if (group !== null && this.isLeading && stream.config.subjects.length > 0) {
-      this.#reports.beforeSend(group, to, message, stream.view.lastSequence);
-    }
+    this.failover.beforeSend(to, message);
   }
 
   get needsCommitAtOnce(): boolean {
@@ -337,42 +284,46 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   levelOf(entry: Uint8Array): number {
-    return isChanges(entry) ? featureLevels.changes : isOfTier(entry) ? featureLevels.tier : 0;
+    if (isChanges(entry)) {
+      return featureLevels.changes;
+    }
+    return isOfTier(entry) ? featureLevels.tier : 0;
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     this.#installing?.finish();
-    const configuration = this.#configuration;
+    const configuration = this.#progress.configuration;
     for (const { index: at, bytes } of entries) {
-      if (!this.#isLeading && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
+      if (!this.#isElected && isConfiguration(bytes) && at <= (configuration?.index ?? 0)) {
         // After a restart the log is replayed from before the saved configuration.
         continue;
       }
       // The leader's own stream entries are applied together below, by the committer.
-      const isApplied = this.#isLeading
+      const isApplied = this.#isElected
         ? this.replica.applyToConsumers(at, bytes)
         : this.replica.apply(at, bytes);
       if (!isApplied) {
         return false;
       }
-      this.#note(at, bytes);
-      this.#bytesUntilSave -= bytes.length;
+      this.#progress.keepEntry(at, bytes);
+      this.#progress.countApplied(bytes.length);
     }
-    this.#applied = index;
-    if (this.#isLeading) {
+    this.#progress.appliedIndex = index;
+    if (this.#isElected) {
       this.#committer.committed(index);
     }
     if (this.stream.failure !== null) {
       return false;
     }
-    if (this.#configuration !== configuration) {
+    if (this.#progress.configuration !== configuration) {
       this.caching.configured();
       this.#deps.onConfigured?.();
     }
-    this.#sampleSequence();
     this.#reads.applied(index);
-    this.#lateReplies.applied(index, this.group);
-    this.durableIndex = this.isVolatile ? index : this.durableIndex;
+    this.failover.applied(index);
+    if (this.isVolatile) {
+      this.#progress.durableIndex = index;
+    }
     this.#keepDefinitions();
     return true;
   }
@@ -380,11 +331,11 @@ export class ReplicatedStream implements ReplicatedState {
   #keepDefinitions(): void {
     if (
       this.#definitions !== null &&
-      this.#configuration !== null &&
+      this.#progress.configuration !== null &&
       this.#installing === null &&
       this.group?.hasCaughtUp
     ) {
-      this.#definitions.update(this.replica, this.#configuration.entry);
+      this.#definitions.update(this.replica, this.#progress.configuration.entry);
     }
   }
 
@@ -397,51 +348,36 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  /** Keeps the entries whose effect the message store does not record. */
-  #note(index: number, entry: Uint8Array): void {
-    if (isErasure(entry)) {
-      this.#erased.add(entry);
-      // The entry that stored the erased message must not stay readable in the journal.
-      this.group?.purge.upTo(index);
-      this.#bytesUntilSave = 0;
-    } else if (isConfiguration(entry)) {
-      this.#configuration = { entry: entry.slice(), index };
-    }
-  }
-
   lead(term: number): void {
     this.#term = term;
     this.#installing?.finish();
     // Entries that a leader lacks are permanently lost, so there is nothing more to replay.
-    this.#recoveredIndex = 0;
-    this.#isLeading = true;
-    this.#isStarting = true;
+    this.#progress.recoveredIndex = 0;
+    this.#role = "starting";
     const group = required(this.group, "the leader has a Raft group");
     const { lease } = group;
     assert(lease !== null, "the leader has no lease");
     // Only the first leader of a log finds no configuration in it.
-    const definitions = this.#configuration === null ? this.#deps.definitions : null;
+    const definitions = this.#progress.configuration === null ? this.#deps.definitions : null;
     this.replica.forgotten = definitions ? consumersOf(definitions) : [];
-    this.isReelected = termBefore(group) === this.#servedTerm;
     const start = (): void =>
       this.#deps.consumers.lead(this.replica, this.#committer.consumers, lease, () =>
         this.#serve(group),
       );
-    this.takeOver(
-      this.#servedTerm >= 0 && !this.isReelected,
-      () => this.#isStarting && this.#term === term && group.guard(start),
-    );
+    this.failover.elected(group, () => {
+      if (this.#role === "starting" && this.#term === term) {
+        group.guard(start);
+      }
+    });
   }
 
   #serve(group: ReplicaGroup): void {
-    const { view, clock } = this.stream;
-    this.#reports.lead(group, view.lastSequence, clock.monotonicMillis());
-    this.#isStarting = false;
+    this.failover.beginServing(group, this.#term);
+    this.#role = "serving";
     // Until now, the replicas of the consumers have kept the messages that they need.
     this.replica.isLocalLeader = true;
-    this.#servedTerm = this.#term;
     this.stream.start();
-    if (this.#configuration === null) {
+    if (this.#progress.configuration === null) {
       // Each replica was opened with the assignment that its server had then, and those may differ.
       this.stream.update(this.stream.config);
     }
@@ -452,17 +388,10 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   stopLeading(): void {
-    if (this.#isLeading) {
-      this.#isLeading = false;
-      this.#isStarting = false;
+    if (this.#isElected) {
+      this.#role = "follower";
       this.replica.isLocalLeader = false;
-      const abandoned = this.#committer.abandon();
-      this.#lateReplies.keep(this.#term, abandoned);
-      // After a later term has begun, this server may have routed its last publishes to the successor too.
-      const term = this.group?.term === this.#term ? this.#term : null;
-      this.uncommitted = uncommittedPublishes(this.stream, abandoned, term);
-      this.stream.stop();
-      this.uncommitted = null;
+      this.failover.stepDown(this.#term, this.#committer.abandon(), () => this.stream.stop());
       this.#deps.consumers.stopLeading();
       this.#reads.stopLeading();
       this.maintain();
@@ -490,31 +419,45 @@ export class ReplicatedStream implements ReplicatedState {
 
   // --- persistence
 
+  get durableIndex(): number {
+    return this.#progress.durableIndex;
+  }
+
+  get terms(): TermHistory {
+    return this.#progress.terms;
+  }
+
+  get hasLostRemovals(): boolean {
+    return this.#progress.hasLostRemovals;
+  }
+
   /** Waits until all entries are committed and the replica's state is saved. For a leader that accepts no new changes. */
   async settle(): Promise<void> {
     const { consumers } = this.#committer;
     await new Promise<void>((resolve) => consumers.whenCommitted(resolve));
-    await new Promise((resolve) => this.#save(resolve));
+    await new Promise((resolve) => this.#progress.save(resolve));
   }
 
   /** Has a closed replica start empty next time, as a volatile one always does. If the write fails, it keeps its state. */
-  async discard(definitions: Definitions): Promise<void> {
-    const file = this.#file;
-    if (file !== null) {
-      this.#encoded = progressWithOnly(definitions);
-      await new Promise((resolve) => file.replace(resolve));
-    }
+  discard(definitions: Definitions): Promise<void> {
+    return this.#progress.discard(definitions);
   }
 
   /** A write of the progress file is in progress, so the file cannot be moved. */
   get isWritingProgress(): boolean {
-    return this.#file?.isWriting === true;
+    return this.#progress.isWriting;
   }
 
   isAheadOf(lastIndex: number, entries: readonly CommittedEntry[]): boolean {
-    const isUnlogged = hasUnloggedSequence(this.stream.store, entries, this.#storedSequence);
+    const isUnlogged = hasUnloggedSequence(
+      this.stream.store,
+      entries,
+      this.#progress.storedSequence,
+    );
     // A replica that halted while it was being opened has not read its progress.
-    return this.stream.failure !== haltReason && (this.#stored > lastIndex || isUnlogged);
+    return (
+      this.stream.failure !== haltReason && (this.#progress.storedIndex > lastIndex || isUnlogged)
+    );
   }
 
   hasApplied(index: number, entries: readonly CommittedEntry[], followsRestart: boolean): boolean {
@@ -523,7 +466,7 @@ export class ReplicatedStream implements ReplicatedState {
       return false;
     }
     return (
-      index <= this.#recoveredIndex ||
+      index <= this.#progress.recoveredIndex ||
       hasMessageOf(store, entries) ||
       (followsRestart && hasRemovalOf(store, entries))
     );
@@ -552,127 +495,13 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   makeDurable(): void {
-    if (this.#applied >= this.#recoveredIndex && !this.#isSaving && this.#bytesUntilSave <= 0) {
-      this.#save(() => undefined);
-    }
-  }
-
-  /** Syncs the message ids and the messages, then saves the replica's progress and consumers. The log may then drop those entries. */
-  #save(onDone: (isDurable: boolean) => void): void {
-    if (this.stream.failure !== null) {
-      onDone(false);
-      return;
-    }
-    this.#isSaving = true;
-    const index = this.#applied;
-    const { state, integrity } = this.stream.store;
-    const { lastSequence } = state;
-    const removals = lastSequence - state.messages - (integrity?.lost.size ?? 0);
-    const tier = tierProgressOf(this.stream);
-    this.#sync(index, (idsIndex) => {
-      this.#stored = Math.max(this.#stored, index);
-      this.#idsIndex = idsIndex;
-      this.#storedTier = tier;
-      this.#storedSequence = Math.max(this.#storedSequence, lastSequence);
-      this.#storedRemovals = Math.max(this.#storedRemovals, removals);
-      const finish = (failure: string | null): void => {
-        this.#isSaving = false;
-        this.durableIndex =
-          failure === null ? Math.max(this.durableIndex, index) : this.durableIndex;
-        onDone(failure === null);
-      };
-      if (this.#file === null) {
-        finish(null);
-      } else {
-        this.#installing?.finish();
-        this.#encoding?.finish();
-        this.#encoding = this.stream.scans.runNow(this.#content(), (result) => {
-          const content = result === "unavailable" ? null : result;
-          this.#encoding = null;
-          this.caching.whenStored(() => {
-            this.#encoded = content ?? this.#encoded;
-            if (content === null || this.group?.error === diverged) {
-              finish("the stream was closed");
-            } else {
-              this.#file?.replace(finish);
-            }
-          });
-        });
-      }
-    });
-  }
-
-  #sync(index: number, onSynced: (idsIndex: number) => void): void {
-    const { store, ids } = this.stream;
-    const { lastSequence } = store.state;
-    const syncStore = (idsIndex: number): void => {
-      store.whenSynced(() => onSynced(idsIndex));
-      this.caching.writeWhenStored();
-    };
-    this.caching.whenStored(() =>
-      ids.gone === null ? syncStore(0) : ids.gone.checkpoint(index, lastSequence, syncStore),
-    );
-  }
-
-  #takeEncoded(): Uint8Array {
-    const content = required(this.#encoded, "the content of the progress file");
-    this.#encoded = null;
-    return content;
-  }
-
-  *#content(): Gradual<Uint8Array> {
-    const writer = new VarintWriter();
-    writer.reserve(2 * this.#savedBytes);
-    const isReplaying = this.#applied < this.#recoveredIndex;
-    writeProgress(writer, {
-      index: isReplaying ? this.#recoveredIndex : this.#applied,
-      stored: this.#stored,
-      lastSequence: this.#storedSequence,
-      idsIndex: this.#idsIndex,
-      removals: this.#storedRemovals,
-      tier: this.#storedTier,
-      terms: this.terms,
-      isUnverified: this.#repair?.isVerified === false,
-      configuration: this.#configuration?.entry ?? null,
-      entries: [...this.#erased.entries, ...originEntries(this.stream)],
-    });
-    yield* this.replica.writeConsumers(writer, isReplaying ? this.#recoveredIndex : 0);
-    this.#savedBytes = writer.length;
-    this.#bytesUntilSave = writer.length - savedBytesPerSecond;
-    return writer.bytes;
-  }
-
-  #recover(saved: SavedProgress): void {
-    const { index, stored, lastSequence, idsIndex, removals, erasures } = saved;
-    this.#configuration = saved.configuration && { entry: saved.configuration, index };
-    const { state } = this.stream.store;
-    this.hasLostRemovals = saved.isUnverified || state.lastSequence - state.messages < removals;
-    for (const erasure of erasures) {
-      this.#erased.add(erasure);
-    }
-    this.#hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
-    const { epoch, uploadedSequence } = tierProgressOf(this.stream);
-    const hasLostTier = epoch < saved.tier.epoch || uploadedSequence < saved.tier.uploadedSequence;
-    if (this.#hasLostIds || hasLostTier || state.lastSequence < lastSequence) {
-      // Synced data is missing from the files. The log is replayed from its start, or a snapshot is requested.
-      return;
-    }
-    this.#applied = stored;
-    this.#stored = stored;
-    this.#storedSequence = lastSequence;
-    this.#storedRemovals = removals;
-    this.#storedTier = saved.tier;
-    this.#idsIndex = idsIndex;
-    this.durableIndex = stored;
+    this.#progress.saveIfDue();
   }
 
   receive(received: ReplicaMessage): void {
-    if (
-      !(
-        this.#reports.receive(received.bytes, this.isLeading) ||
-        this.#deps.consumers.receive?.(received)
-      )
-    ) {
+    const isHandled =
+      this.failover.receive(received.bytes) || this.#deps.consumers.receive?.(received);
+    if (!isHandled) {
       this.#repair?.receive(received);
     }
   }
@@ -683,14 +512,17 @@ export class ReplicatedStream implements ReplicatedState {
   get snapshotPosition(): number {
     const { state, integrity } = this.stream.store;
     const awaited = integrity?.awaited.nextPresent(0) ?? -1;
-    return this.#hasLostIds ? 0 : awaited > 0 ? awaited - 1 : state.lastSequence;
+    if (this.#progress.hasLostIds) {
+      return 0;
+    }
+    return awaited > 0 ? awaited - 1 : state.lastSequence;
   }
 
   openSnapshot(position: number, { index }: SnapshotPoint): SnapshotSource {
     const { stream, replica } = this;
     this.#installing?.finish();
     // The snapshot cannot wait for the replay, which may need the receiver for a quorum.
-    const recovered = this.#recoveredIndex;
+    const recovered = this.#progress.recoveredIndex;
     replica.hasSentAhead ||= index < recovered;
     // If the log has lost its end, other entries may take those indexes.
     const isAhead = index < recovered && recovered <= (this.group?.log.lastIndex ?? recovered);
@@ -699,7 +531,7 @@ export class ReplicatedStream implements ReplicatedState {
     if (isAhead) {
       snapshot.setConsumersIndex(recovered);
     }
-    const erasures = [...this.#erased.entries];
+    const erasures = [...this.#progress.erased.entries];
     snapshot.prepend([termsRecord(this.terms), ...erasures]);
     return snapshot;
   }
@@ -728,7 +560,7 @@ export class ReplicatedStream implements ReplicatedState {
         last.push(entry.slice());
         return true;
       }
-      this.#note(isConfiguration(entry) ? consumersIndex() : index, entry);
+      this.#progress.keepEntry(isConfiguration(entry) ? consumersIndex() : index, entry);
       return receiver.take(entry);
     };
     let isWhole = true;
@@ -750,12 +582,9 @@ export class ReplicatedStream implements ReplicatedState {
           (isTaken) => {
             this.#installing = null;
             if (isTaken === true) {
-              this.#applied = index;
-              this.terms = terms;
-              this.#recoveredIndex = receiver.consumersIndex;
-              this.#hasLostIds = false;
+              this.#progress.snapshotInstalled(index, terms, receiver.consumersIndex);
               this.#deps.onConfigured?.();
-              this.#save(onDone);
+              this.#progress.save(onDone);
             } else {
               onDone(false);
             }
@@ -764,30 +593,5 @@ export class ReplicatedStream implements ReplicatedState {
       },
       abandon: () => undefined,
     };
-  }
-}
-
-/**
- * Remembers the most recent erasures (secure deletes) of a replicated stream. An erasure is purged from the Raft log within
- * seconds, so a replica that was down receives a snapshot instead of the entry. The snapshot therefore begins with these
- * erasures.
- */
-class ErasedMessages {
-  /** The remove entries by sequence, oldest first. */
-  readonly #entries: Map<number, Uint8Array> = new Map();
-
-  get entries(): Iterable<Uint8Array> {
-    return this.#entries.values();
-  }
-
-  add(erasure: Uint8Array): void {
-    const entry = readEntry(erasure);
-    if (entry?.kind === "remove") {
-      this.#entries.set(entry.sequence, erasure.slice());
-    }
-    if (this.#entries.size > maxErasures) {
-      const [oldest = 0] = this.#entries.keys();
-      this.#entries.delete(oldest);
-    }
   }
 }

@@ -1,7 +1,7 @@
 // Tests publishes that are in flight when their leader fails. Each must be stored once, in its publisher's order, and be acknowledged.
 
 import { expect, spyOn, test } from "bun:test";
-import { Holding } from "../../../src/jetstream/failover/hold/holding.ts";
+import { Holding } from "../../../src/jetstream/failover/holding.ts";
 import { ReceiptReports } from "../../../src/jetstream/failover/publishes/receipt-reports.ts";
 import { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import { seeds } from "../../support/seeds.ts";

@@ -1,7 +1,7 @@
 // Tests that a publish which its failed leader has lost never gets the PubAck of an earlier one with the same reply subject and payload.
 
 import { expect, spyOn, test } from "bun:test";
-import { recentLogBytes } from "../../../src/jetstream/failover/hold/failovers.ts";
+import { recentLogBytes } from "../../../src/jetstream/failover/hold/log-search.ts";
 import { Receipts } from "../../../src/jetstream/failover/publishes/receipts.ts";
 import { elect, kill, linked, othersOf, play } from "./leader-failures.ts";
 import { storedBodies } from "./maintained-stream.ts";

@@ -8,7 +8,7 @@ import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import type { Holding } from "../../failover/hold/holding.ts";
+import type { Holding } from "../../failover/holding.ts";
 import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
 import { canHandOver } from "../../failover/pulls/handover-support.ts";
 import {
@@ -147,7 +147,7 @@ export class LeadershipTransfer {
       onQuiet();
       return;
     }
-    this.#deps.holding.led.handOver(nameOf(stream), (outcome) => {
+    this.#deps.holding.handOver(nameOf(stream), (outcome) => {
       if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
         this.#deps.timers.after(olderPeerDrainMillis, onQuiet);
@@ -202,7 +202,7 @@ export class LeadershipTransfer {
     local.leaderConsumers?.resume();
     if (stream?.ingest.isListening) {
       stream.ingest.advertise(stream.accountClient);
-      this.#deps.holding.led.resume(nameOf(stream));
+      this.#deps.holding.resume(nameOf(stream));
     }
   }
 

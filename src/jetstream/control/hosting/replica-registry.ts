@@ -17,14 +17,13 @@ import type { AccountAssets } from "../../assets/account-assets.ts";
 import type { AccountDeps } from "../../assets/account-deps.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";
-import { heldStreamOf } from "../../failover/hold/held-stream.ts";
 import type { CarriedBatches } from "../../failover/publishes/carried-batches.ts";
 import { PullCheckpoint } from "../../failover/pulls/pull-checkpoint.ts";
 import type { ClusterService } from "../../meta-group/cluster-service.ts";
 import type { StoredReplicas } from "../../meta-group/stored-replicas.ts";
 import type { StreamLocation } from "../../store/stores.ts";
 import type { ReceiverState } from "../../stream/receiver-state.ts";
-import { idOf, nameOf, type StreamName } from "../../stream/stream-name.ts";
+import { nameOf, type StreamName } from "../../stream/stream-name.ts";
 import type { ClusterBasis } from "../cluster-deps.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
@@ -192,43 +191,19 @@ export class ReplicaRegistry {
       return;
     }
     const { holding, batches } = this.deps;
-    stream.publishing.isHandedOver = (): boolean => holding.led.isHandedOver(nameOf(stream));
     stream.pullCluster = holding.orphanedPulls;
-    if ("replicated" in state) {
-      state.replicated.electionGrace.askToWaive = (onAgreed): void =>
-        holding.replace("suspect", nameOf(stream), onAgreed);
-      state.replicated.takeOver = (wasReplaced, onHeld): void => {
-        if (wasReplaced || holding.hasSilentLeader(nameOf(stream))) {
-          stream.ingest.isStale = holding.pingRoutes();
-        }
-        holding.replace("takeover", nameOf(stream), onHeld);
-      };
-    }
-    stream.ingest.onChanged = (): void => {
-      if (stream.ingest.isListening) {
-        batches.restore(stream);
-        local?.consumerSet.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
-        holding.serving(
-          heldStreamOf(stream),
-          "replicated" in state && state.replicated.isReelected,
-        );
-      } else {
-        holding.led.stopped(nameOf(stream), stream.isReplicated);
-        if ("replicated" in state && state.replicated.uncommitted !== null) {
-          holding.known.get(idOf(nameOf(stream)))?.keepUncommitted(state.replicated.uncommitted);
-        }
-      }
-    };
-    if (stream.ingest.isListening) {
-      stream.ingest.onChanged();
-    }
+    const failover = "replicated" in state ? state.replicated.failover : null;
+    holding.attach(stream, failover, () => {
+      batches.restore(stream);
+      local?.consumerSet.attachReceivers(this.#held.get(id)?.receivers.splice(0) ?? []);
+    });
   }
 
   /** Stops the stream, and holds its messages until it serves again or `endHold` is called. */
   stopAndHold(id: ReplicaId, local: AccountStream): void {
     const { stream } = local;
     if (stream !== null && !this.#held.has(id)) {
-      const hold = this.deps.holding.reopen(heldStreamOf(stream));
+      const hold = this.deps.holding.reopen(stream);
       const receivers = [...local.consumerSet.detachReceivers()];
       this.#held.set(id, { stream: nameOf(stream), hold, receivers });
       this.deps.batches.carry(stream);

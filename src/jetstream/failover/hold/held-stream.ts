@@ -1,5 +1,6 @@
 // Describes a stream as every server must know it in order to hold its messages, even a server without JetStream.
 
+import { collide } from "../../../subjects/overlap.ts";
 import { type Codec, flag, list, record, text } from "../../codec.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type NamedStream, nameOf, type StreamName } from "../../stream/stream-name.ts";
@@ -20,9 +21,25 @@ export const heldStreamCodec: Codec<HeldStream> = record<HeldStream>({
   allowsDirect: flag,
 });
 
-export function heldStreamOf(stream: NamedStream & { readonly config: StreamConfig }): HeldStream {
+export interface ConfiguredStream extends NamedStream {
+  readonly config: StreamConfig;
+}
+
+export function heldStreamOf(stream: ConfiguredStream): HeldStream {
   const { subjects, noAck, allowDirect } = stream.config;
   return { ...nameOf(stream), subjects, acknowledges: !noAck, allowsDirect: allowDirect };
+}
+
+export function haveSameSubjects(one: HeldStream, other: HeldStream): boolean {
+  return one.subjects.join() === other.subjects.join();
+}
+
+/** Whether one publish could match both. */
+export function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "subjects">): boolean {
+  return (
+    one.account === other.account &&
+    one.subjects.some((pattern) => other.subjects.some((subject) => collide(pattern, subject)))
+  );
 }
 
 /** Both forms of the acknowledgement subjects of all the stream's consumers (consumer/ack/ack-subject.ts). */

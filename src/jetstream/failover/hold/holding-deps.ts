@@ -8,7 +8,31 @@ import type { Log } from "../../../ports/log.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import { standbyGroup } from "../../../subjects/reserved.ts";
 import type { StreamName } from "../../stream/stream-name.ts";
-import type { NoticeLink, Sender } from "./notice.ts";
+
+/** A server, as the sender of a notice. */
+export interface Sender {
+  readonly id: string;
+  readonly cluster: string;
+}
+
+/** Either end of a leaf node link. */
+export interface NoticeLink {
+  readonly account: { readonly name: string } | null;
+  readonly remoteCluster: string;
+  /** The peer is this server's hub. */
+  readonly isSpoke: boolean;
+  /** The server at one end has announced that it stops. */
+  readonly isMoving: boolean;
+  readonly isIsolated: boolean;
+  /** The link is new, and the peer does not have all the subscription interest yet. */
+  readonly isSendingInterest: boolean;
+  /** Both ends share one JetStream, and understand the keys of a moving stream. */
+  readonly takesMoves: boolean;
+  /** Whether the link's permissions let every subject of the pattern go to the peer. */
+  maySendAll(pattern: string): boolean;
+  /** Returns false if the peer does not understand notices, or if this one is too long. */
+  sendNotice(notice: Uint8Array): boolean;
+}
 
 export interface HoldingDeps {
   readonly clock: Clock;

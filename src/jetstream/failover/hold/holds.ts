@@ -33,7 +33,8 @@ export class Holds {
     const name = `${scope} ${id}`;
     const client = this.#deps.clientOf(account);
     const earlier = this.get(scope, id);
-    if (client === null || (earlier !== null && (earlier.isReopening || !isReopening))) {
+    const needsNewHold = earlier === null || (isReopening && !earlier.isReopening);
+    if (client === null || !needsNewHold) {
       earlier?.hold();
       return earlier;
     }

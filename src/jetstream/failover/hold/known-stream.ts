@@ -1,99 +1,99 @@
-// Follows the leaders of one stream on an entry server, and holds its messages while it has none. The next leader first gets what a
-// failed one has lost, and then the held messages.
+// Follows the leaders of one stream on an entry server, and holds the stream's messages while it has none. The next leader first gets
+// what a failed one has lost, and then the held messages.
+//
+//    +---------- "leaving" ---------> handover ---+
+//    |                                   |        |  "leading", and that
+//   led                     `failed`     v        |  leader's subscription
+//    ^ +----------------------------> failed -----+  interest has arrived
+//    |                                            v
+//    +---------------------------------------- `#recover`
 
+import { assert } from "../../../base/assert.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { observed } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
+import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import { holdKeyOf, idOf } from "../../stream/stream-name.ts";
-import { type LostPublishes, ownPublishes } from "../publishes/lost-publishes.ts";
+import { type LostPublishes, ownPublishes, repeatNone } from "../publishes/lost-publishes.ts";
 import type { UncommittedPublish } from "../publishes/repeated-publish.ts";
-import { ForwardedPulls, type NoticedFailure } from "../pulls/forwarded-pulls.ts";
+import { ForwardedPulls } from "../pulls/forwarded-pulls.ts";
 import { repeatedAck } from "../pulls/repeated-ack.ts";
 import {
   lateResponseMillis,
   leaderQueryMillis,
-  maxDetectionMillis,
   maxHoldMillis,
   maxLeaderlessMillis,
   metaLagMillis,
   recentlyHeardMillis,
   repeatWindowMillis,
 } from "../timing.ts";
-import { type Failovers, recentLogBytes } from "./failovers.ts";
-import { type HeldStream, pullPatternOf } from "./held-stream.ts";
-import type { Sender } from "./notice.ts";
+import { type HeldStream, haveSameSubjects, pullPatternOf } from "./held-stream.ts";
+import type { Sender } from "./holding-deps.ts";
+import { type FailureCause, LeaderFailure, type Tenure } from "./leader-failure.ts";
+import { type LogSearches, recentLogBytes, type SearchResult } from "./log-search.ts";
+import { Recovery } from "./recovery.ts";
 import type { RoleDeps } from "./rounds.ts";
 import type { StreamHold } from "./stream-hold.ts";
 
-const never = Number.POSITIVE_INFINITY;
+/**
+ * - "led": messages go straight to the leader.
+ * - "handover": messages are held, and none are lost.
+ * - "failed": the leader may have lost messages. New ones are held, unless a successor was the first sign of the failure.
+ */
+export type KnownState = "led" | "handover" | "failed";
 
-/** One period in which a server leads the stream. */
-interface Tenure {
-  readonly leader: Sender;
-  readonly number: number;
-  /** The leader has replied to everything. */
-  isSettled?: boolean;
-}
-
-const isOf = (tenure: Tenure | null, server: string, number: number): tenure is Tenure =>
-  tenure?.leader.id === server && tenure.number === number;
-
-/** How this server noticed that a leader has failed. */
-export type LossCause = "closed" | "silent" | "replaced";
-
-interface Loss extends NoticedFailure {
-  readonly tenure: Tenure;
-  readonly cause: LossCause | null;
-  replacedMillis: number;
-  /** The leader has lost nothing if it continues. */
-  isOnlySilent: boolean;
-  /** Set while the traffic log is read, for which the recovery waits. */
-  onRead?: (() => void)[] | null;
-  areRepeatable?: boolean;
-  /** These wait for the next leader. */
-  publishes?: LostPublishes | null;
-}
+/** With "succeeded", the next leader has announced itself during a hold, which is no sign of a failure in itself. */
+type LeaderLoss = FailureCause | "succeeded";
 
 export interface KnownStreamDeps extends RoleDeps {
-  readonly failovers: Failovers;
+  readonly logSearches: LogSearches;
   /** By stream id. A stream removes itself when it is forgotten. */
   readonly known: Map<string, KnownStream>;
 }
 
 export class KnownStream {
   stream: HeldStream;
+  /** The tenure of the last leader that has announced itself, even if that leader has failed since. */
   tenure: Tenure;
+  /** The pull requests that this server has forwarded to the leader. Created with the first one. */
   pulls: ForwardedPulls | null = null;
   readonly #id: string;
   readonly #deps: KnownStreamDeps;
-  /** The tenure before, whose "left" may arrive after the next leader's notice. */
-  #former: Tenure | null = null;
+  /** Its leader's notice "left" may arrive after the next leader's "leading". */
+  #previousTenure: Tenure | null = null;
   /** The position in the traffic log from which requests went to the present leader. */
   #logFrom: number;
   /** Set from a leader's failure until its pull requests are resumed. */
-  #loss: Loss | null = null;
-  /** Each event that makes the stream wait for a leader replaces it, which ends a recovery. */
-  #outage = { isRecovering: false };
-  #watch: DisposableStack | undefined;
+  #failure: LeaderFailure | null = null;
+  #recovery: Recovery = new Recovery();
+  /** The subscriptions that observe the forwarded pull requests and publishes. */
+  #observers: DisposableStack | null = null;
 
-  constructor(deps: KnownStreamDeps, stream: HeldStream, tenure: Tenure) {
+  constructor(deps: KnownStreamDeps, stream: HeldStream, leader: Sender, tenureNumber: number) {
     this.#deps = deps;
     this.#id = idOf(stream);
     this.stream = stream;
-    this.tenure = tenure;
+    this.tenure = { leader, number: tenureNumber, hasEndedCleanly: false };
     this.#logFrom = this.#client?.logPosition ?? 0;
+  }
+
+  /** The state is derived, because a hold ends by itself when it has forwarded its last message. */
+  get state(): KnownState {
+    if (this.#failure !== null && !this.#failure.tenure.hasEndedCleanly) {
+      return "failed";
+    }
+    return this.hold === null ? "led" : "handover";
   }
 
   get hold(): StreamHold | null {
     return this.#deps.holds.get("mesh", this.#id);
   }
 
-  /** Whether the entry servers hold because of a handover, and not of a failure. */
-  get isInHandover(): boolean {
-    return this.hold !== null && (this.#loss === null || this.#loss.tenure.isSettled === true);
+  isLedBy(server: string, tenureNumber: number = this.tenure.number): boolean {
+    return isTenureOf(this.tenure, server, tenureNumber);
   }
 
+  /** Null if this server does not have the stream's account. */
   get #client(): InternalClient | null {
     return this.#deps.clientOf(this.stream.account);
   }
@@ -102,83 +102,146 @@ export class KnownStream {
     return this.isLedBy(this.#deps.self().id);
   }
 
-  get #isFar(): boolean {
+  get #isLeaderRemote(): boolean {
     return this.tenure.leader.cluster !== this.#deps.self().cluster;
   }
 
-  isLedBy(server: string, number: number = this.tenure.number): boolean {
-    return isOf(this.tenure, server, number);
+  get #isForgotten(): boolean {
+    return this.#deps.known.get(this.#id) !== this;
   }
 
-  /** Returns a function to call when the leader's subscription interest has arrived, or null if nothing waits for that. */
-  leading(leader: Sender, stream: HeldStream, number: number): (() => void) | null {
-    if (this.hold === null && isOf(this.#former, leader.id, number)) {
+  // --- events
+
+  /**
+   * Handles the notice "leading". Returns a function to call when that leader's subscription interest has arrived, or null if nothing
+   * waits for a leader.
+   */
+  leading(leader: Sender, stream: HeldStream, tenureNumber: number): (() => void) | null {
+    if (this.hold === null && isTenureOf(this.#previousTenure, leader.id, tenureNumber)) {
       // A leader that was frozen does not know of its successor yet.
       return null;
     }
-    const isOfOther = leader.id !== this.#deps.self().id;
-    if (isOfOther && this.hold?.isReopening) {
-      // The new leader has its own copy of some of these messages.
-      this.hold.abandon(true);
-    } else if (isOfOther && this.#isLedHere && this.hold === null) {
+    if (leader.id !== this.#deps.self().id) {
+      this.#yieldToOtherServer();
+    }
+    if (!this.isLedBy(leader.id, tenureNumber)) {
+      this.#loseLeader(this.hold === null ? "replaced" : "succeeded");
+      this.hold?.extend();
+      this.#previousTenure = this.tenure;
+      this.tenure = { leader, number: tenureNumber, hasEndedCleanly: false };
+    }
+    if (!haveSameSubjects(this.stream, stream)) {
+      this.#stopObserving();
+    }
+    this.stream = stream;
+    this.#updateObservers();
+    if (this.hold === null && this.#failure === null) {
+      return null;
+    }
+    const recovery = this.#recovery;
+    return () => this.#startRecovery(recovery);
+  }
+
+  #yieldToOtherServer(): void {
+    if (this.hold?.isReopening) {
+      // The new leader has its own copy of some of the held messages.
+      this.hold.abandon({ mayBeStored: true });
+    } else if (this.#isLedHere && this.hold === null) {
       // This server is about to step down, and no later publish may overtake its uncommitted ones.
       this.openHold();
     }
-    if (!this.isLedBy(leader.id, number)) {
-      // With a hold, the leader has either announced a handover or is known to have failed.
-      this.#failOver(this.hold === null ? "replaced" : null);
-      this.hold?.extend();
-      this.#former = this.tenure;
-      this.tenure = { leader, number };
-    }
-    const hasNewSubjects = `${this.stream.subjects}` !== `${stream.subjects}`;
-    this.stream = stream;
-    this.#reviewWatch(hasNewSubjects);
-    const outage = this.#outage;
-    return this.hold || this.#loss ? (): void => this.#proceed(outage) : null;
   }
 
-  left(server: string, number: number): void {
-    if (this.isLedBy(server, number)) {
-      this.tenure.isSettled = true;
+  /** Handles the notice "left". */
+  left(server: string, tenureNumber: number): void {
+    if (this.isLedBy(server, tenureNumber)) {
+      this.tenure.hasEndedCleanly = true;
       this.hold?.renew();
-    } else if (isOf(this.#former, server, number)) {
-      this.#former.isSettled = true;
+    } else if (isTenureOf(this.#previousTenure, server, tenureNumber)) {
+      this.#previousTenure.hasEndedCleanly = true;
     }
   }
 
-  failed(cause: LossCause): void {
+  /** The present leader has failed. One failure is often reported several times, with different causes. */
+  failed(cause: FailureCause): void {
     this.openHold()?.leaderFailed();
-    this.#failOver(cause);
+    this.#loseLeader(cause);
   }
 
-  /** Calls `onAgreed` if this server could repeat all its publishes to a successor of the silent leader. */
+  /** Handles a follower's notice "suspect". Calls `onAgreed` only if this server could repeat all its publishes to a successor. */
   suspected(onAgreed: () => void): void {
-    // Otherwise it is the follower that was cut off.
-    if (!this.#deps.hasHeard(this.tenure.leader.id, recentlyHeardMillis)) {
-      this.failed("silent");
-      const loss = this.#loss;
-      const respond = (): unknown => loss?.areRepeatable === false || onAgreed();
-      if (loss?.onRead) {
-        loss.onRead.push(respond);
-      } else {
-        respond();
+    if (this.#deps.hasHeard(this.tenure.leader.id, recentlyHeardMillis)) {
+      // The leader is alive, and the follower was cut off.
+      return;
+    }
+    this.failed("silent");
+    const failure = this.#failure;
+    if (failure === null) {
+      onAgreed();
+      return;
+    }
+    failure.whenSearched(() => {
+      if (failure.arePublishesRepeatable) {
+        onAgreed();
       }
-    }
+    });
   }
 
-  /** Call it after this server has stepped down. It has lost no pull requests, so the tenure counts as settled. */
+  /** This server has stepped down with uncommitted publishes of its own clients, which it will repeat to its successor. */
   keepUncommitted(publishes: Iterable<UncommittedPublish>): void {
-    if (this.hold?.isHolding && this.#loss === null && !this.#outage.isRecovering) {
-      const tenure = { leader: this.#deps.self(), number: 0, isSettled: true };
-      this.#loss = { ...this.#lossOf(tenure, "closed"), publishes: ownPublishes(publishes) };
+    if (this.hold?.isHolding && this.#failure === null && !this.#recovery.is("running")) {
+      // No pull requests are lost, so the tenure counts as having ended cleanly.
+      const tenure = { leader: this.#deps.self(), number: 0, hasEndedCleanly: true };
+      this.#failure = new LeaderFailure(this.#deps, tenure, "closed", this.#isLeaderRemote);
+      this.#failure.finishSearch({ publishes: ownPublishes(publishes), areRepeatable: true });
     }
   }
 
-  openHold(isReopening = false): StreamHold | null {
+  /** The stream was deleted or is out of reach. Its held messages are refused. */
+  forget(): void {
+    this.#deps.known.delete(this.#id);
+    this.#cancelRecovery();
+    this.#endFailure();
+    assert(this.#observers === null, "a forgotten stream observes no requests");
+    this.hold?.abandon();
+    this.pulls?.clear();
+  }
+
+  // --- while a leader serves
+
+  openPulls(): ForwardedPulls | null {
+    if (this.pulls === null) {
+      const client = this.#client;
+      this.pulls = client === null ? null : new ForwardedPulls(client, this.#deps);
+    }
+    return this.pulls;
+  }
+
+  /** Forwarded requests are observed while another server leads the stream, or a failed one may still respond. */
+  #updateObservers(): void {
+    if (this.#isForgotten || (this.#isLedHere && this.#failure === null)) {
+      this.#stopObserving();
+    } else if (this.#observers === null && this.#client !== null) {
+      const client = this.#client;
+      const onPull = (pull: PassingMessage): void =>
+        this.openPulls()?.add(pull, this.#isLeaderRemote);
+      this.#observers = client.observe([pullPatternOf(this.stream)], observed.entered, onPull);
+      this.#observers.use(client.observe(this.stream.subjects, observed.samples));
+    }
+  }
+
+  #stopObserving(): void {
+    this.#observers?.dispose();
+    this.#observers = null;
+  }
+
+  // --- while there is no leader
+
+  /** Begins or continues to hold. Returns null if an older server prevents that, or if this server does not have the account. */
+  openHold({ isReopening = false }: { readonly isReopening?: boolean } = {}): StreamHold | null {
     const { stream } = this;
-    this.#outage = { isRecovering: false };
-    if (!(this.hold || isReopening || this.#deps.isSupported())) {
+    this.#cancelRecovery();
+    if (this.hold === null && !isReopening && !this.#deps.isSupported()) {
       return null;
     }
     return this.#deps.holds.hold(this.#id, {
@@ -188,187 +251,208 @@ export class KnownStream {
       key: holdKeyOf(stream),
       isReopening,
       onPullRefused: (request) => this.openPulls()?.addRefused(request),
-      onTick: (millis) => this.#review(millis),
+      onTick: (leaderlessMillis) => this.#onHoldTick(leaderlessMillis),
     });
   }
 
-  openPulls(): ForwardedPulls | null {
-    this.pulls ??= this.#client && new ForwardedPulls(this.#client, this.#deps);
-    return this.pulls;
-  }
-
-  forget(): void {
-    this.#deps.known.delete(this.#id);
-    this.#outage = { isRecovering: false };
-    this.#endLoss();
-    this.hold?.abandon();
-    this.pulls?.clear();
-  }
-
-  #review(leaderlessMillis: number): void {
-    const { exists, isSupported, notices } = this.#deps;
-    const isThere =
-      leaderlessMillis < metaLagMillis ||
-      (exists(this.stream, this.tenure.leader) ?? leaderlessMillis < maxLeaderlessMillis);
+  #onHoldTick(leaderlessMillis: number): void {
+    const mayExist = this.#mayExist(leaderlessMillis);
     if (leaderlessMillis >= maxHoldMillis) {
-      this.#failPublishes(this.#loss);
+      this.#giveUp(this.#failure?.takePublishes() ?? null);
     }
-    if (!(isThere && isSupported())) {
+    if (!(mayExist && this.#deps.isSupported())) {
       this.forget();
     } else if (leaderlessMillis % leaderQueryMillis === 0) {
-      notices.send("mesh", { kind: "wanted", id: this.#id });
+      this.#deps.notices.send("mesh", { kind: "wanted", id: this.#id });
     }
   }
 
-  /** Forwarded requests are tracked while another server leads the stream, or may still respond. */
-  #reviewWatch(hasNewSubjects = false): void {
-    const isWanted = this.#deps.known.get(this.#id) === this && (this.#loss || !this.#isLedHere);
-    if (hasNewSubjects || !isWanted) {
-      this.#watch?.dispose();
+  #mayExist(leaderlessMillis: number): boolean {
+    if (leaderlessMillis < metaLagMillis) {
+      return true;
     }
-    if (isWanted && this.#watch?.disposed !== false) {
-      const add = (pull: PassingMessage): void => this.openPulls()?.add(pull, this.#isFar);
-      this.#watch = this.#client?.observe([pullPatternOf(this.stream)], observed.entered, add);
-      this.#watch?.use(this.#client?.observe(this.stream.subjects, observed.samples));
-    }
+    const exists = this.#deps.exists(this.stream, this.tenure.leader);
+    return exists ?? leaderlessMillis < maxLeaderlessMillis;
   }
 
-  #lossOf(tenure: Tenure, cause: LossCause | null): Loss {
-    const nearMillis = cause === "closed" ? 0 : maxDetectionMillis;
-    return {
-      tenure,
-      cause,
-      noticedMillis: this.#deps.clock.monotonicMillis(),
-      delayMillis: this.#isFar ? repeatWindowMillis(this.#deps.maxRoundTripMillis()) : nearMillis,
-      replacedMillis: never,
-      isOnlySilent: cause === "silent",
-    };
-  }
-
-  #failOver(cause: LossCause | null): void {
+  /** Searches the traffic log for the requests that have gone to the present leader since the last search. */
+  #loseLeader(loss: LeaderLoss): void {
     const { stream, tenure, hold } = this;
     const until = this.#client?.logPosition ?? 0;
-    const from = Math.max(this.#logFrom, cause === "closed" ? until - recentLogBytes : 0);
-    const loss = this.#lossOf(tenure, cause);
+    const from = Math.max(this.#logFrom, loss === "closed" ? until - recentLogBytes : 0);
     this.#logFrom = until;
-    this.#outage = { isRecovering: false };
+    this.#cancelRecovery();
     if (this.#isLedHere) {
       // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
       return;
     }
-    if (this.#loss !== null && !this.#loss.tenure.isSettled) {
-      this.#loss.isOnlySilent &&= loss.isOnlySilent;
-      this.#loss.replacedMillis = never;
-    } else if (cause !== null) {
-      this.#loss = loss;
-    }
-    const onRead: (() => void)[] = [];
-    loss.onRead = onRead;
-    this.#deps.failovers.add({
+    const failure = this.#recordFailure(loss);
+    this.#deps.logSearches.add({
       stream,
       from,
       until,
-      noticedMillis: loss.noticedMillis,
-      isSettled: () => tenure.isSettled || this.#deps.known.get(this.#id) !== this,
-      repeat: (ack, sentMillis) => {
-        const ageMillis = this.#deps.clock.monotonicMillis() - sentMillis;
-        if (this.hold === null) {
-          this.#client?.release(repeatedAck(ack, ageMillis), holdKeyOf(stream), false);
-        } else {
-          this.hold.repeatAck(ack, sentMillis);
-        }
-      },
-      onDone: (publishes, areRepeatable) => {
-        Object.assign(loss, { publishes, areRepeatable, onRead: null });
-        // Without a hold, later publishes have overtaken these.
-        if (hold === null || this.hold !== hold || this.#loss !== loss) {
-          this.#failPublishes(loss);
-        }
-        for (const step of onRead) {
-          step();
-        }
-      },
+      noticedMillis: failure?.noticedMillis ?? this.#deps.clock.monotonicMillis(),
+      isObsolete: () => tenure.hasEndedCleanly || this.#isForgotten,
+      repeatAck: (ack, sentMillis) => this.#repeatAck(ack, sentMillis),
+      onDone: (result) => this.#onSearched(result, failure, hold),
     });
   }
 
-  #proceed(outage: { isRecovering: boolean }): void {
-    const loss = this.#loss;
-    const isCurrent = (): boolean => this.#outage === outage;
-    if (!isCurrent() || outage.isRecovering) {
-      return;
+  /** Returns null unless a new failure begins. */
+  #recordFailure(loss: LeaderLoss): LeaderFailure | null {
+    if (this.state === "failed") {
+      this.#failure?.prolong(loss === "silent");
+      return null;
     }
-    if (loss !== null) {
-      loss.replacedMillis = Math.min(loss.replacedMillis, this.#deps.clock.monotonicMillis());
+    if (loss === "succeeded") {
+      return null;
     }
-    if (loss?.onRead) {
-      loss.onRead.push(() => this.#proceed(outage));
-      return;
-    }
-    // A gateway may end at the former leader, which has only now passed the requests on to its successor.
-    const mustWait =
-      this.#isFar && (loss?.publishes || (this.pulls && loss && loss.cause !== "closed"));
-    const client = this.#client;
-    outage.isRecovering = true;
-    if (client) {
-      this.#deps.later(mustWait ? lateResponseMillis : 0, this.#recover(client, isCurrent), client);
+    this.#failure = new LeaderFailure(this.#deps, this.tenure, loss, this.#isLeaderRemote);
+    return this.#failure;
+  }
+
+  #repeatAck(ack: KeptMessage, sentMillis: number): void {
+    if (this.hold === null) {
+      const ageMillis = this.#deps.clock.monotonicMillis() - sentMillis;
+      this.#client?.release(repeatedAck(ack, ageMillis), holdKeyOf(this.stream), false);
+    } else {
+      this.hold.repeatAck(ack, sentMillis);
     }
   }
 
-  *#recover(client: InternalClient, isCurrent: () => boolean): Gradual<void> {
-    const loss = this.#loss;
-    yield* loss !== null && isCurrent() ? this.#repeatPublishes(client, loss) : [];
-    yield* (isCurrent() && this.hold?.forwardAcks()) || [];
-    if (isCurrent()) {
-      const continues = loss?.isOnlySilent && loss.tenure === this.tenure;
-      const failure = continues || loss?.tenure.isSettled ? null : loss;
-      this.#endLoss();
-      yield* this.pulls?.resume(holdKeyOf(this.stream), failure, this.#isFar) ?? [];
-      // The fabric counts only deliveries from other servers.
-      if (this.#isLedHere) {
-        this.pulls?.clear();
-      }
+  /** Lost publishes are kept only if one hold has lasted since the failure. Otherwise later publishes have overtaken them. */
+  #onSearched(
+    result: SearchResult,
+    failure: LeaderFailure | null,
+    holdAtStart: StreamHold | null,
+  ): void {
+    const wasHeldThroughout = holdAtStart !== null && holdAtStart === this.hold;
+    if (wasHeldThroughout && failure !== null && failure === this.#failure) {
+      failure.finishSearch(result);
+    } else {
+      this.#giveUp(result.publishes);
+      failure?.finishSearch({ ...result, publishes: null });
     }
-    if (isCurrent()) {
-      this.#outage.isRecovering = false;
+  }
+
+  /** The publishers get no response, except for the errors that `failPublish` sends. */
+  #giveUp(publishes: LostPublishes | null): void {
+    const client = this.#client;
+    if (publishes !== null && client !== null) {
+      this.#deps.later(0, publishes(this.#deps, client, repeatNone), client);
+    }
+  }
+
+  // --- when there is a leader again
+
+  /** The stream waits for a leader again, whose notice starts the next recovery. */
+  #cancelRecovery(): void {
+    this.#recovery.enter("cancelled");
+    this.#recovery = new Recovery();
+  }
+
+  #startRecovery(recovery: Recovery): void {
+    if (recovery.is("cancelled") || recovery.is("running")) {
+      return;
+    }
+    assert(recovery === this.#recovery, "every recovery but the latest is cancelled");
+    const failure = this.#failure;
+    failure?.noteNextLeader(this.#deps.clock.monotonicMillis());
+    if (failure?.isSearching) {
+      failure.whenSearched(() => this.#startRecovery(recovery));
+      return;
+    }
+    recovery.enter("running");
+    const client = this.#client;
+    if (client !== null) {
+      const delayMillis = this.#expectsLateResponses ? lateResponseMillis : 0;
+      this.#deps.later(delayMillis, this.#recover(client, recovery), client);
+    }
+  }
+
+  /** A gateway may end at the former leader, which has only now passed the requests on to its successor. */
+  get #expectsLateResponses(): boolean {
+    const failure = this.#failure;
+    if (failure === null || !this.#isLeaderRemote) {
+      return false;
+    }
+    return failure.hasPublishes || (this.pulls !== null && failure.cause !== "closed");
+  }
+
+  /** Acknowledgements go before pull requests, which would otherwise get the same messages again. */
+  *#recover(client: InternalClient, recovery: Recovery): Gradual<void> {
+    const failure = this.#failure;
+    if (recovery.is("running") && failure !== null) {
+      yield* this.#queueLostPublishes(client, failure);
+    }
+    if (recovery.is("running") && this.hold !== null) {
+      yield* this.hold.forwardAcks();
+    }
+    if (recovery.is("running")) {
+      yield* this.#resumePulls(failure);
+    }
+    if (recovery.is("running")) {
+      recovery.enter("done");
       this.hold?.forward();
     }
   }
 
   /**
-   * A server that leads again gets the originals, unless a link to it has closed. Even then they may still arrive on the old link, so
-   * they are repeated only to another server, and only on the links that existed when they were sent.
+   * Puts the lost publishes before the held ones. The originals may still arrive on an old link, so they are repeated only to another
+   * server, and only on the links that existed when they were sent.
    */
-  *#repeatPublishes(client: InternalClient, loss: Loss): Gradual<void> {
-    const { notices, linkedSince } = this.#deps;
+  *#queueLostPublishes(client: InternalClient, failure: LeaderFailure): Gradual<void> {
+    const { notices, linkedSince, maxRoundTripMillis } = this.#deps;
     const { leader } = this.tenure;
-    const { publishes, noticedMillis } = loss;
-    const isReplaced = leader.id !== loss.tenure.leader.id;
-    const mayRepeat = isReplaced && !this.hold?.isReopening && notices.isSupported("takeover");
-    const sinceMillis = Math.max(
-      linkedSince(leader),
-      noticedMillis - repeatWindowMillis(this.#deps.maxRoundTripMillis()),
-    );
-    loss.publishes = null;
-    if (publishes && (isReplaced || sinceMillis >= noticedMillis)) {
-      const repeats = yield* publishes(this.#deps, client, mayRepeat ? sinceMillis : never);
-      if (this.#loss === loss) {
-        this.hold?.repeatPublishes(repeats, leader.id);
+    const publishes = failure.takePublishes();
+    const isOtherServer = leader.id !== failure.tenure.leader.id;
+    const linkedMillis = linkedSince(leader);
+    // A server that leads again gets the originals, unless a link to it has closed.
+    const getsOriginals = !isOtherServer && linkedMillis < failure.noticedMillis;
+    if (publishes === null || getsOriginals) {
+      return;
+    }
+    const mayRepeat = isOtherServer && !this.hold?.isReopening && notices.isSupported("takeover");
+    const oldestMillis = failure.noticedMillis - repeatWindowMillis(maxRoundTripMillis());
+    const sinceMillis = mayRepeat ? Math.max(linkedMillis, oldestMillis) : repeatNone;
+    const repeats = yield* publishes(this.#deps, client, sinceMillis);
+    if (this.#failure === failure) {
+      this.hold?.repeatPublishes(repeats, leader.id);
+    }
+  }
+
+  *#resumePulls(failure: LeaderFailure | null): Gradual<void> {
+    const lostIn = failure?.mayHaveLostPulls(this.tenure) ? failure : null;
+    this.#endFailure();
+    if (this.pulls !== null) {
+      yield* this.pulls.resume(holdKeyOf(this.stream), lostIn, this.#isLeaderRemote);
+      // The fabric counts only deliveries from other servers.
+      if (this.#isLedHere) {
+        this.pulls.clear();
       }
     }
   }
 
-  #failPublishes(loss: Loss | null): void {
-    const client = this.#client;
-    if (loss?.publishes && client) {
-      const { publishes } = loss;
-      loss.publishes = null;
-      this.#deps.later(0, publishes(this.#deps, client, never), client);
-    }
+  #endFailure(): void {
+    this.#giveUp(this.#failure?.takePublishes() ?? null);
+    this.#failure = null;
+    this.#updateObservers();
   }
+}
 
-  #endLoss(): void {
-    this.#failPublishes(this.#loss);
-    this.#loss = null;
-    this.#reviewWatch();
-  }
+/** Begins to follow the stream if it is not known yet. Only then do `leader` and `tenureNumber` apply. */
+export function knownStreamOf(
+  deps: KnownStreamDeps,
+  stream: HeldStream,
+  leader: Sender = deps.self(),
+  tenureNumber = 0,
+): KnownStream {
+  const id = idOf(stream);
+  const known = deps.known.get(id) ?? new KnownStream(deps, stream, leader, tenureNumber);
+  deps.known.set(id, known);
+  return known;
+}
+
+function isTenureOf(tenure: Tenure | null, server: string, number: number): tenure is Tenure {
+  return tenure?.leader.id === server && tenure.number === number;
 }

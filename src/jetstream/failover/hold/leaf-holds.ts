@@ -8,7 +8,8 @@ import { isValidSubject } from "../../../subjects/subject.ts";
 import { decode } from "../../codec.ts";
 import { holdKeyOf, idOf } from "../../stream/stream-name.ts";
 import { ackPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
-import { failureRound, type LeafSite, type Notice, type NoticeLink } from "./notice.ts";
+import type { NoticeLink } from "./holding-deps.ts";
+import { failureRound, type LeafSite, type Notice } from "./notice.ts";
 import { linkFormat } from "./notice-formats.ts";
 import { sendOnLink } from "./notices.ts";
 import type { RoleDeps } from "./rounds.ts";
@@ -62,7 +63,10 @@ export class LeafHolds {
    * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
    */
   mayClose(link: { readonly movesStreams: boolean }): boolean {
-    return link.movesStreams ? !this.#byLink.get(link)?.rounds : this.#deps.holds.bytes === 0;
+    if (link.movesStreams) {
+      return (this.#byLink.get(link)?.rounds ?? 0) === 0;
+    }
+    return this.#deps.holds.bytes === 0;
   }
 
   #noteLeader(announced: Announced, id: string, stream: HeldStream): void {
@@ -111,11 +115,14 @@ export class LeafHolds {
   onUnlinked(link: NoticeLink): void {
     for (const [name, stream] of [...(this.#byLink.get(link)?.streams ?? [])]) {
       this.forgetLeader(name);
-      const held =
-        link.isMoving && this.#deps.holds.get("hub", name) ? null : this.#holdFor(link, stream);
+      if (link.isMoving && this.#deps.holds.get("hub", name) !== null) {
+        // The leaf node has announced the move, and the hub holds already.
+        continue;
+      }
+      const held = this.#holdFor(link, stream);
       if (held !== null) {
         const notice = (): Notice => ({ kind: "leaving", ...held, round: failureRound });
-        const onHeld = (): void => this.#deps.holds.get("hub", name)?.closeGates("stray publish");
+        const onHeld = (): void => this.#deps.holds.get("hub", name)?.stopTakingStrayPublishes();
         this.#deps.rounds.expire(name);
         this.#deps.rounds.ask({ scope: "hub", notice, name }, onHeld);
         this.#deps.holds.get("hub", name)?.keepStrays();

@@ -8,7 +8,8 @@ import { assert } from "../../../base/assert.ts";
 import { idOf, type StreamName } from "../../stream/stream-name.ts";
 import { hubInterestPollMillis } from "../timing.ts";
 import type { HeldStream } from "./held-stream.ts";
-import type { Notice, NoticeLink } from "./notice.ts";
+import type { NoticeLink } from "./holding-deps.ts";
+import type { Notice } from "./notice.ts";
 import { sendOnLink } from "./notices.ts";
 import type { RoleDeps, RoundRequest, RoundResult } from "./rounds.ts";
 
@@ -25,7 +26,7 @@ type State =
   | { readonly kind: "serving" | "asking" | "reopening" }
   | { readonly kind: "held"; readonly scope: "mesh" | "domain"; readonly isConfirmed: boolean };
 
-interface Led {
+interface LedStream {
   readonly id: string;
   readonly tenure: number;
   stream: HeldStream;
@@ -34,7 +35,8 @@ interface Led {
   leaving: Notice | null;
 }
 
-type Steps = Generator<RoundRequest, void, RoundResult>;
+/** A procedure of several rounds. Each `yield` sends a notice, and continues with the result when its round has ended. */
+type Steps<Result = void> = Generator<RoundRequest, Result, RoundResult>;
 
 export const flushing: RoundRequest = {
   scope: "domain",
@@ -43,7 +45,7 @@ export const flushing: RoundRequest = {
 
 export class LedStreams {
   readonly #deps: RoleDeps;
-  readonly #led: Map<string, Led> = new Map();
+  readonly #led: Map<string, LedStream> = new Map();
   #lastTenure = 0;
   #isSupported = true;
 
@@ -54,7 +56,7 @@ export class LedStreams {
   /** The stream has subscribed to its subjects, or its configuration has changed. */
   serving(stream: HeldStream): void {
     const id = idOf(stream);
-    const led: Led = this.#led.get(id) ?? {
+    const led: LedStream = this.#led.get(id) ?? {
       id,
       tenure: ++this.#lastTenure,
       stream,
@@ -63,7 +65,7 @@ export class LedStreams {
     };
     led.stream = stream;
     this.#led.set(id, led);
-    this.review();
+    this.checkSupport();
     if (led.state.kind === "serving" || led.state.kind === "reopening") {
       this.resume(stream);
     }
@@ -100,72 +102,110 @@ export class LedStreams {
   }
 
   /** Runs the rounds one after another, for as long as the stream remains in the state. */
-  #run(led: Led, state: State, steps: Steps, ...result: [] | [RoundResult]): void {
-    const step = this.#led.get(led.id)?.state === state ? steps.next(...result) : null;
-    if (step?.done === false) {
+  #run(led: LedStream, state: State, steps: Steps, ...result: [] | [RoundResult]): void {
+    if (this.#led.get(led.id)?.state !== state) {
+      return;
+    }
+    const step = steps.next(...result);
+    if (!step.done) {
       this.#deps.rounds.ask(step.value, (next) => this.#run(led, state, steps, next));
     }
   }
 
   /** The domain holds the messages if the next leader may be across a leaf node link. Otherwise the hubs do, and then the mesh. */
-  *#hold(led: Led, onDone: (outcome: HoldOutcome) => void): Steps {
-    const { isPlacedBeyond, clientOf, hubLinksOf, exists, self } = this.#deps;
-    const { id, stream, tenure } = led;
-    const { account } = stream;
-    const finish = (scope: "mesh" | "domain", own: RoundResult, ofHubs?: RoundResult): void => {
-      assert(led.state.kind === "asking", "only a stream that has asked for a hold is held");
-      const isConfirmed = own.outcome === "agreed";
-      led.state = { kind: "held", scope, isConfirmed };
-      onDone(isConfirmed && ofHubs?.outcome !== "expired" ? "held" : "late");
-    };
-    const isLinked = this.#deps.notices.serversOf("domain").length > 1;
-    if (isLinked && (this.#deps.holds.get("domain", id) !== null || isPlacedBeyond(stream))) {
-      const asked = yield {
-        scope: "domain",
-        notice: (round) => ({ kind: "asking", account, round }),
-      };
-      if (asked.outcome !== "refused" && !isPlacedBeyond(stream, asked.clusters)) {
-        const isFar = asked.clusters.length > 2;
-        const held = yield {
-          scope: "domain",
-          notice: (round) => ({ kind: "leaving", stream, isFar, round }),
-        };
-        yield* flushFarLinks(isFar);
-        yield { ...flushing, parties: [self().id] };
-        return finish("domain", held);
-      }
+  *#hold(led: LedStream, onDone: (outcome: HoldOutcome) => void): Steps {
+    // All rounds describe the stream as it is now, even if its configuration changes between them.
+    const { stream, tenure } = led;
+    const inDomain = yield* this.#holdInDomain(led);
+    if (inDomain !== null) {
+      enterHeld(led, "domain", inDomain);
+      onDone(inDomain.outcome === "agreed" ? "held" : "late");
+      return;
     }
-    const leaving = (round: number): Notice => ({ kind: "leaving", stream, tenure, round });
-    const mayAskHubs =
-      clientOf(account)?.isFedByHub &&
-      this.#deps.notices.isSupported("hub") &&
-      exists(stream) !== false;
-    const parties = mayAskHubs ? hubLinksOf(account) : [];
-    const hubs = parties.length > 0 ? yield { scope: "hub", notice: leaving, parties } : undefined;
-    const notice = (round: number): Notice => {
-      led.leaving = leaving(round);
-      return led.leaving;
-    };
-    this.review();
-    if (this.#isSupported) {
-      finish("mesh", yield { scope: "mesh", notice }, hubs);
-    } else {
+    const atHubs = yield* this.#holdAtHubs(stream, tenure);
+    this.checkSupport();
+    if (!this.#isSupported) {
       onDone("unsupported");
+      return;
     }
+    const inMesh = yield* this.#holdInMesh(led, stream);
+    enterHeld(led, "mesh", inMesh);
+    onDone(inMesh.outcome === "agreed" && atHubs?.outcome !== "expired" ? "held" : "late");
   }
 
-  *#releaseInDomain({ id }: Led): Steps {
+  /** Returns null if the stream stays on this side of the leaf node links, or if the domain cannot hold its messages. */
+  *#holdInDomain({ id, stream }: LedStream): Steps<RoundResult | null> {
+    const { notices, holds, isPlacedBeyond, self } = this.#deps;
+    const { account } = stream;
+    if (notices.otherServersOf("domain").length === 0) {
+      return null;
+    }
+    if (holds.get("domain", id) === null && !isPlacedBeyond(stream)) {
+      return null;
+    }
+    const asked = yield {
+      scope: "domain",
+      notice: (round) => ({ kind: "asking", account, round }),
+    };
+    if (asked.outcome === "refused" || isPlacedBeyond(stream, asked.clusters)) {
+      return null;
+    }
+    const isFar = asked.clusters.length > 2;
+    const held = yield {
+      scope: "domain",
+      notice: (round) => ({ kind: "leaving", stream, isFar, round }),
+    };
+    yield* flushFarLinks(isFar);
+    yield { ...flushing, parties: [self().id] };
+    return held;
+  }
+
+  /** Returns null if no hub is asked. */
+  *#holdAtHubs(stream: HeldStream, tenure: number): Steps<RoundResult | null> {
+    const { notices, clientOf, hubLinksOf, exists } = this.#deps;
+    const mayAskHubs =
+      clientOf(stream.account)?.isFedByHub &&
+      notices.isSupported("hub") &&
+      exists(stream) !== false;
+    const parties = mayAskHubs ? hubLinksOf(stream.account) : [];
+    if (parties.length === 0) {
+      return null;
+    }
+    const notice = (round: number): Notice => ({ kind: "leaving", stream, tenure, round });
+    return yield { scope: "hub", notice, parties };
+  }
+
+  *#holdInMesh(led: LedStream, stream: HeldStream): Steps<RoundResult> {
+    const notice = (round: number): Notice => {
+      led.leaving = { kind: "leaving", stream, tenure: led.tenure, round };
+      return led.leaving;
+    };
+    return yield { scope: "mesh", notice };
+  }
+
+  *#releaseInDomain({ id }: LedStream): Steps {
     yield { ...flushing, parties: [this.#deps.self().id] };
     yield* flushFarLinks(this.#deps.holds.get("domain", id)?.spec.isFar === true);
     this.#deps.notices.send("domain", { kind: "release", id });
   }
 
   /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
-  stopped(name: StreamName, hasSuccessor: boolean, endsReopening = false): void {
+  stopped(name: StreamName, hasSuccessor: boolean): void {
     const led = this.#led.get(idOf(name));
-    if (led === undefined || (led.state.kind === "reopening" && !endsReopening)) {
-      return;
+    if (led !== undefined && led.state.kind !== "reopening") {
+      this.#endTenure(led, hasSuccessor);
     }
+  }
+
+  /** The stream has stopped in order to start again on this server, but has not done so. */
+  abandonReopening(name: StreamName): void {
+    const led = this.#led.get(idOf(name));
+    if (led !== undefined) {
+      this.#endTenure(led, false);
+    }
+  }
+
+  #endTenure(led: LedStream, hasSuccessor: boolean): void {
     const { id, stream, tenure, state, leaving } = led;
     this.#led.delete(id);
     for (const link of this.#deps.hubLinksOf(stream.account)) {
@@ -174,10 +214,11 @@ export class LedStreams {
     // The notices of a leader across a leaf node link never arrive in this mesh.
     const hasMoved = state.kind === "held" && state.scope === "domain";
     const isGone = !this.#isSupported || this.#deps.exists(stream) === false;
+    const expectsSuccessor = hasSuccessor || leaving !== null;
     if (hasMoved) {
       this.#deps.notices.send("mesh", { kind: "left", id, tenure });
-    }
-    if (hasMoved || isGone || !(hasSuccessor || leaving)) {
+      this.#deps.notices.send("mesh", { kind: "gone", id });
+    } else if (isGone || !expectsSuccessor) {
       this.#deps.notices.send("mesh", { kind: "gone", id });
     } else if (state.kind === "held" && state.isConfirmed) {
       this.#deps.notices.send("mesh", { kind: "left", id, tenure });
@@ -189,7 +230,7 @@ export class LedStreams {
   // --- the mesh
 
   /** While an older server could become the next leader, the others must not hold the stream's messages. */
-  #noticeOf({ id, stream, tenure, state, leaving }: Led): Notice {
+  #noticeOf({ id, stream, tenure, state, leaving }: LedStream): Notice {
     assert(leaving === null || state.kind !== "serving", "no server holds for a serving stream");
     return this.#isSupported
       ? (leaving ?? { kind: "leading", stream, tenure })
@@ -197,7 +238,7 @@ export class LedStreams {
   }
 
   /** Announces all streams again if an older server has connected, or the last one has left. */
-  review(): void {
+  checkSupport(): void {
     if (this.#isSupported !== this.#deps.isSupported()) {
       this.#isSupported = !this.#isSupported;
       for (const led of this.#led.values()) {
@@ -207,8 +248,11 @@ export class LedStreams {
   }
 
   onJoined(server: string): void {
-    this.review();
-    for (const id of this.#isSupported ? this.#led.keys() : []) {
+    this.checkSupport();
+    if (!this.#isSupported) {
+      return;
+    }
+    for (const id of this.#led.keys()) {
       this.onWanted(server, id);
     }
   }
@@ -255,7 +299,7 @@ export class LedStreams {
   }
 
   /** The notices follow the stream's subscription interest, which is written at the end of the turn, or over many turns on a new link. */
-  #announce(link: NoticeLink, led: Led, delayMillis = 0): void {
+  #announce(link: NoticeLink, led: LedStream, delayMillis = 0): void {
     const { timers, hasRoutes, isSupported } = this.#deps;
     timers.after(delayMillis, () => {
       const { id, stream, tenure, state } = led;
@@ -271,6 +315,11 @@ export class LedStreams {
       }
     });
   }
+}
+
+function enterHeld(led: LedStream, scope: "mesh" | "domain", { outcome }: RoundResult): void {
+  assert(led.state.kind === "asking", "only a stream that has asked for a hold is held");
+  led.state = { kind: "held", scope, isConfirmed: outcome === "agreed" };
 }
 
 function* flushFarLinks(isFar: boolean): Steps {

@@ -6,15 +6,15 @@ import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../../stream/read/direct-get-request.ts";
-import { LogReader, stepEntries } from "../publishes/lost-publishes.ts";
+import { LogReader, stepEntries } from "../publishes/log-reader.ts";
 import {
   getsQuietMillis,
   lateResponseMillis,
   maxGetBatchPauseMillis,
   repeatWindowMillis,
 } from "../timing.ts";
-import { recentLogBytes } from "./failovers.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
+import { recentLogBytes } from "./log-search.ts";
 import { sendNoResponders } from "./refusals.ts";
 
 /** How often the repetition of direct gets is postponed because responses are still arriving. */
@@ -42,13 +42,13 @@ export class LostGets {
       const losses = this.#losses.getOrInsert(client, new Map());
       if (losses.size === 0) {
         const log = new LogReader(client, Math.max(0, until - recentLogBytes));
-        later(lateResponseMillis + maxRoundTripMillis(), this.#makeUp(log, losses), client);
+        later(lateResponseMillis + maxRoundTripMillis(), this.#repeatGets(log, losses), client);
       }
-      losses.set(link, { sinceMillis, ...losses.get(link), until });
+      losses.set(link, { sinceMillis: losses.get(link)?.sinceMillis ?? sinceMillis, until });
     }
   }
 
-  *#makeUp(log: LogReader, losses: Losses, waits = 0): Gradual<void> {
+  *#repeatGets(log: LogReader, losses: Losses, waits = 0): Gradual<void> {
     if (waits === 0) {
       this.#losses.delete(log.client);
     }
@@ -57,16 +57,18 @@ export class LostGets {
     const gets: Record<"single" | "batch", LoggedMessage[]> = { single: [], batch: [] };
     yield* log.update();
     yield* forEachInBatches(log.requests, stepEntries, (get) => {
-      const { sinceMillis = 0, until = 0 } = losses.get(get.link) ?? {};
-      const kind = get.millis >= sinceMillis && get.position < until && this.#kindOf(get);
-      if (kind) {
+      const loss = losses.get(get.link);
+      const mayBeLost =
+        loss !== undefined && get.millis >= loss.sinceMillis && get.position < loss.until;
+      const kind = mayBeLost ? this.#kindOf(get) : null;
+      if (kind !== null) {
         gets[kind].push(get);
       }
     });
-    const isRecent = (get: LoggedMessage): boolean =>
+    const wasJustAnswered = (get: LoggedMessage): boolean =>
       now - (log.responseTo(get)?.millis ?? 0) < getsQuietMillis;
-    if (waits < maxQuietWaits && gets.single.some(isRecent)) {
-      this.#deps.later(getsQuietMillis, this.#makeUp(log, losses, waits + 1), log.client);
+    if (waits < maxQuietWaits && gets.single.some(wasJustAnswered)) {
+      this.#deps.later(getsQuietMillis, this.#repeatGets(log, losses, waits + 1), log.client);
       return;
     }
     yield* forEachInBatches(gets.single, stepEntries, (get) => {
@@ -76,11 +78,11 @@ export class LostGets {
         sendNoResponders(log.client, reply);
       }
     });
-    this.#watch(log, gets.batch);
+    this.#watchBatches(log, gets.batch);
   }
 
   /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
-  #watch(log: LogReader, batches: readonly LoggedMessage[]): void {
+  #watchBatches(log: LogReader, batches: readonly LoggedMessage[]): void {
     const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
     const next = new LogReader(log.client, log.client.logPosition);
     const millis = maxGetBatchPauseMillis + this.#deps.maxRoundTripMillis();
@@ -99,7 +101,7 @@ export class LostGets {
         sendNoResponders(log.client, get.reply);
       }
     }
-    this.#watch(log, active);
+    this.#watchBatches(log, active);
   }
 
   /** The log has only the start of a long request. */
@@ -108,7 +110,10 @@ export class LostGets {
     if (!isDirectGet(subject) || body.length === maxLoggedGetBytes) {
       return mayBeBatch ? "batch" : null;
     }
-    const request = mayBeBatch ? readRequest(byteTextBytes(body), this.#deps.log) : "";
+    if (!mayBeBatch) {
+      return "single";
+    }
+    const request = readRequest(byteTextBytes(body), this.#deps.log);
     return typeof request !== "string" && isBatch(request) ? "batch" : "single";
   }
 }

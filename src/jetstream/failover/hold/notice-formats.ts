@@ -4,7 +4,8 @@
 import { required } from "../../../base/assert.ts";
 import { type Codec, flag, list, number, record, text, variants } from "../../codec.ts";
 import { type HeldStream, heldStreamCodec as stream } from "./held-stream.ts";
-import type { LeafSite, Notice, Scope, Sender } from "./notice.ts";
+import type { Sender } from "./holding-deps.ts";
+import type { LeafSite, Notice, Scope } from "./notice.ts";
 
 /**
  * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an isolated one. Those before 1.4.0 lack

@@ -13,11 +13,6 @@ import type { HeldStream } from "./held-stream.ts";
  */
 export type Scope = "mesh" | "hub" | "domain";
 
-export interface Sender {
-  readonly id: string;
-  readonly cluster: string;
-}
-
 /** A stream's leaf cluster, as its hub sees it. */
 export interface LeafSite {
   /** The hub's name for the stream's account. */
@@ -71,22 +66,3 @@ export type Notice =
   /** Asks whether the receiver could hold the account's messages. */
   | { readonly kind: "asking"; readonly account: string; readonly round: number }
   | { readonly kind: "flushing"; readonly round: number };
-
-/** Either end of a leaf node link. */
-export interface NoticeLink {
-  readonly account: { readonly name: string } | null;
-  readonly remoteCluster: string;
-  /** The peer is this server's hub. */
-  readonly isSpoke: boolean;
-  /** The server at one end has announced that it stops. */
-  readonly isMoving: boolean;
-  readonly isIsolated: boolean;
-  /** The link is new, and the peer does not have all the subscription interest yet. */
-  readonly isSendingInterest: boolean;
-  /** Both ends share one JetStream, and understand the keys of a moving stream. */
-  readonly takesMoves: boolean;
-  /** Whether the link's permissions let every subject of the pattern go to the peer. */
-  maySendAll(pattern: string): boolean;
-  /** Returns false if the peer does not understand notices, or if this one is too long. */
-  sendNotice(notice: Uint8Array): boolean;
-}

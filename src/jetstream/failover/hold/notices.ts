@@ -2,8 +2,8 @@
 
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { decode, encode } from "../../codec.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
-import type { Notice, NoticeLink, Scope, Sender } from "./notice.ts";
+import type { HoldingDeps, NoticeLink, Sender } from "./holding-deps.ts";
+import type { Notice, Scope } from "./notice.ts";
 import { type Channel, formats, linkFormat } from "./notice-formats.ts";
 
 export interface NoticeListener {
@@ -12,6 +12,14 @@ export interface NoticeListener {
   onJoined(server: string): void;
   onLost(server: string, scope: Scope): void;
 }
+
+const scopeOfChannel: Readonly<Record<Channel, Scope>> = {
+  mesh: "mesh",
+  takeover: "mesh",
+  hub: "hub",
+  isolated: "hub",
+  domain: "domain",
+};
 
 export function sendOnLink(link: NoticeLink, notice: Notice): boolean {
   return link.sendNotice(encode(linkFormat, notice));
@@ -40,7 +48,10 @@ export class Notices implements Disposable {
       const { prefix } = formats[scope];
       const watch = systemClient.watchInterest(({ subject, isIncomplete }) => {
         if (isIncomplete || subject.startsWith(prefix)) {
-          this.#review(scope, isIncomplete ? this.#others[scope] : [subject.slice(prefix.length)]);
+          this.#updateMembers(
+            scope,
+            isIncomplete ? this.#others[scope] : [subject.slice(prefix.length)],
+          );
         }
       });
       this.#resources.use(watch);
@@ -53,7 +64,7 @@ export class Notices implements Disposable {
   /** A server joins "domain" only when it has a link that shares streams, or sees another server join. */
   join(channel: Channel): void {
     const { prefix, codec } = formats[channel];
-    const scope = channel === "isolated" ? "hub" : channel === "takeover" ? "mesh" : channel;
+    const scope = scopeOfChannel[channel];
     const deliver = ({ body }: { readonly body: Uint8Array }): void => {
       const message = decode(codec, body);
       if (message) {
@@ -66,18 +77,18 @@ export class Notices implements Disposable {
     }
   }
 
-  #review(scope: "mesh" | "domain", servers: Iterable<string>): void {
+  #updateMembers(scope: "mesh" | "domain", servers: Iterable<string>): void {
     const others = this.#others[scope];
     for (const server of servers) {
-      const isThere = server !== this.#deps.self().id && this.#hasJoined(scope, server);
-      if (isThere && !others.has(server)) {
+      const isMember = server !== this.#deps.self().id && this.#hasJoined(scope, server);
+      if (isMember && !others.has(server)) {
         others.add(server);
         if (scope === "mesh") {
           this.#listener.onJoined(server);
         } else {
           this.join(scope);
         }
-      } else if (!isThere && others.delete(server)) {
+      } else if (!isMember && others.delete(server)) {
         this.#listener.onLost(server, scope);
       }
     }
@@ -95,17 +106,19 @@ export class Notices implements Disposable {
     );
   }
 
-  /** This server is the last. */
+  otherServersOf(scope: Scope): readonly string[] {
+    return [...this.#others[scope === "domain" ? scope : "mesh"]];
+  }
+
+  /** This server is the last, so a notice is queued for the others before this server reacts to it. */
   serversOf(scope: Scope): readonly string[] {
-    return [...this.#others[scope === "domain" ? scope : "mesh"], this.#deps.self().id];
+    return [...this.otherServersOf(scope), this.#deps.self().id];
   }
 
   /** This server receives the notice before the call returns, and the others in the order of sending. */
   send(scope: Scope, notice: Notice, servers: readonly string[] = this.serversOf(scope)): void {
     const self = this.#deps.self();
-    const isIsolated = notice.kind === "leaving" && notice.site?.isIsolated;
-    const usual = "former" in notice ? "takeover" : scope;
-    const channel = isIsolated && this.isSupported("isolated") ? "isolated" : usual;
+    const channel = this.#channelOf(scope, notice);
     for (const server of servers) {
       if (server === self.id) {
         this.#listener.onNotices(scope, self, [notice]);
@@ -113,6 +126,16 @@ export class Notices implements Disposable {
         this.#queue(channel, notice, server);
       }
     }
+  }
+
+  #channelOf(scope: Scope, notice: Notice): Channel {
+    if (notice.kind === "suspect" || notice.kind === "takeover") {
+      return "takeover";
+    }
+    if (notice.kind === "leaving" && notice.site?.isIsolated && this.isSupported("isolated")) {
+      return "isolated";
+    }
+    return scope;
   }
 
   #queue(channel: Channel, notice: Notice, server: string): void {

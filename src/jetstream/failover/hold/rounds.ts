@@ -4,9 +4,9 @@
 import { assert } from "../../../base/assert.ts";
 import { PendingTable } from "../../../base/pending-table.ts";
 import { maxHoldConfirmMillis } from "../timing.ts";
-import type { HoldingDeps } from "./holding-deps.ts";
+import type { HoldingDeps, NoticeLink } from "./holding-deps.ts";
 import type { Holds } from "./holds.ts";
-import { failureRound, type Notice, type NoticeLink, type Scope } from "./notice.ts";
+import { failureRound, type Notice, type Scope } from "./notice.ts";
 import { type Notices, sendOnLink } from "./notices.ts";
 
 /** A server id, or a link to a hub. */
@@ -72,38 +72,50 @@ export class Rounds implements Disposable {
     assert(round.awaited.size > 0 && !this.#open.get(name), "a round has a party and its own name");
     const timeoutMillis = request.timeoutMillis ?? maxHoldConfirmMillis + 2 * maxRoundTripMillis();
     this.#open.add(name, round, timers, timeoutMillis, () => report("expired"));
-    this.#notices.send(
-      scope,
-      notice,
-      parties.filter((party) => typeof party === "string"),
-    );
-    if (!parties.every((party) => typeof party === "string" || sendOnLink(party, notice))) {
+    const servers = parties.filter((party) => typeof party === "string");
+    const links = parties.filter((party) => typeof party !== "string");
+    this.#notices.send(scope, notice, servers);
+    if (!links.every((link) => sendOnLink(link, notice))) {
       round.end("refused");
     }
   }
 
-  /** The last messages of another cluster may still be on the route from the server at which they entered this one. */
   onResponse({ id, round: number, agrees }: Response, party: Party, cluster?: string): void {
-    const { timers, flushLinks, self } = this.#deps;
     const round = this.#open.get(number === failureRound ? id : `${number}`);
-    if (cluster !== undefined) {
-      round?.clusters.add(cluster);
+    if (round === undefined) {
+      return;
     }
-    if (round?.awaited.delete(party) && (round.awaited.size === 0 || !agrees)) {
-      const end = (): unknown => timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
-      const isFar = round.clusters.values().some((one) => one !== self().cluster);
-      if (agrees && isFar) {
-        flushLinks("cluster", end);
-      } else {
-        end();
+    if (cluster !== undefined) {
+      round.clusters.add(cluster);
+    }
+    this.#count(round, party, agrees);
+  }
+
+  /** A server that is lost counts as having agreed in every open round. */
+  onLost(server: string): void {
+    for (const name of this.#open.keys()) {
+      const round = this.#open.get(name);
+      if (round !== undefined) {
+        this.#count(round, server, true);
       }
     }
   }
 
-  /** No round waits for this server any longer. */
-  onLost(server: string): void {
-    for (const id of this.#open.keys()) {
-      this.onResponse({ id, round: failureRound, agrees: true }, server);
+  #count(round: Round, party: Party, agrees: boolean): void {
+    const { timers, flushLinks, self } = this.#deps;
+    const wasAwaited = round.awaited.delete(party);
+    const isDecided = !agrees || round.awaited.size === 0;
+    if (!(wasAwaited && isDecided)) {
+      return;
+    }
+    const end = (): void => {
+      timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
+    };
+    if (agrees && round.clusters.values().some((cluster) => cluster !== self().cluster)) {
+      // The last messages of another cluster may still be on the route from the server at which they entered this one.
+      flushLinks("cluster", end);
+    } else {
+      end();
     }
   }
 

@@ -6,9 +6,8 @@
 //      v              |
 //   refusing ---------+      at the time limit, in the mesh only, until it is renewed
 
-import { assert, required } from "../../../base/assert.ts";
+import { assert, required, unreachable } from "../../../base/assert.ts";
 import type { Gradual } from "../../../base/gradual.ts";
-import { holdRole } from "../../../base/holds.ts";
 import { plural } from "../../../base/plural.ts";
 import { Ring } from "../../../base/ring.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
@@ -26,6 +25,7 @@ import {
   maxLateHoldMillis,
   maxPlannedHoldMillis,
 } from "../timing.ts";
+import { Gates, type HeldKind } from "./gates.ts";
 import { ackPatternsOf, getPatternsOf, type HeldStream, pullPatternOf } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import type { Scope } from "./notice.ts";
@@ -39,9 +39,6 @@ const overheadBytes = 256;
 const maxSliceBytes = 1024 * 1024;
 /** The held pull requests of one stream that are forwarded or refused in one turn. */
 const maxSlicePulls = 512;
-
-type HeldKind = "publish" | "ack" | "pull" | "get";
-type GateName = HeldKind | `stray ${HeldKind}`;
 
 export interface HeldMessage extends KeptMessage, Repetition {
   /** For a repeated message, when it was last sent. */
@@ -65,9 +62,10 @@ const nextStates: Readonly<Record<State, readonly State[]>> = {
 };
 
 /** The gates that stay open when a hold is no longer holding. */
-const lastingGates: Readonly<Partial<Record<State, readonly GateName[]>>> = {
+const lastingGates: Readonly<Record<Exclude<State, "holding">, readonly HeldKind[]>> = {
   forwarding: ["publish", "pull", "ack"],
   refusing: ["publish", "pull"],
+  ended: [],
 };
 
 export interface HoldSpec {
@@ -98,7 +96,7 @@ export class StreamHold implements Backlog {
   /** Shared by all holds of the server. */
   readonly #total: { bytes: number };
   readonly #onEnded: () => void;
-  readonly #gates: Map<GateName, Disposable> = new Map();
+  readonly #gates: Gates;
   /** After a failure, acknowledgements go first. Pull requests would otherwise get their messages again. */
   readonly #urgentAcks: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
@@ -106,8 +104,8 @@ export class StreamHold implements Backlog {
   #strays: Held[] = [];
   #bytes = 0;
   #state: State = "holding";
-  /** Counts the calls of `hold`. */
-  #requests = 0;
+  /** Grows whenever the stream loses its leader, which cancels a forwarding that was prepared before. */
+  #outages = 0;
   #ticks = 0;
   /** Counted in ticks, so that a stalled server reads the notices that have arrived before it gives up. */
   #waitedMillis = 0;
@@ -129,18 +127,24 @@ export class StreamHold implements Backlog {
     this.#total = total;
     this.#limitMillis = spec.scope === "mesh" ? maxPlannedHoldMillis : maxHoldMillis;
     this.#onEnded = onEnded;
-    this.#openGates("publish", stream.subjects);
-    this.#openGates("pull", spec.skipsPulls ? [] : [pullPatternOf(stream)]);
+    this.#gates = new Gates({
+      client,
+      key: spec.key,
+      takesAll: this.isReopening,
+      onMessage: (kind, message) => this.#take(kind, message),
+      onStray: (kind, message) => this.#takeStray(kind, message),
+    });
+    this.#gates.open("publish", stream.subjects);
+    this.#gates.open("pull", spec.skipsPulls ? [] : [pullPatternOf(stream)]);
     this.hold();
   }
 
   /** Publishers also wait while a long queue is forwarded, or it might never become empty. */
   get isHigh(): boolean {
-    const isForwarding = this.#state === "forwarding";
-    return (
-      this.#bytes > 0 &&
-      (isForwarding ? this.#bytes > maxSliceBytes : this.#total.bytes > this.#maxTotalBytes / 2)
-    );
+    if (this.#state === "forwarding") {
+      return this.#bytes > maxSliceBytes;
+    }
+    return this.#bytes > 0 && this.#total.bytes > this.#maxTotalBytes / 2;
   }
 
   get isHolding(): boolean {
@@ -154,10 +158,8 @@ export class StreamHold implements Backlog {
   #enter(state: State): void {
     assert(nextStates[this.#state].includes(state), `a ${this.#state} hold cannot be ${state}`);
     this.#state = state;
-    for (const name of state === "holding" ? [] : this.#gates.keys()) {
-      if (!lastingGates[state]?.includes(name)) {
-        this.closeGates(name);
-      }
+    if (state !== "holding") {
+      this.#gates.closeAllExcept(lastingGates[state]);
     }
     if (state === "forwarding" || state === "ended") {
       this.takeStrays();
@@ -170,15 +172,15 @@ export class StreamHold implements Backlog {
 
   /** The stream has no leader, or has lost it again. */
   hold(): void {
-    this.#requests++;
+    this.#outages++;
     if (this.#state === "forwarding") {
       this.#enter("holding");
       this.#ticks = 0;
       this.extend();
     }
     if (this.#state === "holding") {
-      this.#openGates("ack", ackPatternsOf(this.spec.stream));
-      this.#coverGets();
+      this.#gates.open("ack", ackPatternsOf(this.spec.stream));
+      this.#holdUnservedGets();
     }
   }
 
@@ -208,35 +210,39 @@ export class StreamHold implements Backlog {
     this.#limitMillis = maxHoldMillis;
     if (!this.#hasLeaderFailed) {
       this.#hasLeaderFailed = true;
+      // Adding the messages again moves the acknowledgements to the front, and refuses those of MQTT clients.
       this.addAll(this.#takeAll());
     }
   }
 
   /** Any replica or mirror may serve a direct get, so gets are held only if there is none. */
-  #coverGets(): void {
+  #holdUnservedGets(): void {
     const { stream, scope } = this.spec;
     const patterns = getPatternsOf(stream);
     const isServed = (): boolean => this.#client.hasListener(patterns[0] ?? "", reservedQueue);
     if (scope === "mesh" && stream.allowsDirect && (this.isReopening || !isServed())) {
-      this.#openGates("get", patterns);
+      this.#gates.open("get", patterns);
     }
   }
 
   /** Keeps the subscription interest of a leader that has stopped, for the servers that cannot hold or do not know yet. */
   keepStrays(): void {
     const { stream, scope } = this.spec;
-    if (this.#state === "holding") {
-      this.#openGates("publish", stream.subjects, true);
-      this.#openGates("ack", scope === "mesh" ? ackPatternsOf(stream) : [], true);
-      this.#openGates("pull", scope === "mesh" ? [pullPatternOf(stream)] : [], true);
+    if (this.#state !== "holding") {
+      return;
+    }
+    this.#gates.openForStrays("publish", stream.subjects);
+    if (scope === "mesh") {
+      this.#gates.openForStrays("ack", ackPatternsOf(stream));
+      this.#gates.openForStrays("pull", [pullPatternOf(stream)]);
     }
   }
 
-  closeGates(name: GateName): void {
-    this.#gates.get(name)?.[Symbol.dispose]();
-    this.#gates.delete(name);
+  stopTakingStrayPublishes(): void {
+    this.#gates.close("stray publish");
   }
 
+  /** Removes and returns the strays, by default all of them. */
   takeStrays(isTaken: (held: Held) => boolean = () => true): readonly Held[] {
     const taken = this.#strays.filter(isTaken);
     this.#strays = this.#strays.filter((held) => !isTaken(held));
@@ -244,21 +250,7 @@ export class StreamHold implements Backlog {
     return taken;
   }
 
-  /** Gets go to one member of a queue group, so their gate needs no key. */
-  #openGates(kind: HeldKind, patterns: readonly string[], isStray = false): void {
-    const name: GateName = isStray ? `stray ${kind}` : kind;
-    const deliver = (message: PassingMessage): void =>
-      isStray ? this.#takeStray(kind, message) : this.#take(kind, message);
-    const holding = { role: isStray ? holdRole.stream : holdRole.gate, key: this.spec.key };
-    const [gate, queue] = kind === "get" ? [{ deliver }, reservedQueue] : [{ deliver, holding }];
-    if (!this.#gates.has(name)) {
-      const gates = new DisposableStack();
-      for (const pattern of patterns) {
-        gates.use(this.#client.subscribeAsGate(pattern, gate, this.isReopening || isStray, queue));
-      }
-      this.#gates.set(name, gates);
-    }
-  }
+  // --- taking messages
 
   #take(kind: HeldKind, passing: PassingMessage): void {
     if (!this.spec.skips?.(passing)) {
@@ -269,7 +261,7 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** The servers of the mesh repeat their acknowledgements and pull requests. Those of a hub make up for nothing. */
+  /** The servers of the mesh repeat their acknowledgements and pull requests. The servers of a hub repeat nothing. */
   #takeStray(kind: HeldKind, passing: PassingMessage): void {
     const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
     if (this.spec.scope === "hub") {
@@ -301,43 +293,74 @@ export class StreamHold implements Backlog {
 
   #add(held: Held): void {
     const { kind, message, bytes } = held;
-    const total = this.#total;
-    const mayBeLate = kind === "publish" && message.reply !== "" && this.#bytes < maxSliceBytes;
-    // A message of any size is held if it is the only one.
-    if (
-      this.#state === "ended" ||
-      (this.#state === "refusing" && !mayBeLate) ||
-      (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) ||
-      (total.bytes > 0 && total.bytes + bytes > this.#maxTotalBytes)
-    ) {
+    if (!this.#admits(held)) {
       this.#refuse(kind, message);
+      return;
+    }
+    const isRepeated = message.sentMillis !== undefined;
+    if (kind === "ack" && (this.#hasLeaderFailed || isRepeated)) {
+      this.#urgentAcks.add(held);
     } else {
-      const goesFirst = this.#hasLeaderFailed || message.sentMillis !== undefined;
-      (kind === "ack" && goesFirst ? this.#urgentAcks : this.#queue).add(held);
-      this.#bytes += bytes;
-      total.bytes += bytes;
+      this.#queue.add(held);
     }
+    this.#bytes += bytes;
+    this.#total.bytes += bytes;
   }
 
-  /** An acknowledgement gets no reply, because clients take any reply for a confirmation. */
+  #admits({ kind, message, bytes }: Held): boolean {
+    if (this.#state === "ended") {
+      return false;
+    }
+    // After the time limit, a few publishes still wait for `maxLateHoldMillis`.
+    const mayBeLate = kind === "publish" && message.reply !== "" && this.#bytes < maxSliceBytes;
+    if (this.#state === "refusing" && !mayBeLate) {
+      return false;
+    }
+    if (this.#hasLeaderFailed && kind === "publish" && isRepeatedInOrder(message)) {
+      return false;
+    }
+    // A message of any size is held if it is the only one.
+    return this.#total.bytes === 0 || this.#total.bytes + bytes <= this.#maxTotalBytes;
+  }
+
+  // --- refusing messages
+
+  /** With `hasCopies`, another server has received the message too. */
   #refuse(kind: HeldKind, message: HeldMessage, hasCopies = false): void {
-    const mayBeStored = hasCopies || message.sentMillis !== undefined;
     const { stream, onPullRefused } = this.spec;
-    const needsStatus =
-      kind === "publish"
-        ? !failPublish(this.#client, stream, message.reply) && stream.acknowledges && !mayBeStored
-        : kind !== "ack";
-    if (needsStatus && this.#deps.acceptsNoResponders(message)) {
-      sendNoResponders(this.#client, message.reply);
-    }
-    if (kind === "pull") {
-      onPullRefused?.(message);
+    switch (kind) {
+      case "publish": {
+        const gotError = failPublish(this.#client, stream, message.reply);
+        // Clients retry after "no responders", which would store such a publish twice.
+        const mayBeStored = hasCopies || message.sentMillis !== undefined;
+        if (stream.acknowledges && !gotError && !mayBeStored) {
+          this.#sendNoResponders(message);
+        }
+        break;
+      }
+      case "pull":
+        this.#sendNoResponders(message);
+        onPullRefused?.(message);
+        break;
+      case "get":
+        this.#sendNoResponders(message);
+        break;
+      case "ack":
+        // Clients take any reply for a confirmation.
+        break;
+      default:
+        unreachable(kind);
     }
   }
 
-  /** Outside the mesh, the next leader's notice may never arrive, so the messages are forwarded anyway at the time limit. */
+  #sendNoResponders(request: KeptMessage): void {
+    if (this.#deps.acceptsNoResponders(request)) {
+      sendNoResponders(this.#client, request.reply);
+    }
+  }
+
+  /** Call this every `holdTickMillis`. */
   tick(): void {
-    const { stream, scope, onTick } = this.spec;
     if (this.#state === "forwarding" || this.isReopening) {
       return;
     }
@@ -346,32 +369,49 @@ export class StreamHold implements Backlog {
       if (this.#waitedMillis >= maxPlannedHoldMillis) {
         this.takeStrays();
       }
-      this.#work();
+      this.#drainSlice();
     } else if (this.#waitedMillis < this.#limitMillis) {
-      this.#coverGets();
-    } else if (scope !== "mesh") {
-      if (this.#waitedMillis < maxHoldMillis + maxLateHoldMillis) {
-        this.forward();
-      } else {
-        this.abandon();
-      }
+      this.#holdUnservedGets();
     } else {
-      const count = this.#queue.size;
-      if (count > 0) {
-        const text = `has had no leader for ${this.#limitMillis / 1000}s; discarding ${plural(count, "held message")}`;
-        this.#deps.log.warn(`JetStream stream '${stream.account} > ${stream.name}' ${text}`);
-      }
-      this.#enter("refusing");
-      this.#hasLeaderFailed = true;
-      this.#work();
+      this.#onTimeLimit();
     }
-    onTick?.(++this.#ticks * holdTickMillis);
+    this.#ticks++;
+    this.spec.onTick?.(this.#ticks * holdTickMillis);
   }
+
+  #onTimeLimit(): void {
+    if (this.spec.scope === "mesh") {
+      this.#startRefusing();
+    } else if (this.#waitedMillis < maxHoldMillis + maxLateHoldMillis) {
+      // Outside the mesh, the next leader's notice may never arrive, so the messages are forwarded without it.
+      this.forward();
+    } else {
+      this.abandon();
+    }
+  }
+
+  #startRefusing(): void {
+    const { account, name } = this.spec.stream;
+    const count = this.#queue.size;
+    if (count > 0) {
+      const text = `has had no leader for ${this.#limitMillis / 1000}s; discarding ${plural(count, "held message")}`;
+      this.#deps.log.warn(`JetStream stream '${account} > ${name}' ${text}`);
+    }
+    this.#enter("refusing");
+    this.#hasLeaderFailed = true;
+    this.#drainSlice();
+  }
+
+  // --- forwarding messages
 
   /** Returns a function that calls `forward`, unless the stream has lost its leader again by then. */
   prepareToForward(): () => void {
-    const requests = this.#requests;
-    return () => requests === this.#requests && this.forward();
+    const outages = this.#outages;
+    return () => {
+      if (outages === this.#outages) {
+        this.forward();
+      }
+    };
   }
 
   /** The stream has a leader, whose subscription interest has arrived. */
@@ -384,8 +424,8 @@ export class StreamHold implements Backlog {
 
   /** Forwards the acknowledgements that go first, for as long as the stream keeps its new leader. */
   *forwardAcks(): Gradual<void> {
-    const requests = this.#requests;
-    for (let count = 1; this.#urgentAcks.size > 0 && requests === this.#requests; count++) {
+    const outages = this.#outages;
+    for (let count = 1; this.#urgentAcks.size > 0 && outages === this.#outages; count++) {
       this.#release(this.#shift());
       if (count % maxSlicePulls === 0) {
         yield;
@@ -394,16 +434,16 @@ export class StreamHold implements Backlog {
   }
 
   /** Forwards or refuses one slice. The gates close in the same step as the last message leaves, so that none can overtake it. */
-  readonly #work = (): void => {
+  readonly #drainSlice = (): void => {
     const end = this.#bytes - maxSliceBytes;
     const now = this.#deps.clock.monotonicMillis();
-    for (let pulls = 0; this.#next && this.#bytes > end && pulls < maxSlicePulls; ) {
+    let pulls = 0;
+    while (this.#next !== undefined && this.#bytes > end && pulls < maxSlicePulls) {
       const held = this.#next;
-      pulls += held.kind === "pull" ? 1 : 0;
-      if (this.#state === "refusing" && now - held.sinceMillis >= maxLateHoldMillis) {
-        this.#shift();
-        this.#refuse(held.kind, held.message);
-      } else if (this.#state !== "forwarding" || !this.#send(held, now)) {
+      if (held.kind === "pull") {
+        pulls++;
+      }
+      if (!this.#forwardOrRefuse(held, now)) {
         return;
       }
     }
@@ -418,8 +458,21 @@ export class StreamHold implements Backlog {
     }
   };
 
+  /** Returns false if the oldest message has to wait. */
+  #forwardOrRefuse(oldest: Held, now: number): boolean {
+    if (this.#state === "forwarding") {
+      return this.#send(oldest, now);
+    }
+    if (this.#state === "refusing" && now - oldest.sinceMillis >= maxLateHoldMillis) {
+      this.#shift();
+      this.#refuse(oldest.kind, oldest.message);
+      return true;
+    }
+    return false;
+  }
+
   #schedule(): void {
-    this.#deps.timers.scheduler.recovery.addOnce("held messages", this.#work);
+    this.#deps.timers.scheduler.recovery.addOnce("held messages", this.#drainSlice);
   }
 
   get #next(): Held | undefined {
@@ -437,16 +490,18 @@ export class StreamHold implements Backlog {
   #send(held: Held, now: number): boolean {
     const { kind, message, sinceMillis } = held;
     const pull = kind === "pull" ? readPull(message, sinceMillis) : null;
-    const isExpired = pull?.wanted.expiresMillis === 0 && expiryOf(pull, now) <= now;
-    if (isExpired) {
+    let hasNoReceiver = false;
+    if (pull?.wanted.expiresMillis === 0 && expiryOf(pull, now) <= now) {
+      // The client of this `no_wait` request has stopped reading, so its messages would be lost.
       endPull(this.#client, pull);
+    } else {
+      hasNoReceiver = this.#release(held) === 0;
     }
-    const receivers = isExpired ? 1 : this.#release(held);
     if (this.#next !== held) {
       // The delivery has ended this hold.
       return false;
     }
-    if (receivers === 0 && kind === "publish") {
+    if (hasNoReceiver && kind === "publish") {
       this.#limitMillis = maxHoldMillis;
       if (this.#state === "forwarding") {
         this.#enter("holding");
@@ -454,12 +509,13 @@ export class StreamHold implements Backlog {
       return false;
     }
     this.#shift();
-    if (receivers === 0 && kind !== "ack" && this.#deps.acceptsNoResponders(message)) {
-      sendNoResponders(this.#client, message.reply);
+    if (hasNoReceiver && kind !== "ack") {
+      this.#sendNoResponders(message);
     }
     return true;
   }
 
+  /** Sends the message to the stream alone, and returns the number of receivers. */
   #release({ kind, message }: Held): number {
     const { subject, reply, headers, body, sentMillis } = message;
     const repeated = kind === "ack" ? repeatedAck : repeatedPublish;
@@ -469,6 +525,8 @@ export class StreamHold implements Backlog {
       ? this.#client.publish(subject, body, { reply, headers })
       : this.#client.release(released, this.spec.key, this.isReopening);
   }
+
+  // --- removing messages
 
   /** Drops the messages that were published in an account which is about to be closed. A stream import brought them here. */
   dropFrom(account: KeptMessage["account"]): void {
@@ -483,7 +541,7 @@ export class StreamHold implements Backlog {
   }
 
   /** Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another server had copies of them. */
-  abandon(mayBeStored = false): void {
+  abandon({ mayBeStored = false }: { readonly mayBeStored?: boolean } = {}): void {
     for (const { kind, message } of this.close()) {
       this.#refuse(kind, message, mayBeStored);
     }

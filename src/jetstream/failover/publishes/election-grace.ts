@@ -2,28 +2,26 @@
 // the messages that entry servers cannot repeat (docs/internals/repeated-publishes.md).
 
 import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
-import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
-import type { Stream } from "../../stream/stream.ts";
 import { maxGraceSeconds } from "../timing.ts";
 import { graceReport } from "./receipt-reports.ts";
+import type { Replica } from "./replica.ts";
 
-interface Replica {
-  readonly stream: Stream;
-  readonly group: ReplicaGroup | null;
-}
+/** Calls back if all entry servers could repeat what they have sent to the silent leader. */
+type AskToWaive = (onAgreed: () => void) => void;
 
 export class ElectionGrace {
-  /** Calls back if all entry servers could repeat what they have sent to the silent leader. */
-  askToWaive: (onAgreed: () => void) => void = (onAgreed) => onAgreed();
+  readonly #askToWaive: AskToWaive;
   readonly #replica: Replica;
+  /** Counts down from the last publish that could not be repeated. */
   #secondsLeft = 0;
   #lastSequence = 0;
-  #isReported = false;
+  #hasReportedThisSecond = false;
   /** The last log index before this leader's first report. A later commit shows that a quorum has the report. */
   #reportedAfter = -1;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, askToWaive: AskToWaive) {
+    this.#askToWaive = askToWaive;
     this.#replica = replica;
   }
 
@@ -40,8 +38,9 @@ export class ElectionGrace {
       return isNeeded;
     }
     const { term } = group;
+    // The agreement may come during this call or later. Until then, the grace applies.
     let isWaived = false;
-    this.askToWaive(() => {
+    this.#askToWaive(() => {
       isWaived = true;
       if (group.term === term) {
         group.withNode((node) => node.abandonSilentLeader());
@@ -53,9 +52,10 @@ export class ElectionGrace {
   /** Whether the configuration admits publishes that cannot be repeated, which the traffic log would not show. */
   get #isPermanent(): boolean {
     const { config, accountClient } = this.#replica.stream;
-    const isChanged = config.allowCounter || config.subjectTransform !== null;
-    const isSpecial = isChanged || config.noAck || config.allowAtomic || config.allowBatched;
-    return config.subjects.some((one) => isSpecial || accountClient.isImported?.(one));
+    const rewritesMessages = config.allowCounter || config.subjectTransform !== null;
+    const preventsRepeats =
+      rewritesMessages || config.noAck || config.allowAtomic || config.allowBatched;
+    return config.subjects.some((one) => preventsRepeats || accountClient.isImported?.(one));
   }
 
   /** A successor before release 1.5 gets no receipts, and drops the repeated publishes. */
@@ -69,9 +69,11 @@ export class ElectionGrace {
   /** The stream has received a publish that cannot be repeated. A leader reports that at most once a second. */
   renew(): void {
     const { group } = this.#replica;
-    if (!this.#isReported && group?.isLeading) {
-      this.#isReported = true;
-      this.#reportedAfter = this.#secondsLeft > 0 ? this.#reportedAfter : group.log.lastIndex;
+    if (!this.#hasReportedThisSecond && group?.isLeading) {
+      this.#hasReportedThisSecond = true;
+      if (this.#secondsLeft <= 0) {
+        this.#reportedAfter = group.log.lastIndex;
+      }
       for (const peer of group.peers) {
         if (hasFeature(group.levelOf(peer), "receipts")) {
           group.sendToReplica("request", peer, graceReport);
@@ -84,7 +86,7 @@ export class ElectionGrace {
   /** Call this once a second. */
   maintain(): void {
     const { lastSequence } = this.#replica.stream.store.state;
-    this.#isReported = false;
+    this.#hasReportedThisSecond = false;
     if (lastSequence > this.#lastSequence) {
       this.#secondsLeft--;
       // Followers before release 1.4.3 do not derive a grace from the configuration, and none before 1.5 from its own release.

@@ -1,34 +1,8 @@
 // Keeps the replies of a leader that has stepped down before their entries were committed. The next leader either commits those entries
 // or replaces them. This replica learns which when it applies the log, and sends the replies that have become true.
 
-import type { TicketQueue } from "../../../base/ticket-queue.ts";
-import type { KeptReplies } from "../../stream/committer.ts";
-import type { StreamEntry } from "../../stream/stream-entry.ts";
+import type { AbandonedWork } from "../../replica/log/abandoned-work.ts";
 import { maxLateErrorMillis, maxLateReplyMillis } from "../timing.ts";
-
-/** A reply of a consumer. `onLate` replaces `onDone` if the leadership ends before the commit. */
-export interface CommitWaiter {
-  readonly onDone: () => void;
-  readonly onLate: (() => void) | undefined;
-}
-
-/** A log entry that is not applied yet. */
-export interface ProposedEntry {
-  readonly index: number;
-  readonly size: number;
-  /** The ticket of its last change. */
-  readonly ticket: number;
-  /** One change, an encoded `changes` entry, or null if the entry changes only consumers. */
-  readonly content: StreamEntry | Uint8Array | null;
-}
-
-/** The work that a leader has left. */
-export interface Abandoned {
-  /** In log order. */
-  readonly entries: readonly ProposedEntry[];
-  readonly ofStream: KeptReplies;
-  readonly ofConsumers: TicketQueue<CommitWaiter>;
-}
 
 interface AppliedLog {
   readonly isLeading: boolean;
@@ -37,12 +11,12 @@ interface AppliedLog {
 }
 
 export class LateReplies {
-  #abandoned: Abandoned | null = null;
+  #abandoned: AbandonedWork | null = null;
   #term = 0;
   #keptMillis = 0;
 
   /** Replaces the replies of an earlier leadership, whose entries were decided before this one began. */
-  keep(term: number, abandoned: Abandoned): void {
+  keep(term: number, abandoned: AbandonedWork): void {
     this.#abandoned = abandoned;
     this.#term = term;
     this.#keptMillis = 0;
@@ -56,7 +30,11 @@ export class LateReplies {
   }
 
   /** An index and a term identify an entry, and all entries before it. */
-  #release({ entries, ofStream, ofConsumers }: Abandoned, index: number, group: AppliedLog): void {
+  #release(
+    { entries, ofStream, ofConsumers }: AbandonedWork,
+    index: number,
+    group: AppliedLog,
+  ): void {
     const { log, isLeading } = group;
     const last = entries.findLast(
       (entry) => entry.index <= index && log.termAt(entry.index) === this.#term,

@@ -2,87 +2,25 @@
 // (docs/internals/repeated-publishes.md).
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
-import { type LoggedMessage, maxTrafficLogBytes, type Tally } from "../../../base/holds.ts";
+import type { LoggedMessage, Tally } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import type { HeldStream } from "../hold/held-stream.ts";
 import type { HoldingDeps } from "../hold/holding-deps.ts";
 import { failPublish } from "../hold/refusals.ts";
 import type { HeldMessage } from "../hold/stream-hold.ts";
 import { mutedRejectionMillis } from "../timing.ts";
+import { isOwnInbox, type LogReader, stepEntries } from "./log-reader.ts";
 import { isRepeatable, type UncommittedPublish } from "./repeated-publish.ts";
 
-/** The entries of the traffic log that one step handles. */
-export const stepEntries = 512;
-/** The same for publishes whose payloads are copied. */
+/** The publishes that one step handles. Their payloads are copied. */
 const stepPublishes = 32;
 
-/** Reads an account's part of the traffic log once, for any number of its streams. */
-export class LogReader {
-  readonly client: InternalClient;
-  readonly requests: LoggedMessage[] = [];
-  /** The log has dropped entries between two updates. */
-  hasGap = false;
-  /** The last response to each subject. */
-  readonly #responses: Map<string, LoggedMessage> = new Map();
-  /** The position at which each reply subject first appears, or -1 if a request has used it after that. */
-  readonly #firstAt: Map<string, number> = new Map();
-  #end: number;
-  #reading: Gradual<void>;
+/** As `sinceMillis` of `LostPublishes`, it fails all of them. */
+export const repeatNone: number = Number.POSITIVE_INFINITY;
 
-  constructor(client: InternalClient, from: number, sinceMillis = 0) {
-    this.client = client;
-    this.#end = from;
-    this.#reading = this.#read(sinceMillis);
-  }
-
-  /** Reads the entries that the log has now. Callers may run at the same time. */
-  *update(): Gradual<void> {
-    for (const end = this.client.logPosition; ; this.#reading = this.#read()) {
-      while (!this.#reading.next().done) {
-        yield;
-      }
-      if (this.#end >= end) {
-        return;
-      }
-      this.hasGap ||= this.client.logPosition - this.#end > maxTrafficLogBytes;
-    }
-  }
-
-  *#read(sinceMillis = 0): Gradual<void> {
-    const entries =
-      this.#end < this.client.logPosition ? this.client.readLog(this.#end, sinceMillis) : [];
-    this.#end = this.client.logPosition;
-    yield* forEachInBatches(entries, stepEntries, (logged) => {
-      const { isResponse, subject, reply, position } = logged;
-      if (isResponse) {
-        this.#responses.set(subject, logged);
-      } else {
-        this.requests.push(logged);
-        const isReused = this.#firstAt.has(reply) || this.#responses.has(reply);
-        this.#firstAt.set(reply, isReused ? -1 : position);
-      }
-    });
-  }
-
-  responseTo({ reply, position }: LoggedMessage): LoggedMessage | null {
-    const response = this.#responses.get(reply);
-    return response !== undefined && response.position > position ? response : null;
-  }
-
-  /** Whether no other request, and no earlier response, has its reply subject. */
-  isUnique({ reply, position }: LoggedMessage): boolean {
-    return reply !== "" && this.#firstAt.get(reply) === position;
-  }
-
-  /** Whether its reply subject is unique, and its client still waits here. */
-  isIdentified(request: LoggedMessage): boolean {
-    return this.isUnique(request) && isOwnInbox(this.client, request.reply);
-  }
-}
-
-/** Returns those to repeat in order, and fails the others. A logged publish is repeated only if it was sent after `sinceMillis`. */
+/** Returns the publishes to repeat, in order, and fails the others. A logged publish is repeated only if it was sent after `sinceMillis`. */
 export type LostPublishes = (
-  deps: HoldingDeps,
+  deps: Pick<HoldingDeps, "clock" | "later">,
   client: InternalClient,
   sinceMillis: number,
 ) => Gradual<readonly HeldMessage[]>;
@@ -99,6 +37,7 @@ export function loggedPublishes(
 ): LostPublishes {
   return function* ({ later }, client, sinceMillis) {
     const repeats: HeldMessage[] = [];
+    // A mute makes the fabric drop the failed leader's rejections for one reply subject.
     const mutes: Map<LoggedMessage, Tally | null> = new Map();
     const unmute = forEachInBatches(mutes, stepEntries, ([publish, mute]) => {
       mutes.delete(publish);
@@ -112,6 +51,7 @@ export function loggedPublishes(
       }
     });
     yield* log.update();
+    // The newest publish comes first, because one that precedes an answered publish would be stored out of order.
     let isOvertaken = log.hasGap;
     yield* forEachInBatches(publishes.toReversed(), stepPublishes, (publish) => {
       const { subject, reply, millis: sentMillis } = publish;
@@ -132,19 +72,15 @@ export function loggedPublishes(
   };
 }
 
-/** Whether the subscriber is still a client or leaf node of this server. A leaf cluster may also have links to other servers. */
-function isOwnInbox(client: InternalClient, reply: string): boolean {
-  const ways = client.locateInbox(reply);
-  const isLocal = ways.length > 0 && ways.every((way) => way === "local");
-  return isLocal || (ways.includes("leafnode") && !ways.includes("hub"));
-}
-
-/** For those that have entered the cluster at a former leader. */
+/** For the publishes that entered the cluster at this server while it was the leader. */
 export function ownPublishes(publishes: Iterable<UncommittedPublish>): LostPublishes {
   return function* ({ clock }, client, sinceMillis) {
     const sentMillis = clock.monotonicMillis();
     const repeats: HeldMessage[] = [];
-    yield* forEachInBatches(sentMillis < sinceMillis ? [] : publishes, stepPublishes, (publish) => {
+    if (sentMillis < sinceMillis) {
+      return repeats;
+    }
+    yield* forEachInBatches(publishes, stepPublishes, (publish) => {
       if (publish.reply === "" || isOwnInbox(client, publish.reply)) {
         repeats.push({ ...client.messageOf(publish), ...publish, sentMillis });
       }

@@ -9,8 +9,9 @@ import { hasFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { Message } from "../../../replication/replicated-state.ts";
+import { unknownSender } from "../../stream/publish/message-draft.ts";
 import { termBefore } from "../previous-term.ts";
-import { Receipts, unknownSender } from "./receipts.ts";
+import { Receipts } from "./receipts.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc2);

@@ -4,8 +4,9 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { assert } from "../../../base/assert.ts";
-import { holdHashOf } from "../../../base/holds.ts";
+import { unknownSender } from "../../stream/publish/message-draft.ts";
 import { maxReceiptMillis, sequenceSampleMillis } from "../timing.ts";
+import { receiptOf } from "./receipt-hashes.ts";
 
 /** The receipts that one replica keeps, at twelve bytes each. It is a power of two. */
 export const maxReceipts: number = 256 * 1024;
@@ -16,10 +17,6 @@ const minCapacity = 16;
 const noReceipt = 0;
 const empty: Float64Array = new Float64Array(0);
 const noSenders: Int32Array = new Int32Array(0);
-/** Stands for a stream import, and for any sender in the reports of a leader before release 1.5. It matches no publish. */
-export const unknownSender = 0;
-/** The server ids whose hashes are cached. */
-const cachedSenders = 256;
 
 export class Receipts {
   /** The sequences above `after`, up to `last`, are covered. */
@@ -149,6 +146,7 @@ export class Receipts {
     this.set(sequence, receipt, sender);
   }
 
+  /** Records that the publishes with these sequences entered the cluster at this server. */
   addOwn(firstSequence: number, count: number): void {
     const own = this.#own;
     if (own.at(-1) === firstSequence) {
@@ -188,6 +186,7 @@ export class Receipts {
       this.after = Math.min(this.last, Math.max(this.after, samples[0]?.sequence ?? 0));
     }
     const applied = samples.at(-1)?.sequence ?? 0;
+    // A range is a pair of bounds, and is dropped only when both are applied.
     const bounds = 1 + this.#own.findLastIndex((sequence) => sequence <= applied);
     this.#own.splice(0, bounds - (bounds % 2));
     this.#index = null;
@@ -210,7 +209,11 @@ export class Receipts {
     const bound = lowestSequence - 1;
     const after = Math.max(bound, this.after);
     const sequence = this.#indexFrom(after).get(receipt) ?? 0;
-    return sequence > after ? sequence : bound < this.after ? null : 0;
+    if (sequence > after) {
+      return sequence;
+    }
+    const isCovered = bound >= this.after;
+    return isCovered ? 0 : null;
   }
 
   #indexFrom(after: number): ReadonlyMap<number, number> {
@@ -238,53 +241,4 @@ export class Receipts {
     this.#ring = ring;
     this.#senders = senders;
   }
-}
-
-const sendersById: Map<string, number> = new Map();
-
-/** Hashes a server id to a positive 31-bit number. */
-export function senderOf(serverId: string): number {
-  let sender = sendersById.get(serverId);
-  if (sender === undefined) {
-    if (sendersById.size >= cachedSenders) {
-      sendersById.clear();
-    }
-    sender = Math.max(1, holdHashOf(serverId) >>> 1);
-    sendersById.set(serverId, sender);
-  }
-  return sender;
-}
-
-/** `_GR_` as a little-endian word, and the length of the gateway prefix that it begins. */
-const gatewayWord = 0x5f52475f;
-const gatewayPrefixBytes = 19;
-// The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
-const primeOne: number = 0x85ebca6b | 0;
-const primeTwo: number = 0xc2b2ae35 | 0;
-
-let viewed: Uint8Array = new Uint8Array(0);
-let view: DataView = new DataView(viewed.buffer);
-
-/** Hashes a reply subject to 53 bits. It skips a gateway prefix, which only one of two copies of a publish may have. */
-export function receiptOf(bytes: Uint8Array, start: number, length: number): number {
-  if (bytes !== viewed) {
-    viewed = bytes;
-    view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
-  const end = start + length;
-  let at = start;
-  while (end - at > gatewayPrefixBytes && view.getInt32(at, true) === gatewayWord) {
-    at += gatewayPrefixBytes;
-  }
-  let one = Math.imul(end - at, primeTwo);
-  let two = 0x27d4eb2f;
-  while (at < end) {
-    const isWhole = at + 4 <= end;
-    one = Math.imul(one ^ (isWhole ? view.getInt32(at, true) : view.getUint8(at)), primeOne);
-    one ^= one >>> 15;
-    two = Math.imul(two ^ one, primeTwo);
-    two ^= two >>> 13;
-    at += isWhole ? 4 : 1;
-  }
-  return 1 + (one >>> 11) * 2 ** 32 + (two >>> 0);
 }

@@ -4,10 +4,11 @@
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
 import { maxReceiptMillis } from "../timing.ts";
-import { LogReader, stepEntries, type UniqueAfter } from "./lost-publishes.ts";
+import { LogReader, stepEntries } from "./log-reader.ts";
+import type { UniqueAfter } from "./lost-publishes.ts";
 
 const unproven = Number.POSITIVE_INFINITY;
-/** It does not match the response to a duplicate, whose sequence is that of an earlier publish. */
+/** The end of a PubAck, `"seq":7}`. It does not match the response to a duplicate, whose sequence is that of an earlier publish. */
 const pubAckEnd = /q": ?(\d{1,12})\}$/;
 
 /** Serves all streams of one account that have failed together. */
@@ -61,7 +62,10 @@ export class ReplyHistory {
       client.inboxSubscriptionsOf(reply).map(({ ref }) => ref);
     yield* forEachInBatches(answered, stepEntries, (publish) => {
       const sequence = this.#sequenceOf(publish);
-      for (const ref of sequence === unproven ? [] : subscriptionsOf(publish)) {
+      if (sequence === unproven) {
+        return;
+      }
+      for (const ref of subscriptionsOf(publish)) {
         sequences.set(ref, sequence);
       }
     });

@@ -2,12 +2,13 @@
 // traffic log does not have them, because they were not forwarded.
 
 import { maxLoggedPayloadBytes } from "../../../base/holds.ts";
+import type { AbandonedWork } from "../../replica/log/abandoned-work.ts";
 import { ChangesReader } from "../../replica/log/changes-reader.ts";
 import type { MessageDraft } from "../../stream/publish/message-draft.ts";
-import type { Stream } from "../../stream/stream.ts";
 import type { StreamEntry } from "../../stream/stream-entry.ts";
-import type { Abandoned } from "./late-replies.ts";
+import type { Receipts } from "./receipts.ts";
 import type { UncommittedPublish } from "./repeated-publish.ts";
+import type { ReplicaStream } from "./replica.ts";
 
 /** A former leader repeats at most this many publishes for each stream. */
 const maxUncommittedPublishes = 32 * 1024;
@@ -19,12 +20,13 @@ type Content = StreamEntry | Uint8Array;
  * omits the publishes that no reply subject identifies.
  */
 export function uncommittedPublishes(
-  { config, store, publishing }: Stream,
-  { entries, ofStream }: Abandoned,
+  { config, store }: ReplicaStream,
+  receipts: Receipts,
+  { entries, ofStream }: AbandonedWork,
   term: number | null,
 ): Iterable<UncommittedPublish> | null {
   const lowestSequence = store.state.lastSequence + 1;
-  const own = new Set(publishing.receipts?.takeOwn(lowestSequence).take(maxUncommittedPublishes));
+  const own = new Set(receipts.takeOwn(lowestSequence).take(maxUncommittedPublishes));
   if (own.size === 0 || config.subjectTransform !== null || config.allowCounter) {
     return null;
   }
@@ -42,6 +44,7 @@ export function uncommittedPublishes(
 }
 
 interface Identities {
+  /** The sequences whose publishes entered the cluster at this server. */
   readonly own: ReadonlySet<number>;
   readonly replies: ReadonlyMap<number, string>;
   readonly lowestSequence: number;
@@ -50,6 +53,7 @@ interface Identities {
 
 type Message = Pick<UncommittedPublish, "subject" | "headers" | "body">;
 
+/** The successor identifies a publish by its reply subject if that is unique, and otherwise by its term and sequence. */
 function* identified(
   messages: Iterable<readonly [sequence: number, Message]>,
   { own, replies, lowestSequence, term }: Identities,
@@ -86,7 +90,9 @@ function* draftsIn(content: Content): Iterable<MessageDraft> {
   if (content instanceof Uint8Array) {
     const reader = new ChangesReader().open(content);
     for (let change = reader.nextOfStream(); change !== null; change = reader.nextOfStream()) {
-      yield* change.kind === "append" ? [change] : [];
+      if (change.kind === "append") {
+        yield change;
+      }
     }
   } else if (content.kind === "append") {
     yield content;

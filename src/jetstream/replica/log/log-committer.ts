@@ -6,11 +6,6 @@ import { clearList } from "../../../base/lists.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { hasWildcardBytes } from "../../../subjects/subject.ts";
-import type {
-  Abandoned,
-  CommitWaiter,
-  ProposedEntry,
-} from "../../failover/publishes/late-replies.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import type {
   CommitRefusal,
@@ -20,6 +15,7 @@ import type {
 } from "../../stream/committer.ts";
 import type { Removed, RemoveEntry, StreamEntry } from "../../stream/stream-entry.ts";
 import type { RetentionView } from "../../stream/stream-view.ts";
+import type { AbandonedWork, CommitWaiter, ProposedEntry } from "./abandoned-work.ts";
 import { ChangesReader } from "./changes-reader.ts";
 import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer.ts";
 import { ConsumerRecorder } from "./consumer-recorder.ts";
@@ -211,7 +207,7 @@ export class LogCommitter implements Committer {
   }
 
   /** This server no longer leads the stream. Uncommitted entries may be lost, so their replies are returned instead of sent. */
-  abandon(): Abandoned {
+  abandon(): AbandonedWork {
     const unlogged = this.#changes.bytes.slice();
     const entries: ProposedEntry[] = this.#proposals;
     if (unlogged.length > 0) {

@@ -4,12 +4,14 @@
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
-import { unknownSender } from "../../failover/publishes/receipts.ts";
 import { type CostKind, messageCost, runCost } from "../../store/message-cost.ts";
 import { emptyMessage, type MessageRun, messageTag } from "../../store/message-store.ts";
 import { isFastBatchReplyAt } from "./fast-batch-reply.ts";
 import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";
+
+/** The sender of a stream import, and every sender in the reports of a leader before release 1.5. It matches no publish. */
+export const unknownSender = 0;
 
 /** A run is not extended beyond this many messages. */
 export const maxRunMessages = 256;

@@ -8,8 +8,12 @@ import type { Backlog, KeptTrace, Subscriber } from "../../../broker/subscriber.
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
-import { type Receipts, receiptOf, senderOf } from "../../failover/publishes/receipts.ts";
-import { resolveRepeated } from "../../failover/publishes/repeated-publish.ts";
+import {
+  identifySender,
+  type Receipts,
+  recordReceipts,
+  resolveRepeated,
+} from "../../failover/publish-path.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { unavailableOrRethrow } from "../../store/unreadable.ts";
 import type { Committer, OnCommitted } from "../committer.ts";
@@ -148,17 +152,8 @@ export class Publishing implements Backlog {
 
   /** Call this for the first message of each run. `Receipts.addRows` checks the reply subjects of the others. */
   checkRepeatable(message: PassingMessage, draft: MessageDraft): void {
-    if (this.receipts === null) {
-      return;
-    }
-    const { accountClient } = this.#stream;
-    const source = accountClient.sourceOf?.(message) ?? "local";
-    if (source !== "import") {
-      draft.sender = senderOf(accountClient.routePeerOf?.(message) ?? accountClient.serverId);
-    }
-    draft.hasEnteredHere = source === "local" || source === "leafnode";
-    if ((source !== "local" && source !== "route") || draft.replyLength === 0) {
-      this.receipts.onUnrepeatable();
+    if (this.receipts !== null) {
+      identifySender(this.receipts, this.#stream.accountClient, message, draft);
     }
   }
 
@@ -201,17 +196,8 @@ export class Publishing implements Backlog {
       return;
     }
     this.commit(draft);
-    if (rows === null) {
-      this.receipts?.add(
-        draft.sequence,
-        receiptOf(draft.replyBytes, draft.replyStart, draft.replyLength),
-        draft.sender,
-      );
-    } else {
-      this.receipts?.addRows(draft.sequence, rows, firstRow, draft.total, draft.sender);
-    }
-    if (draft.hasEnteredHere) {
-      this.receipts?.addOwn(draft.sequence, draft.total);
+    if (this.receipts !== null) {
+      recordReceipts(this.receipts, draft, rows, firstRow);
     }
     const ticket = this.#stream.committer.proposed;
     if (draft.counterValue !== "") {

@@ -3,13 +3,10 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { resolveRepeated } from "../../../../../src/jetstream/failover/publish-path.ts";
+import { receiptOf } from "../../../../../src/jetstream/failover/publishes/receipt-hashes.ts";
 import { ReceiptReports } from "../../../../../src/jetstream/failover/publishes/receipt-reports.ts";
-import {
-  maxReceipts,
-  Receipts,
-  receiptOf,
-} from "../../../../../src/jetstream/failover/publishes/receipts.ts";
-import { resolveRepeated } from "../../../../../src/jetstream/failover/publishes/repeated-publish.ts";
+import { maxReceipts, Receipts } from "../../../../../src/jetstream/failover/publishes/receipts.ts";
 import { maxReceiptMillis } from "../../../../../src/jetstream/failover/timing.ts";
 import { MessageDraft } from "../../../../../src/jetstream/stream/publish/message-draft.ts";
 
