@@ -9,7 +9,7 @@ export const missedHeartbeats: FreezeRule = (gapMillis) => gapMillis > 700;
 
 /** The other servers may have changed a leader after this long, because this server's last heartbeat was sent before the gap. */
 export const electionFreezeMillis = 1200;
-/** For a gap between replication ticks. API requests then wait until the peers' frames are read. */
+/** For a gap between replication ticks. API requests that change something then wait until the peers' frames are read. */
 export const missedElection: FreezeRule = (gapMillis) => gapMillis > electionFreezeMillis;
 /** For a gap without input or the timer of every second. Clients are then not read until the routes have answered a PING. */
 export const missedInterest: FreezeRule = (gapMillis) => gapMillis >= electionFreezeMillis;
