@@ -27,11 +27,13 @@ import {
   opKind,
   type PendingOp,
   parseError,
+  type SlotCounters,
   type SlotIndex,
   type SlotOptions,
 } from "../wasm/fabric.ts";
 import { AwaitedPongs, type OnPong } from "./awaited-pongs.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
+import { isHeartbeatTraffic } from "./heartbeat-traffic.ts";
 import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { PeerLiveness } from "./peer-liveness.ts";
 
@@ -117,6 +119,8 @@ export abstract class LinkSession implements Link {
   #probedMillis = 0;
   /** The bytes that had been sent at the peer's last probe. */
   #probedOutBytes = 0;
+  /** The counters when a probe of this route was last due. */
+  #checkedCounters: SlotCounters | null = null;
   /** Since when PINGs have been unanswered without interruption. */
   #askedMillis = 0;
   #hasMeasured = false;
@@ -589,11 +593,11 @@ export abstract class LinkSession implements Link {
       );
     }
     if (!connection.isClosed) {
-      connection.dueAfter(Math.max(1, dueMillis - nowMillis));
+      connection.dueAt(Math.max(nowMillis + 1, dueMillis));
     }
   }
 
-  /** A link that carries messages is always probed. Returns when the next probe may be due. */
+  /** A link that carries messages is probed, unless they are heartbeats. Returns when the next probe may be due. */
   #probeIfDue(nowMillis: number): number {
     const pauseMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
     const dueMillis = this.#probedMillis + pauseMillis;
@@ -602,11 +606,34 @@ export abstract class LinkSession implements Link {
     }
     const isUsed = this.connection.isHeld || this.connection.lastActiveMillis > this.#probedMillis;
     if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
+      const provenMillis = this.#provenAliveUntil(isUsed);
+      if (nowMillis < provenMillis) {
+        return provenMillis;
+      }
       this.probe();
       return nowMillis + pauseMillis;
     }
     // All unused links are checked in one wake-up.
     return (Math.floor(nowMillis / diallerProbeMillis) + 1) * diallerProbeMillis;
+  }
+
+  /** Until when heartbeats replace the probes of this link. An unused route relies on those of another route to the same server. */
+  #provenAliveUntil(isUsed: boolean): number {
+    const { connection } = this;
+    const liveness = this.#liveness;
+    if (this.kind !== "route" || liveness === null || connection.isHeld) {
+      return 0;
+    }
+    if (isUsed) {
+      const before = this.#checkedCounters;
+      const counters = this.deps.broker.fabric.slotCounters(connection.slot);
+      this.#checkedCounters = counters;
+      if (before === null || !isHeartbeatTraffic(before, counters)) {
+        return 0;
+      }
+      liveness.heartbeatLink = connection;
+    }
+    return liveness.provenAliveUntilMillis;
   }
 
   /** Called if the peer has not identified itself in time. */

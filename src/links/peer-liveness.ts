@@ -12,10 +12,14 @@ const answerMillis = 750;
 const maxRoundTripMillis = 1000;
 /** An overdue PING is checked again after this long, because this server may be the one that was paused and has input to read. */
 const confirmMillis = 250;
+/** The heartbeats of all servers are checked at the multiples of this time, in one wake-up. */
+const heartbeatCheckMillis = 500;
 
 export class PeerLiveness {
   /** When the server was last found silent. The PONG for an earlier PING measures that outage, and not the network. */
   silentMillis: number = Number.NEGATIVE_INFINITY;
+  /** The route that was last found to carry only heartbeats. */
+  heartbeatLink: Connection | null = null;
   readonly #silentPeers: SilentPeers;
   /** May include links that have closed since the last one was added. */
   #links: Connection[] = [];
@@ -47,6 +51,16 @@ export class PeerLiveness {
 
   hasHeardRecently(nowMillis: number): boolean {
     return nowMillis - this.#progress(nowMillis).heardMillis <= heartbeatMillis;
+  }
+
+  /** A PING before this time would not find the server silent any sooner, because `check` also waits for the next heartbeat. */
+  get provenAliveUntilMillis(): number {
+    const link = this.heartbeatLink;
+    if (link === null || link.isClosed || this.#isSilent) {
+      return 0;
+    }
+    const missedMillis = link.lastInMillis + heartbeatMillis;
+    return Math.floor(missedMillis / heartbeatCheckMillis) * heartbeatCheckMillis;
   }
 
   /** Checks a link whose unanswered PINGs began at `askedMillis`. Returns when to check again. */

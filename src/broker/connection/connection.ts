@@ -598,7 +598,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Schedules `onDue` after this delay, replacing any earlier deadline. */
   dueAfter(millis: number): void {
-    this.#deps.wheel.set(this, this.#deps.clock.monotonicMillis() + millis);
+    this.dueAt(this.#deps.clock.monotonicMillis() + millis);
+  }
+
+  dueAt(monotonicMillis: number): void {
+    this.#deps.wheel.set(this, monotonicMillis);
   }
 
   onDue(nowMillis: number): void {
