@@ -143,13 +143,17 @@ export class Scheduler {
   readonly #runTurn = (): void => {
     try {
       for (const queue of this.#queues) {
-        queue.runSteps();
+        if (queue.isAwake) {
+          queue.runSteps();
+        }
       }
     } finally {
       this.#isAwake = false;
       this.#endMillis = Number.POSITIVE_INFINITY;
       for (const queue of this.#queues) {
-        queue.endTurn();
+        if (queue.isAwake) {
+          queue.endTurn();
+        }
       }
     }
   };
@@ -223,6 +227,8 @@ export class Job implements Disposable {
 
 /** The jobs of one priority. */
 export class JobQueue {
+  /** Whether the queue has requested the end of this turn. Only the queue writes it. */
+  isAwake = false;
   readonly #scheduler: Scheduler;
   readonly #slice: TimeSlice;
   readonly #wake: () => void;
@@ -231,7 +237,6 @@ export class JobQueue {
   readonly #merging: Set<Step> = new Set();
   /** The index of the next job to run. Earlier entries are finished. */
   #next = 0;
-  #isAwake = false;
 
   constructor(scheduler: Scheduler, priority: Priority, wake: () => void) {
     this.#scheduler = scheduler;
@@ -309,8 +314,10 @@ export class JobQueue {
 
   /** In the last turn, every job takes a step regardless of the time. */
   runTurn(isLast = false): void {
-    this.runSteps(isLast);
-    this.endTurn();
+    if (this.isAwake) {
+      this.runSteps(isLast);
+      this.endTurn();
+    }
   }
 
   /** Runs at least one step. Jobs that are added meanwhile wait for the next turn. */
@@ -320,7 +327,7 @@ export class JobQueue {
     if (this.#next === end) {
       return;
     }
-    assert(this.#isAwake, "a queue has jobs but has not requested a turn");
+    assert(this.isAwake, "a queue has jobs but has not requested a turn");
     this.#slice.extend();
     do {
       const job = jobs[this.#next++];
@@ -331,11 +338,8 @@ export class JobQueue {
   }
 
   endTurn(): void {
-    if (!this.#isAwake) {
-      return;
-    }
     const jobs = this.#jobs;
-    this.#isAwake = false;
+    this.isAwake = false;
     this.#slice.renew();
     if (this.#next > 0 && (this.#next === jobs.length || this.#next >= maxFinishedJobs)) {
       jobs.splice(0, this.#next);
@@ -353,8 +357,8 @@ export class JobQueue {
   }
 
   #stayAwake(): void {
-    if (!this.#isAwake) {
-      this.#isAwake = true;
+    if (!this.isAwake) {
+      this.isAwake = true;
       this.#wake();
     }
   }

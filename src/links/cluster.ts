@@ -82,6 +82,8 @@ export interface ConnectUrls {
 
 export class Cluster {
   readonly mesh: RouteMesh;
+  /** Counts the times that a server has joined or left. */
+  serverChanges = 0;
   readonly #deps: ClusterDeps;
   readonly #dials: RouteDials;
   readonly #missingLog: MissingLinkLog;
@@ -357,6 +359,7 @@ export class Cluster {
   }
 
   #onServersChanged(): void {
+    this.serverChanges++;
     // A stopping server loses its routes, but its clients, leaf nodes and gateways need the other servers' URLs to fail over.
     if (this.#isStopped) {
       return;

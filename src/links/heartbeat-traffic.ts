@@ -13,6 +13,9 @@ export function isHeartbeatTraffic(before: SlotCounters, now: SlotCounters): boo
   const sent = now.outMessages - before.outMessages;
   const bytes = now.inBytes - before.inBytes + (now.outBytes - before.outBytes) + now.pendingBytes;
   return (
-    received > 0 && sent > 0 && received + sent <= maxHeartbeatMessages && bytes <= maxHeartbeatBytes
+    received > 0 &&
+    sent > 0 &&
+    received + sent <= maxHeartbeatMessages &&
+    bytes <= maxHeartbeatBytes
   );
 }

@@ -181,6 +181,8 @@ export interface ServerView extends SystemView {
   openConnections(): Iterable<ConnectionRecord>;
   /** Oldest first. */
   routes(): readonly RouteRecord[];
+  /** Changes whenever a server gains its first route or loses its last. */
+  routedServerChanges(): number;
   /** Oldest first. */
   leafnodes(): readonly LeafnodeRecord[];
   /** Servers and clusters that are known to be up, and that this server has no route or gateway to. */

@@ -75,6 +75,8 @@ const omitted: Numbers = {
 
 interface Report extends Fitness, Numbers {
   readonly receivedMillis: number;
+  /** The heartbeat had only the first number. Such a report does not age, so an equal one need not replace it. */
+  readonly isBrief: boolean;
 }
 
 export interface FitnessDeps {
@@ -160,6 +162,10 @@ export class ServerFitness {
 
   /** Takes the numbers of a heartbeat. Without any, the peer's fitness is unknown. */
   receive(peer: PeerId, numbers: readonly number[]): void {
+    const known = this.#reports.get(peer);
+    if (numbers.length === 1 && known?.isBrief && known.reached === numbers[0]) {
+      return;
+    }
     const disk = diskStates[numbers[reportFields.indexOf("state")] ?? 0];
     if (disk === undefined || numbers.length === 0) {
       this.#reports.delete(peer);
@@ -167,13 +173,19 @@ export class ServerFitness {
     }
     const receivedMillis = this.#deps.storage.clock.monotonicMillis();
     if (numbers.length === 1) {
-      this.#reports.set(peer, { ...omitted, reached: numbers[0] ?? 0, disk, receivedMillis });
+      this.#reports.set(peer, {
+        ...omitted,
+        reached: numbers[0] ?? 0,
+        disk,
+        receivedMillis,
+        isBrief: true,
+      });
       return;
     }
     const named = Object.fromEntries(
       reportFields.map((name, at) => [name, numbers[at] ?? omitted[name]]),
     );
-    const report = { ...(named as Numbers), disk, receivedMillis };
+    const report = { ...(named as Numbers), disk, receivedMillis, isBrief: false };
     this.#reports.set(peer, report);
     this.restarts.receive(peer, report.restartPhase);
     // An idle disk proves nothing, so this server measures its own for the sender to compare with.
@@ -187,13 +199,36 @@ export class ServerFitness {
   /** Called on every tick, or batch of ticks. Returns whether this server's handicap has changed. */
   review(now: number): boolean {
     const neighbours = this.#deps.neighbours();
-    const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
     this.#reached = neighbours.length;
+    if (this.#isBeyondSuspicion(now)) {
+      this.#slowSince = Number.POSITIVE_INFINITY;
+      this.#unreachedSince = Number.POSITIVE_INFINITY;
+      return false;
+    }
+    return this.#compareWith(neighbours, now);
+  }
+
+  /** True if this server is fit, and no comparison with the others could change that. */
+  #isBeyondSuspicion(now: number): boolean {
+    for (const { reached } of this.#reports.values()) {
+      if (reached > this.#reached) {
+        return false;
+      }
+    }
+    const isOnProbation = now - this.#unfitMillis < this.#probationMillis;
+    return !(isOnProbation || this.#hasFailed || isSuspect(this.own));
+  }
+
+  get #hasFailed(): boolean {
+    return this.isDiskFull || this.#deps.journal().failure !== null;
+  }
+
+  #compareWith(neighbours: readonly PeerId[], now: number): boolean {
+    const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
     // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for its meta leader.
     const isRatedByAll = neighbours.length < minBetterServers && this.isMetaLeader();
     const compared = isRatedByAll ? [...this.#reports.values()] : reports;
-    const hasFailed = this.isDiskFull || this.#deps.journal().failure !== null;
-    const disk = hasFailed ? "failed" : this.#reviewDisk(compared, now);
+    const disk = this.#hasFailed ? "failed" : this.#reviewDisk(compared, now);
     const missing = reports.reduce((max, { reached }) => Math.max(max, reached - this.#reached), 0);
     this.#unreachedSince = since(missing > 0, this.#unreachedSince, now);
     const unreached = now - this.#unreachedSince >= confirmMillis ? missing : 0;

@@ -298,16 +298,19 @@ export class FrameWriter {
   #heartbeat({ incarnation, level, wallMillis, fitness, notLeading }: Heartbeat): void {
     const writer = this.#writer;
     writer.number(incarnation);
-    const own = [
-      { group: "", from: fitness.join(), term: level },
-      { group: "", from: "", term: wallMillis },
-    ];
-    writer.number(own.length + notLeading.length);
-    for (const { group, from, term } of [...own, ...notLeading]) {
-      writer.text(group);
-      writer.text(from);
-      writer.number(term);
+    // The sender's own numbers take the form of two groups without a name.
+    writer.number(2 + notLeading.length);
+    this.#heartbeatRow("", fitness.join(), level);
+    this.#heartbeatRow("", "", wallMillis);
+    for (const { group, from, term } of notLeading) {
+      this.#heartbeatRow(group, from, term);
     }
+  }
+
+  #heartbeatRow(group: string, from: string, term: number): void {
+    this.#writer.text(group);
+    this.#writer.text(from);
+    this.#writer.number(term);
   }
 }
 

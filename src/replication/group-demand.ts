@@ -33,6 +33,9 @@ export class GroupDemand {
    */
   notLeadingAmong(groups: ReadonlySet<ReplicaGroup> | undefined): readonly NotLeading[] {
     const reported: NotLeading[] = [];
+    if (this.missed.size === 0) {
+      return reported;
+    }
     for (const group of [...this.missed]) {
       if (reported.length >= maxLeaderlessGroups) {
         break;

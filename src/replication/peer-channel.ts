@@ -72,6 +72,8 @@ export class PeerChannel implements PeerPath {
   readonly #joiner: FragmentJoiner = new FragmentJoiner();
   /** False unless the peer is known to support pings and fragments. Items are then sent at once. */
   #isPaced = false;
+  /** True if everything that was posted has been sent, so that a turn need not examine the frame and the queue. */
+  #isFlushed = true;
   /** The marks of the unanswered pings, of which the last has the ID `#pingId`. */
   readonly #pings: FlowMark[] = [];
   #pingId: number;
@@ -114,6 +116,9 @@ export class PeerChannel implements PeerPath {
 
   /** True if `flush` has something to send. */
   get hasPosts(): boolean {
+    if (this.#isFlushed) {
+      return false;
+    }
     return !this.#frame.isEmpty || (!this.#queue.isEmpty && this.#window.freeBytes > 0);
   }
 
@@ -133,6 +138,7 @@ export class PeerChannel implements PeerPath {
   // --- sending
 
   post(item: GroupItem): void {
+    this.#isFlushed = false;
     const bytes = this.#isPaced ? bulkBytesOf(item) : unordered;
     const lane = item.kind === "response" ? responseLaneOf(item.group) : item.group;
     const fits = this.#queue.isEmpty && this.#window.freeBytes > 0 && bytes <= this.#stepBytes;
@@ -149,7 +155,7 @@ export class PeerChannel implements PeerPath {
     if (this.#frame.isEmpty) {
       this.#frame.clear(maxIdleBytes);
     }
-    this.#frame.add(heartbeat);
+    this.#addControl(heartbeat);
     if (this.#isPaced) {
       this.#answerHeldPing();
       this.#ping(!this.#queue.isEmpty);
@@ -158,11 +164,15 @@ export class PeerChannel implements PeerPath {
 
   /** Sends the posted items, and as much of the queue as the window allows. */
   flush(): void {
+    if (this.#isFlushed) {
+      return;
+    }
     while (!this.#queue.isEmpty && this.#window.freeBytes > 0) {
       const fragment = this.#queue.take(this.#stepBytes);
       assert(fragment !== null, "no queued item can be sent");
       this.#add(fragment, fragment.bytes.length);
     }
+    this.#isFlushed = this.#queue.isEmpty;
     if (!this.#frame.isEmpty) {
       this.#send();
     }
@@ -188,6 +198,11 @@ export class PeerChannel implements PeerPath {
     }
   }
 
+  #addControl(item: Heartbeat | Ping | Pong): void {
+    this.#isFlushed = false;
+    this.#frame.add(item);
+  }
+
   #pingIfDue(): boolean {
     const isDue = this.#isPaced && this.#bytesSincePing >= this.#stepBytes;
     if (isDue) {
@@ -201,7 +216,7 @@ export class PeerChannel implements PeerPath {
     if (this.#pings.push(this.#window.mark()) > maxPings) {
       this.#pings.shift();
     }
-    this.#frame.add({ kind: "ping", id: ++this.#pingId, isUrgent });
+    this.#addControl({ kind: "ping", id: ++this.#pingId, isUrgent });
   }
 
   #send(): void {
@@ -242,7 +257,7 @@ export class PeerChannel implements PeerPath {
     const ping = this.#heldPing;
     if (ping !== null) {
       const heldMillis = Math.floor(this.#deps.clock.monotonicMillis - ping.millis);
-      this.#frame.add({ kind: "pong", id: ping.id, heldMillis });
+      this.#addControl({ kind: "pong", id: ping.id, heldMillis });
       this.#heldPing = null;
       if (!this.#hasAnswered) {
         this.#hasAnswered = true;

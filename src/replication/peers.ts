@@ -20,7 +20,7 @@ export const heartbeatTicks = 4;
 const maxInputGapMillis = 1000;
 /** After a freeze of this process, the peers' frames are read within this time. */
 const catchUpMillis = 150;
-/** Ticks that are this close together belong to one batch of a server at rest, which needs only one review of its fitness. */
+/** Ticks that are this close together belong to one batch of a server at rest, which needs only one review. */
 const batchMillis = 10;
 
 interface Peer {
@@ -186,9 +186,15 @@ export class Peers {
     const wasFrozen = this.#shortFreezes.noteRunning(nowMillis);
     this.#tickMillis = nowMillis;
     this.#ticks++;
-    this.isInGrace = false;
     const hasNewHandicap = !isRepeated && this.#owner.fitness.review(nowMillis);
     const isDue = hasNewHandicap || this.#ticks % heartbeatTicks === 0;
+    if (!isRepeated || isDue) {
+      this.#reviewPeers(nowMillis, wasFrozen, isDue);
+    }
+  }
+
+  #reviewPeers(nowMillis: number, wasFrozen: boolean, isHeartbeatDue: boolean): void {
+    this.isInGrace = false;
     for (const [id, peer] of this.#peers) {
       if (wasFrozen) {
         peer.lastSeenMillis = nowMillis;
@@ -203,7 +209,7 @@ export class Peers {
         this.lose(id, nowMillis - peer.lastFrameMillis < electionGraceMillis);
       }
       this.isInGrace ||= peer.mayReturn;
-      if (isDue) {
+      if (isHeartbeatDue) {
         this.postHeartbeat(id);
       }
     }

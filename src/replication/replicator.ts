@@ -618,11 +618,12 @@ export class Replicator {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
     work();
-    if (isDue || !this.#turns.isEmpty || this.#peers.hasPosts) {
+    const hasWork = isDue || !this.#turns.isEmpty || this.#peers.hasPosts;
+    if (hasWork) {
       this.#flush();
     }
     this.#isFlushDue = false;
-    if (!this.#turns.isEmpty || this.#peers.hasPosts) {
+    if (hasWork && (!this.#turns.isEmpty || this.#peers.hasPosts)) {
       this.#flushLater();
     }
   }

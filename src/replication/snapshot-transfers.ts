@@ -124,6 +124,9 @@ export class SnapshotTransfers {
   }
 
   tick(): void {
+    if (this.#incoming.size + this.#outgoing.size === 0) {
+      return;
+    }
     for (const snapshot of [...this.#incoming.values(), ...this.#outgoing.keys()]) {
       snapshot.tick();
     }

@@ -367,6 +367,10 @@ export class ServerStatus implements ServerView {
     }
   }
 
+  routedServerChanges(): number {
+    return this.#from.cluster.serverChanges;
+  }
+
   routes(): readonly RouteRecord[] {
     const { mesh } = this.#from.cluster;
     return mesh.routes.map((route) => ({

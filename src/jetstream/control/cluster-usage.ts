@@ -42,8 +42,10 @@ export class ClusterUsage implements Disposable {
   readonly #resources: DisposableStack = new DisposableStack();
   /** The usage on other servers, keyed by server and then by account. */
   readonly #elsewhere: Map<string, Map<string, Usage>> = new Map();
-  /** The usage last published for each account, as JSON, or "" if a change has been published since. */
-  readonly #published: Map<string, string> = new Map();
+  /** The usage last published for each account, or null if a change has been published since. */
+  readonly #published: Map<string, Usage | null> = new Map();
+  /** The accounts whose limits include the current usage on other servers. */
+  #counted: WeakSet<AccountAssets> = new WeakSet();
   readonly #remote: RemoteReports;
   #publishCount = 0;
 
@@ -102,7 +104,7 @@ export class ClusterUsage implements Disposable {
   consumersChanged(account: string, replicas: number, consumers: number): void {
     const { self, systemClient } = this.#deps;
     const change = { account, replicas, consumers };
-    this.#published.set(account, "");
+    this.#published.set(account, null);
     systemClient.publish(subject, goJson({ peer: self, accounts: {}, change }));
   }
 
@@ -136,6 +138,7 @@ export class ClusterUsage implements Disposable {
     for (const peer of this.#elsewhere.keys()) {
       if (meta.state?.servers.has(peer as PeerId) === false) {
         this.#elsewhere.delete(peer);
+        this.#counted = new WeakSet();
       }
     }
     const isWhole = this.#publishCount % wholeEvery === 0;
@@ -143,12 +146,16 @@ export class ClusterUsage implements Disposable {
     const changed: Record<string, Usage> = {};
     for (const account of accounts()) {
       const usage = this.#here(account);
-      const text = goJson(usage);
-      if (text !== (this.#published.get(account.name) ?? "{}") || (isWhole && text !== "{}")) {
-        this.#published.set(account.name, text);
+      const published = this.#published.get(account.name);
+      const isChanged = published === null || !isSameUsage(usage, published ?? {});
+      if (isChanged || (isWhole && Object.keys(usage).length > 0)) {
+        this.#published.set(account.name, usage);
         changed[account.name] = usage;
       }
-      this.#count(account);
+      if (!this.#counted.has(account)) {
+        this.#counted.add(account);
+        this.#count(account);
+      }
     }
     const remote = omitEmpty(this.#remote.exchange(isWhole));
     if (Object.keys(changed).length > 0 || remote !== undefined) {
@@ -181,6 +188,7 @@ export class ClusterUsage implements Disposable {
       return;
     }
     this.#remote.receive(remote);
+    this.#counted = new WeakSet();
     const known = this.#elsewhere.get(peer) ?? new Map<string, Usage>();
     this.#elsewhere.set(peer, known);
     for (const [account, usage] of Object.entries(accounts)) {
@@ -206,6 +214,19 @@ function usageWhileDown(usage: Usage): Usage {
       replicas,
       replicas === "1" ? tier : { ...tier, consumers: 0 },
     ]),
+  );
+}
+
+function isSameUsage(one: Usage, other: Usage): boolean {
+  const tiers = Object.keys(one);
+  return (
+    tiers.length === Object.keys(other).length &&
+    tiers.every(
+      (replicas) =>
+        one[replicas]?.memory === other[replicas]?.memory &&
+        one[replicas]?.storage === other[replicas]?.storage &&
+        one[replicas]?.consumers === other[replicas]?.consumers,
+    )
   );
 }
 

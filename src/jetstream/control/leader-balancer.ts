@@ -186,7 +186,7 @@ export class LeaderBalancer implements Disposable {
     this.#measureDistances(plannedMillis);
     const { load, led } = this.#measure();
     const idle = led.filter(({ meter }) => !meter.isBusy).length;
-    const moves = isAccepting ? this.#plan(load, led) : [];
+    const moves = isAccepting && led.length > 0 ? this.#plan(load, led) : [];
     this.#imbalancedRounds = moves.length > 0 ? this.#imbalancedRounds + 1 : 0;
     const isDue = this.#imbalancedRounds >= confirmRounds && this.#hasTurn;
     const before = this.#status;

@@ -9,6 +9,8 @@ import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaState, PlacedStream } from "./meta-state.ts";
 import { nameToRegister, type ServerNames } from "./registered-name.ts";
 
+const noIdentities: ReadonlyMap<PeerId, PeerId> = new Map();
+
 type Liveness = Pick<Replicator, "isActive" | "silenceOf">;
 
 /** A joining server repeats its announcement every second. */
@@ -20,6 +22,9 @@ export function formerIdentities(
   liveness: Liveness,
 ): ReadonlyMap<PeerId, PeerId> {
   const all = [...servers.values()];
+  if (!all.some(({ peer }) => liveness.silenceOf(peer).isSilent)) {
+    return noIdentities;
+  }
   const live = new Map(
     all.filter(({ peer }) => liveness.isActive(peer)).map(({ name, peer }) => [name, peer]),
   );
@@ -119,6 +124,9 @@ export class Announcements {
 
   tick(): void {
     this.#ticks++;
+    if (this.#names.size + this.#replicas.size === 0) {
+      return;
+    }
     for (const known of [this.#names, this.#replicas]) {
       for (const [peer, { tick }] of known) {
         if (this.#ticks - tick > maxAnnouncementTicks) {

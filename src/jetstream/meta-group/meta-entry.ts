@@ -145,5 +145,20 @@ export function readMetaEntry(encoded: Uint8Array): MetaEntry | null {
 }
 
 export function isSameServer(one: MetaServer, other: MetaServer): boolean {
-  return equalBytes(encode(serverCodec, one), encode(serverCodec, other));
+  // The encoding rounds the limits, so records that differ may still be stored alike.
+  return (
+    hasEqualFields(one, other) || equalBytes(encode(serverCodec, one), encode(serverCodec, other))
+  );
+}
+
+function hasEqualFields(one: MetaServer, other: MetaServer): boolean {
+  return (
+    one.peer === other.peer &&
+    one.name === other.name &&
+    one.cluster === other.cluster &&
+    one.fileBytes === other.fileBytes &&
+    one.memoryBytes === other.memoryBytes &&
+    one.tags.length === other.tags.length &&
+    one.tags.every((tag, at) => tag === other.tags[at])
+  );
 }

@@ -248,9 +248,12 @@ export class MetaGroup {
     }
     if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#bootstrap.settled(group.name, this.isOfOthers);
-      // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
-      const hasAll = group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
-      this.#leaderTicks += hasAll || this.#leaderTicks >= currentTicks ? 1 : 0;
+      if (this.#leaderTicks < currentTicks) {
+        // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
+        const hasAll =
+          group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
+        this.#leaderTicks += hasAll ? 1 : 0;
+      }
     }
     this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
     if (this.#ticks % repeatTicks === 0) {

@@ -52,7 +52,9 @@ export function promote(
 }
 
 export function isMember({ members }: ReplicaGroup, id: ReplicaId): boolean {
-  return [members.voters, members.leaving, members.learners].some((ids) => ids.includes(id));
+  return (
+    members.voters.includes(id) || members.leaving.includes(id) || members.learners.includes(id)
+  );
 }
 
 /** Whether a server may report this entry, about itself or a group that it leads. All other entries come from the meta leader. */

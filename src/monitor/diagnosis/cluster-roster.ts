@@ -26,7 +26,7 @@ export interface RosterEntry {
 interface RoutedServer {
   readonly serverId: string;
   readonly listener: string;
-  readonly lastSeenMillis: number;
+  lastSeenMillis: number;
   /** Whether this run of the server has ever been in the meta group. It may keep running after its removal. */
   readonly wasMember: boolean;
   readonly isRefusedCopy: boolean;
@@ -42,6 +42,8 @@ export class ClusterRoster {
   readonly #clock: Pick<Clock, "wallMillis">;
   /** By server name. */
   readonly #routed: Map<string, RoutedServer> = new Map();
+  /** The count of route changes at which all known servers were connected and had joined the meta group, if there is one. */
+  #completeAt: number | null = null;
 
   constructor(view: ServerView, clock: Pick<Clock, "wallMillis">) {
     this.#view = view;
@@ -50,7 +52,14 @@ export class ClusterRoster {
 
   /** Call this regularly: a server outside the meta group is remembered only if a call has seen its route. */
   observe(): void {
-    this.#observeRoutes(this.#view.routes(), this.#members(), this.#clock.wallMillis());
+    const now = this.#clock.wallMillis();
+    if (this.#completeAt !== this.#view.routedServerChanges()) {
+      this.#observeRoutes(this.#view.routes(), this.#members(), now);
+      return;
+    }
+    for (const server of this.#routed.values()) {
+      server.lastSeenMillis = now;
+    }
   }
 
   others(): readonly RosterEntry[] {
@@ -141,6 +150,10 @@ export class ClusterRoster {
         });
       }
     }
+    const isComplete = [...this.#routed].every(
+      ([name, { wasMember }]) => connected.has(name) && (wasMember || members.size === 0),
+    );
+    this.#completeAt = isComplete ? this.#view.routedServerChanges() : null;
     return new Set(connected.keys());
   }
 }

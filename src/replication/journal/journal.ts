@@ -305,7 +305,7 @@ export class Journal {
 
   /** Writes the pending changes, unless the journal is busy. */
   flush(): void {
-    if (!this.isBusy && this.#delay.isDue) {
+    if (this.#delay.isDue && !this.isBusy) {
       this.#attempt(this.#writeBatch);
     }
   }

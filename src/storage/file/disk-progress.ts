@@ -71,8 +71,11 @@ export class DiskProgress implements DiskStatus {
   }
 
   get waitMillis(): number {
+    if (!this.isSyncing) {
+      return 0;
+    }
     const millis = this.#polledAt(this.#now) - this.#polledProgressMillis - this.#transferMillis;
-    return this.isSyncing ? Math.max(0, Math.round(millis)) : 0;
+    return Math.max(0, Math.round(millis));
   }
 
   get syncMillis(): number {

@@ -59,7 +59,13 @@ test("a server at rest sends heartbeats and a few reports, and changes no file",
   using endOfTurn = spyOn(servers.host(1).timers, "endOfTurn");
   await servers.run(seconds * 1000);
   // Without heartbeats in their place, the probes alone would be two PINGs a second.
-  const limits = { "$MIDGE.REPLICA": 170, PING: 20, "$MIDGE.USAGE": 4, "$MIDGE.LOAD": 2, "$SYS.SERVER": 6 };
+  const limits = {
+    "$MIDGE.REPLICA": 170,
+    PING: 20,
+    "$MIDGE.USAGE": 4,
+    "$MIDGE.LOAD": 2,
+    "$SYS.SERVER": 6,
+  };
   expect(sent).toContainAllKeys(Object.keys(limits));
   for (const [kind, limit] of Object.entries(limits)) {
     expect(sent[kind], kind).toBeLessThanOrEqual(limit);

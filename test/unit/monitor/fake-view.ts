@@ -277,6 +277,10 @@ export class FakeView implements ServerView {
     return this.leafnodeRecords;
   }
 
+  routedServerChanges(): number {
+    return this.routes().length;
+  }
+
   routes(): readonly RouteRecord[] {
     return this.routeRecords;
   }
