@@ -5,6 +5,7 @@ import type { OpenJwkSet } from "../ports/crypto.ts";
 import type { Hasher, Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
 import type { ObjectStores } from "../ports/object-store.ts";
+import type { Websockets } from "../ports/websocket.ts";
 import { BunClock, BunTimers } from "./bun-clock.ts";
 import { BunMemory, fabricBytesFor } from "./bun-memory.ts";
 import { BunProcess } from "./bun-process.ts";
@@ -16,9 +17,8 @@ import { ConsoleLog } from "./logging/console-log.ts";
 import { BunHttp } from "./network/bun-http.ts";
 import { BunHttpClient } from "./network/bun-http-client.ts";
 import { BunNetwork } from "./network/bun-network.ts";
-import { BunWebsockets } from "./network/bun-websocket.ts";
 import { openPipe } from "./network/in-process-network.ts";
-import { loadJoseKeys, loadS3Bucket } from "./on-demand.ts";
+import { loadJoseKeys, loadS3Bucket, loadWebsockets } from "./on-demand.ts";
 import { BunTls } from "./tls/bun-tls.ts";
 import { checksumModule, compressionModule, fabricModule } from "./wasm-modules.ts";
 
@@ -30,7 +30,7 @@ export class BunHost implements Host {
   readonly random: BunRandom = new BunRandom();
   readonly network: BunNetwork = new BunNetwork();
   readonly openPipe = (pipe: Pipe): Socket => openPipe(this.timers, pipe);
-  readonly websockets: BunWebsockets = new BunWebsockets();
+  readonly websockets: Websockets = websocketsOnDemand();
   readonly disk: BunDisk = new BunDisk();
   readonly http: BunHttp = new BunHttp();
   readonly httpClient: BunHttpClient = new BunHttpClient();
@@ -70,6 +70,12 @@ export class BunHost implements Host {
   get checksumModule(): WebAssembly.Module {
     return checksumModule();
   }
+}
+
+function websocketsOnDemand(): Websockets {
+  let loaded: Websockets | null = null;
+  const load = (): Websockets => (loaded ??= new (loadWebsockets().BunWebsockets)());
+  return { ask: (...args) => load().ask(...args), serve: (...args) => load().serve(...args) };
 }
 
 /** Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM module. */

@@ -12,6 +12,6 @@ export function loadSyslog(): typeof import("./logging/syslog.ts") {
   return require("./logging/syslog.ts");
 }
 
-export function loadZlib(): typeof import("node:zlib") {
-  return require("node:zlib");
+export function loadWebsockets(): typeof import("./network/bun-websocket.ts") {
+  return require("./network/bun-websocket.ts");
 }

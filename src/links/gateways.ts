@@ -41,7 +41,6 @@ export interface GatewaysDeps {
   readonly broker: Broker;
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
-  readonly identities: PeerIdentities;
   readonly cluster: Cluster;
   jetStreamInfo(): JetStreamInfo;
 }
@@ -52,7 +51,7 @@ export class Gateways implements GatewayGossip, Disposable {
   readonly #listener: LinkListener;
   #urls: readonly string[] = [];
 
-  constructor(server: GatewaysDeps) {
+  constructor(server: GatewaysDeps, identities: PeerIdentities) {
     const { host, broker, accounts } = server;
     this.#server = server;
     this.#listener = new LinkListener("gateway", {
@@ -76,7 +75,7 @@ export class Gateways implements GatewayGossip, Disposable {
         open: (cluster, socket, to) => this.#dialled(cluster, socket, to),
       },
       crypto: host.crypto,
-      identities: server.identities,
+      identities,
       options: () => this.#options,
       ownInfo: () => this.#info(),
       isWelcome: ({ connection }, connect) =>

@@ -12,9 +12,9 @@ import type { ServerParts, Service } from "./service.ts";
 
 /** These are read on each use. */
 export interface ClientInfoDeps extends ServerParts {
-  /** The broker needs its first INFO before JetStream and the cluster have been created. */
+  /** The broker needs its first INFO before JetStream has been created. */
   readonly jetStream: JetStreamService | undefined;
-  readonly cluster: Cluster | undefined;
+  readonly links: { readonly cluster: Cluster } | null;
   readonly clientPort: number;
   readonly websocketPort: number;
   readonly isLameDuck: boolean;
@@ -30,7 +30,7 @@ export class ClientInfoService implements Service {
 
   /** The INFO for TCP clients, from the current options and the port that the listener is bound to. */
   current(): ServerInfo {
-    const { id, name, options, tls, clusterName, cluster, jetStream } = this.#deps;
+    const { id, name, options, tls, clusterName, links, jetStream } = this.#deps;
     const { client, clientAdvertise } = options;
     const advertised = clientAdvertise === null ? null : splitAddress(clientAdvertise);
     const engine = jetStream?.engine ?? null;
@@ -45,7 +45,7 @@ export class ClientInfoService implements Service {
       host: advertised?.host ?? client.host,
       port: advertised?.port ?? this.#deps.clientPort,
       cluster: clusterName.text,
-      connectUrls: cluster?.connectUrls(this.#deps.isLameDuck).clients ?? [],
+      connectUrls: links?.cluster.connectUrls(this.#deps.isLameDuck).clients ?? [],
       ...tls.info,
       jetstream: engine !== null,
       domain: engine?.settings.domain ?? "",
@@ -54,7 +54,7 @@ export class ClientInfoService implements Service {
   }
 
   #forWebsockets(info: ServerInfo): ServerInfo {
-    const { options, tls, cluster, websocketPort, isLameDuck } = this.#deps;
+    const { options, tls, links, websocketPort, isLameDuck } = this.#deps;
     return options.websocket === null
       ? info
       : {
@@ -62,7 +62,7 @@ export class ClientInfoService implements Service {
           ...tls.websocketInfo,
           host: options.websocket.host,
           port: websocketPort,
-          connectUrls: cluster?.connectUrls(isLameDuck).websockets ?? [],
+          connectUrls: links?.cluster.connectUrls(isLameDuck).websockets ?? [],
         };
   }
 

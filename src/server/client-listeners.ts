@@ -6,8 +6,8 @@ import { addressOf } from "../formats/address.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { Listener } from "../ports/network.ts";
 import type { WebsocketListener } from "../ports/websocket.ts";
-import { openWebsocketListener } from "../websocket/websocket-listener.ts";
 import type { MqttService } from "./mqtt-service.ts";
+import { loadWebsocketListener } from "./on-demand.ts";
 import type { ServerParts, Service, ServiceStatus } from "./service.ts";
 
 /** These are read on each use. */
@@ -83,14 +83,14 @@ export class WebsocketClients implements Service {
   }
 
   start(): void {
-    const { host, broker, tls, leafnodes, mqtt } = this.#deps;
+    const { host, broker, tls, mqtt } = this.#deps;
     const options = this.#deps.options.websocket;
     if (options === null) {
       return;
     }
     const { websockets, log, timers } = host;
     try {
-      this.#listener = openWebsocketListener({
+      this.#listener = loadWebsocketListener().openWebsocketListener({
         websockets,
         log,
         timers,
@@ -98,7 +98,7 @@ export class WebsocketClients implements Service {
         options,
         maxPayload: () => this.#deps.options.maxPayload,
         accept: (socket, origin) => broker.accept(socket, origin),
-        acceptLeafnode: (socket) => leafnodes.accept(socket),
+        acceptLeafnode: (socket) => this.#deps.leafnodes.accept(socket),
         acceptMqtt: mqtt.broker?.accept.bind(mqtt.broker) ?? null,
       });
     } catch (failure) {

@@ -111,7 +111,6 @@ export class HoldingService implements Service {
 
   start(): void {
     const { options, accounts, broker, cluster } = this.#deps;
-    broker.memory.report("held_messages", () => this.holding.heldBytes);
     broker.accountListeners.add({ onAccountClosing: (one) => this.holding.dropAccount(one) });
     const { leafnodes } = this.#deps.leafnodes;
     const watchPulls = watchLinkedPulls({

@@ -8,14 +8,13 @@ import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import { goDuration } from "../formats/go-time.ts";
 import { isNatsServerStore } from "../jetstream/store/file/nats-server-store.ts";
-import { dialTlsOf } from "../links/gateway/gateway-mesh.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { readLinkInfo } from "../protocol/server-info.ts";
 import { meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
-import { loadStoreImport } from "./on-demand.ts";
+import { loadGatewayMesh, loadStoreImport } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 import type { ImportListener, StoreImport } from "./store-import.ts";
 
@@ -172,7 +171,7 @@ async function findNatsPeers(
   const probes = [
     ...probeAll("route", cluster?.routes ?? [], cluster?.tls ?? null),
     ...(gateway?.gateways.flatMap(({ name, urls }) =>
-      probeAll("gateway", urls, dialTlsOf(gateway, name)),
+      probeAll("gateway", urls, loadGatewayMesh().dialTlsOf(gateway, name)),
     ) ?? []),
   ];
   return (await Promise.all(probes)).filter((address) => address !== null);

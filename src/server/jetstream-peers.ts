@@ -1,23 +1,22 @@
 // Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
 
-import type { Broker } from "../broker/broker.ts";
 import { hostAndPort } from "../formats/address.ts";
 import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
-import { flushAll } from "../links/link-session.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
-import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
 import type { JetStreamPeers } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
+import type { Links } from "./link-services.ts";
 import type { ServerParts } from "./service.ts";
 
 /** These are read on each use, because the links are created after JetStream. */
 export interface JetStreamPeersDeps extends ServerParts {
+  readonly links: Links | null;
   readonly cluster: Cluster;
   readonly gateways: Gateways;
   readonly identities: PeerIdentities;
@@ -37,25 +36,22 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
       [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].some(
         ({ info }) => info.hasReplicas && info.serverName === serverName,
       ),
-    flushLinksTo: (serverName, onFlushed) => flushLinksTo(deps, serverName, onFlushed),
+    flushLinksTo: (serverName, onFlushed) =>
+      deps.links === null ? onFlushed() : deps.links.flushTo(serverName, onFlushed),
     onDuplicate: (holder) => deps.identities.yieldTo(holder),
     isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
 }
 
 /** Creates the gate that holds back the replies to API requests which this server has relayed to another. */
-export function relayedReplies(
-  broker: Broker,
-  timers: Timers,
-  { leafnodes }: LeafnodeService,
-): RelayedReplies {
+export function relayedReplies(deps: JetStreamPeersDeps): RelayedReplies {
   // nats-server keeps the interest in JetStream subjects off the leaf node links of ordinary accounts.
   const isNatsHub = (slot: SlotIndex): boolean =>
-    [...leafnodes.dialled].some(
+    [...(deps.links?.leafnodes.leafnodes.dialled ?? [])].some(
       ({ connection, isHubNatsServer }) => isHubNatsServer && connection.slot === slot,
     );
   const bringsInterest = (origin: SlotIndex): boolean => origin !== noSlot && !isNatsHub(origin);
-  return new RelayedReplies({ broker, timers, bringsInterest });
+  return new RelayedReplies({ broker: deps.broker, timers: deps.host.timers, bringsInterest });
 }
 
 /** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
@@ -68,17 +64,6 @@ function othersAmong(
     ({ info: { peer } }) => peer === "" || reached.some((id) => id === peer),
   );
   return isKnown && unanswered(deps).length === 0 ? reached : null;
-}
-
-/** Flushes the links on which interest is advertised to the named server. If there are none, it calls back at once. */
-function flushLinksTo(deps: JetStreamPeersDeps, serverName: string, onFlushed: () => void): void {
-  const { cluster, gateways, leafnodes } = deps;
-  const links = [
-    ...cluster.mesh.routes,
-    ...gateways.mesh.inbound,
-    ...leafnodes.leafnodes.joined,
-  ].filter(({ remoteName }) => remoteName === serverName);
-  flushAll(links, onFlushed);
 }
 
 /** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */

@@ -89,7 +89,9 @@ export interface JetStreamPeers extends Pick<ClusteredEngineDeps, "onDuplicate">
 export interface JetStreamServiceDeps
   extends JetStreamPeers,
     Pick<ServerParts, "host" | "broker" | "accounts" | "clusterName"> {
-  readonly holding: Holding;
+  readonly holding: () => Holding;
+  /** Whether a stream of another server replies to publishes on this subject. */
+  readonly isAcknowledgedElsewhere: (account: string, subject: string) => boolean;
   readonly serverName: string;
   readonly serverId: string;
   readonly options: () => Options;
@@ -148,7 +150,7 @@ export class JetStreamService implements Service {
   /** Whether a stream of this JetStream acknowledges the messages there. */
   acknowledges({ account, subject }: Destination): boolean {
     return this.#engine === null
-      ? this.#deps.holding.acknowledges(account.name, subject)
+      ? this.#deps.isAcknowledgedElsewhere(account.name, subject)
       : this.#engine.configOn(account.name, subject)?.noAck === false;
   }
 
@@ -572,7 +574,7 @@ export class JetStreamService implements Service {
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
     return {
-      holding: this.#deps.holding,
+      holding: this.#deps.holding(),
       clusterName: () => clusterName.text,
       storage,
       directory,

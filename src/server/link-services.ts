@@ -1,39 +1,82 @@
 // Connects routes, gateways and leaf nodes (src/links/) to the other modules of the server, and gives each the lifecycle of a
-// service.
+// service. A server loads this file only if its configuration has links.
 
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import { relayedRequests } from "../jetstream/api/api-subjects.ts";
 import { Cluster } from "../links/cluster.ts";
-import type { Gateways } from "../links/gateways.ts";
+import { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";
+import { flushAll } from "../links/link-session.ts";
 import { PeerIdentities } from "../links/peer-identities.ts";
 import type { JetStreamInfo } from "../protocol/server-info.ts";
 import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
+import { HoldingService } from "./holding-service.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { ServerParts, Service } from "./service.ts";
+import { ShutdownDrain } from "./shutdown-drain.ts";
 import type { SystemService } from "./system-service.ts";
 
 /** Size limit of a compressed WebSocket message from a hub, which must be buffered whole before it can be read. */
 const maxCompressedBytes = 64 * 1024 * 1024;
 
-/** `options`, `leafnodes` and `system` are read on each use: the first changes, and the others are created later. */
+/** `options`, `system` and the links are read on each use: the first changes, and the others are created later. */
 export interface LinkDeps extends ServerParts {
   readonly accountSource: AccountSource;
   readonly clientInfo: ClientInfoService;
   readonly jetStream: JetStreamService;
   readonly identities: PeerIdentities;
+  readonly cluster: Cluster;
+  readonly holding: HoldingService;
   readonly gateways: Gateways;
   readonly leafnodes: LeafnodeService;
   readonly system: SystemService | null;
   jetStreamInfo(): JetStreamInfo;
 }
 
+export class Links {
+  readonly holding: HoldingService;
+  readonly identities: PeerIdentities;
+  readonly gateways: Gateways;
+  readonly cluster: Cluster;
+  readonly leafnodes: LeafnodeService;
+  readonly drain: ShutdownDrain;
+  readonly routeService: Service;
+  readonly gatewayService: Service;
+
+  constructor(deps: LinkDeps, onJetStreamStopped: () => void) {
+    this.holding = new HoldingService(deps);
+    this.identities = openIdentities(deps, onJetStreamStopped);
+    this.gateways = new Gateways(deps, this.identities);
+    this.cluster = openCluster(deps, this.gateways, this.identities);
+    this.leafnodes = openLeafnodes(deps, this.cluster);
+    this.drain = new ShutdownDrain(deps);
+    this.routeService = routeService(this.cluster);
+    this.gatewayService = gatewayService(this.gateways);
+  }
+
+  onJetStreamChanged(): void {
+    this.cluster.mesh.checkStoreConflicts();
+    this.gateways.mesh.checkStoreConflicts();
+    this.leafnodes.onGroupChanged();
+  }
+
+  /** Flushes the links on which interest is advertised to the named server. If there are none, it calls back at once. */
+  flushTo(serverName: string, onFlushed: () => void): void {
+    const links = [
+      ...this.cluster.mesh.routes,
+      ...this.gateways.mesh.inbound,
+      ...this.leafnodes.leafnodes.joined,
+    ].filter(({ remoteName }) => remoteName === serverName);
+    flushAll(links, onFlushed);
+  }
+}
+
 /** `onChanged` is called when JetStream has stopped. */
-export function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
+function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
   const { name, host, broker, jetStream } = deps;
   return new PeerIdentities({
     serverName: name,
@@ -54,8 +97,8 @@ export function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdent
   });
 }
 
-export function openCluster(deps: LinkDeps): Cluster {
-  const { host, broker, accounts, accountSource, tls, clientInfo, gateways } = deps;
+function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentities): Cluster {
+  const { host, broker, accounts, accountSource, tls, clientInfo } = deps;
   return new Cluster({
     host,
     broker,
@@ -73,12 +116,12 @@ export function openCluster(deps: LinkDeps): Cluster {
     },
     onChanged: () => clientInfo.broadcast(),
     gateways,
-    identities: deps.identities,
+    identities,
     stores: () => deps.jetStreamInfo(),
   });
 }
 
-export function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
+function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
   const { id, name, host, broker, accounts, tls, clusterName, jetStream } = deps;
   return new LeafnodeService({
     id,
@@ -114,7 +157,7 @@ export function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService
   });
 }
 
-export function routeService(cluster: Cluster): Service {
+function routeService(cluster: Cluster): Service {
   return {
     start: () => {
       try {
@@ -137,7 +180,7 @@ export function routeService(cluster: Cluster): Service {
   };
 }
 
-export function gatewayService(gateways: Gateways): Service {
+function gatewayService(gateways: Gateways): Service {
   return {
     start: () => gateways.start(),
     reload: ({ kind }) => {

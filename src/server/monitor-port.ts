@@ -8,24 +8,28 @@ import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import type { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
 import type { Dashboard } from "../dashboard/dashboard.ts";
 import { addressOf } from "../formats/address.ts";
-import { LocalDiagnosis } from "../monitor/diagnosis/local-diagnosis.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
-import { MonitorServer } from "../monitor/monitor-server.ts";
+import type { MonitorServer } from "../monitor/monitor-server.ts";
+import type { RequestCounts } from "../monitor/pages/varz.ts";
 import { PortLogin } from "../monitor/port-login.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import { loadClusterQueries, loadDashboard } from "./on-demand.ts";
+import {
+  loadClusterQueries,
+  loadDashboard,
+  loadLocalDiagnosis,
+  loadMonitorServer,
+} from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
 /** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
 
 export class MonitorPort implements Service {
-  readonly pages: MonitorServer;
   readonly #deps: ServerParts;
   readonly #view: ServerView;
   readonly #login: PortLogin;
-  readonly #diagnosis: LocalDiagnosis;
+  #pages: MonitorServer | null = null;
   #queries: ClusterQueries | null = null;
   #dashboard: Dashboard | null = null;
   #loopDelay: LoopDelay | null = null;
@@ -35,8 +39,15 @@ export class MonitorPort implements Service {
     this.#deps = deps;
     this.#view = view;
     this.#login = new PortLogin(deps.host.crypto, () => deps.options.httpAuth);
-    this.#diagnosis = new LocalDiagnosis(view, deps.host.clock);
-    this.pages = new MonitorServer(view, deps.host.log);
+  }
+
+  get pages(): MonitorServer {
+    this.#pages ??= new (loadMonitorServer().MonitorServer)(this.#view, this.#deps.host.log);
+    return this.#pages;
+  }
+
+  requestCounts(): RequestCounts {
+    return this.#pages?.requestCounts() ?? {};
   }
 
   get port(): number {
@@ -54,7 +65,7 @@ export class MonitorPort implements Service {
     if (listen === null && client === null) {
       return;
     }
-    const diagnosis = this.#diagnosis;
+    const diagnosis = new (loadLocalDiagnosis().LocalDiagnosis)(this.#view, host.clock);
     const queries = new (loadClusterQueries().ClusterQueries)({
       view: this.#view,
       host,

@@ -5,13 +5,12 @@ import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { MqttOptions } from "../config/options/mqtt-options.ts";
 import { addressOf } from "../formats/address.ts";
-import type { Cluster } from "../links/cluster.ts";
-import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Listener } from "../ports/network.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
+import type { Links } from "./link-services.ts";
 import { loadMqttBroker } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
@@ -21,9 +20,8 @@ export const maxRouteFlushMillis = 500;
 
 /** These are read on each use. */
 export interface MqttServiceDeps extends ServerParts {
-  readonly cluster: Cluster;
+  readonly links: Links | null;
   readonly jetStream: JetStreamService;
-  readonly leafnodes: LeafnodeService;
 }
 
 export class MqttService implements Service {
@@ -106,7 +104,7 @@ export class MqttService implements Service {
       hasStreamsOnHub: (account: Account) =>
         hasRemoteStreams(account) &&
         (domainOf(account.name) !== null ||
-          ![...deps.cluster.mesh.servers].some(({ info }) => info.jetstream)),
+          ![...(deps.links?.cluster.mesh.servers ?? [])].some(({ info }) => info.jetstream)),
       lacksJetStream: ({ name }: Account) =>
         domainOf(name) === null &&
         (deps.options.leafnodes?.remotes.length ?? 0) === 0 &&
@@ -134,10 +132,10 @@ export class MqttService implements Service {
 
   /** One PING on each route serves all subscriptions of this turn. */
   #flushRoutes(): void {
-    const { broker, cluster, host } = this.#deps;
+    const { broker, links, host } = this.#deps;
     const waiters = this.#flushWaiters.splice(0);
     const unanswered = new Set(
-      [...cluster.mesh.routes].filter((route) => !this.#silentRoutes.has(route)),
+      links?.cluster.mesh.routes.filter((route) => !this.#silentRoutes.has(route)),
     );
     const finish = (): void => {
       timer[Symbol.dispose]();
@@ -173,7 +171,7 @@ export class MqttService implements Service {
   }
 
   #mayReachHub(account: Account, subject: string): boolean {
-    const links = [...this.#deps.leafnodes.leafnodes.dialled].filter(
+    const links = [...(this.#deps.links?.leafnodes.leafnodes.dialled ?? [])].filter(
       (link) => link.account === account,
     );
     return links.length === 0 || links.some((link) => link.maySend(subject));
@@ -181,10 +179,12 @@ export class MqttService implements Service {
 
   /** One replica on each JetStream server of the cluster, up to three. Streams behind a leaf node link get as many as are possible. */
   #defaultReplicas(): readonly number[] {
-    const { jetStream, cluster, options } = this.#deps;
+    const { jetStream, links, options } = this.#deps;
     const peers =
-      [...cluster.mesh.servers].filter(({ info }) => info.jetstream).length +
-      cluster.unanswered.length;
+      links === null
+        ? 0
+        : [...links.cluster.mesh.servers].filter(({ info }) => info.jetstream).length +
+          links.cluster.unanswered.length;
     const isLocal = jetStream.hasReplicas && options.mqtt?.domain === null && peers > 0;
     return isLocal ? [Math.min(defaultReplicas, peers + 1)] : [defaultReplicas, 2, 1];
   }

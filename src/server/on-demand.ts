@@ -1,4 +1,4 @@
-// Loads the code of optional features when the configuration first uses them, at startup or in a reload (decision 0097). Loading is
+// Loads the code of optional features when they are first used: at startup, in a reload or for a request (decision 0097). Loading is
 // synchronous, like every other state change. Code that all servers load may import only types from these files.
 
 export function loadDashboard(): typeof import("../dashboard/dashboard.ts") {
@@ -43,4 +43,32 @@ export function loadClusterImport(): typeof import("../jetstream/nats-import/clu
 
 export function loadUnjoinedStore(): typeof import("../jetstream/meta-group/unjoined-store.ts") {
   return require("../jetstream/meta-group/unjoined-store.ts");
+}
+
+export function loadGatewayMesh(): typeof import("../links/gateway/gateway-mesh.ts") {
+  return require("../links/gateway/gateway-mesh.ts");
+}
+
+export function loadWebsocketListener(): typeof import("../websocket/websocket-listener.ts") {
+  return require("../websocket/websocket-listener.ts");
+}
+
+export function loadMonitorServer(): typeof import("../monitor/monitor-server.ts") {
+  return require("../monitor/monitor-server.ts");
+}
+
+export function loadMonitorPages(): typeof import("../monitor/page-source.ts") {
+  return require("../monitor/page-source.ts");
+}
+
+export function loadLocalDiagnosis(): typeof import("../monitor/diagnosis/local-diagnosis.ts") {
+  return require("../monitor/diagnosis/local-diagnosis.ts");
+}
+
+export function loadEntryInspection(): typeof import("../jetstream/permissions/entry-inspection.ts") {
+  return require("../jetstream/permissions/entry-inspection.ts");
+}
+
+export function loadRedirectedRequests(): typeof import("../jetstream/permissions/redirected-requests.ts") {
+  return require("../jetstream/permissions/redirected-requests.ts");
 }

@@ -1,13 +1,12 @@
-// Connects the broker to JetStream's checks of the publishes of restricted users.
+// Connects the broker to JetStream's checks of the publishes of restricted users. Each check is loaded for the first message that needs it,
+// and then replaces its loader.
 
 import type { Destination } from "../accounts/destinations.ts";
 import type { Broker } from "../broker/broker.ts";
-import {
-  type InspectionDeps,
-  inspectForJetStream,
-} from "../jetstream/permissions/entry-inspection.ts";
-import { RedirectedRequests } from "../jetstream/permissions/redirected-requests.ts";
+import type { RedirectGuard } from "../broker/imports/redirect-guard.ts";
+import type { InspectionDeps } from "../jetstream/permissions/entry-inspection.ts";
 import type { Log } from "../ports/log.ts";
+import { loadEntryInspection, loadRedirectedRequests } from "./on-demand.ts";
 
 export function installPublishChecks(
   broker: Broker,
@@ -28,7 +27,23 @@ export function installPublishChecks(
     );
   };
   const inspection = { ...deps, mayCrossLeafLink };
-  broker.clients.inspector = (user, publish, account) =>
-    inspectForJetStream(inspection, user, publish, account);
-  broker.imports.services.guard = new RedirectedRequests({ ...deps, connections, log });
+  broker.clients.inspector = (...first) => {
+    const { inspectForJetStream } = loadEntryInspection();
+    broker.clients.inspector = (user, publish, account) =>
+      inspectForJetStream(inspection, user, publish, account);
+    return inspectForJetStream(inspection, ...first);
+  };
+  const { services } = broker.imports;
+  const loadGuard = (): RedirectGuard => {
+    services.guard = new (loadRedirectedRequests().RedirectedRequests)({
+      ...deps,
+      connections,
+      log,
+    });
+    return services.guard;
+  };
+  services.guard = {
+    applies: (origin, target, headers) => loadGuard().applies(origin, target, headers),
+    permits: (redirect) => loadGuard().permits(redirect),
+  };
 }

@@ -22,12 +22,9 @@ import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
 import { domainNames } from "../jetstream/api/domain-subjects.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
-import type { Cluster } from "../links/cluster.ts";
 import type { GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { Gateways } from "../links/gateways.ts";
-import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
-import type { PeerIdentities } from "../links/peer-identities.ts";
 import type {
   AccountDetail,
   AccountInterest,
@@ -67,6 +64,7 @@ import { type LinkKind, linkKind } from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
+import type { Links } from "./link-services.ts";
 import type { MqttService } from "./mqtt-service.ts";
 import { type OpenListener, openListeners } from "./open-listeners.ts";
 import type { ServerParts } from "./service.ts";
@@ -84,10 +82,7 @@ export interface RunningState extends ServerParts {
   readonly mqtt: Pick<MqttService, "port" | "broker">;
   readonly notReady: string | null;
   readonly isLameDuck: boolean;
-  readonly cluster: Cluster;
-  readonly identities: PeerIdentities;
-  readonly gateways: Gateways;
-  readonly leafnodes: LeafnodeService;
+  readonly links: Links | null;
   readonly jetStream: JetStreamService;
   readonly accountSource: Pick<AccountSource, "pinnedFailures" | "operatorsExpiry" | "oidcIssuers">;
 }
@@ -196,16 +191,16 @@ export class ServerStatus implements ServerView {
   }
 
   clusterPort(): number {
-    return this.#from.cluster.port;
+    return this.#from.links?.cluster.port ?? 0;
   }
 
   leafnodePort(): number {
-    return this.#from.leafnodes.port;
+    return this.#from.links?.leafnodes.port ?? 0;
   }
 
   connectUrls(): readonly string[] {
-    const { cluster, isLameDuck } = this.#from;
-    return cluster.connectUrls(isLameDuck).clients;
+    const { links, isLameDuck } = this.#from;
+    return links?.cluster.connectUrls(isLameDuck).clients ?? [];
   }
 
   notReady(): string | null {
@@ -240,14 +235,14 @@ export class ServerStatus implements ServerView {
   }
 
   gateways(): GatewaysView | null {
-    const { gateways } = this.#from;
-    return gateways.port === 0
+    const gateways = this.#from.links?.gateways;
+    return gateways === undefined || gateways.port === 0
       ? null
       : gatewayStatus(gateways, this.#from.broker, () => this.accountNames());
   }
 
   gatewayConnections(): readonly GatewayStatus[] {
-    const { outbound, inbound } = this.#from.gateways.mesh;
+    const { outbound = [], inbound = [] } = this.#from.links?.gateways.mesh ?? {};
     return outbound.map((gateway) => ({
       cluster: gateway.cluster,
       outbound: gateway.record(),
@@ -321,7 +316,7 @@ export class ServerStatus implements ServerView {
       name,
       nameTag: account.options.token?.name || name,
       connections: account.connections,
-      leafnodes: this.#from.leafnodes.leafnodes.countOf(account),
+      leafnodes: this.#from.links?.leafnodes.leafnodes.countOf(account) ?? 0,
       subscriptions: counters.subscriptions,
       received: { messages: counters.inMessages, bytes: counters.inBytes },
       sent: { messages: counters.outMessages, bytes: counters.outBytes },
@@ -368,11 +363,14 @@ export class ServerStatus implements ServerView {
   }
 
   routedServerChanges(): number {
-    return this.#from.cluster.serverChanges;
+    return this.#from.links?.cluster.serverChanges ?? 0;
   }
 
   routes(): readonly RouteRecord[] {
-    const { mesh } = this.#from.cluster;
+    const mesh = this.#from.links?.cluster.mesh;
+    if (mesh === undefined) {
+      return [];
+    }
     return mesh.routes.map((route) => ({
       connection: route.record(),
       serverId: route.info.serverId,
@@ -389,7 +387,7 @@ export class ServerStatus implements ServerView {
   }
 
   leafnodes(): readonly LeafnodeRecord[] {
-    return Array.from(this.#from.leafnodes.leafnodes.joined, (session) => ({
+    return Array.from(this.#from.links?.leafnodes.leafnodes.joined ?? [], (session) => ({
       connection: session.record(),
       isSpoke: session.isSpoke,
       isIsolated: session.isIsolated,
@@ -402,16 +400,23 @@ export class ServerStatus implements ServerView {
   }
 
   missingLinks(): readonly MissingLink[] {
-    const { cluster, gateways } = this.#from;
-    return [...cluster.mesh.missing, ...gateways.mesh.missing];
+    const { links } = this.#from;
+    return links === null ? [] : [...links.cluster.mesh.missing, ...links.gateways.mesh.missing];
   }
 
   unresolvedRoutes(): readonly string[] {
-    return this.#from.cluster.unresolved;
+    return this.#from.links?.cluster.unresolved ?? [];
   }
 
-  peerIdentities(): PeerIdentities {
-    return this.#from.identities;
+  peerIdentities(): ReturnType<ServerView["peerIdentities"]> {
+    return (
+      this.#from.links?.identities ?? {
+        duplicates: [],
+        foreignServers: [],
+        withdrawal: null,
+        obstacle: null,
+      }
+    );
   }
 
   spaceOutage(): "full" | "resuming" | null {
@@ -432,7 +437,7 @@ export class ServerStatus implements ServerView {
   }
 
   missedHubs(): readonly LeafnodeRemote[] {
-    return this.#from.leafnodes.missedHubs;
+    return this.#from.links?.leafnodes.missedHubs ?? [];
   }
 
   oidcIssuers(): readonly IssuerStatus[] {

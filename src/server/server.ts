@@ -17,7 +17,7 @@ import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Cluster } from "../links/cluster.ts";
-import { Gateways } from "../links/gateways.ts";
+import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
@@ -34,25 +34,20 @@ import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
-import { HoldingService } from "./holding-service.ts";
+import type { HoldingService } from "./holding-service.ts";
 import { HttpGatewayService } from "./http-gateway-service.ts";
 import { ImportService } from "./import-service.ts";
 import { jetStreamPeers, relayedReplies } from "./jetstream-peers.ts";
 import { JetStreamService } from "./jetstream-service.ts";
-import {
-  gatewayService,
-  openCluster,
-  openIdentities,
-  openLeafnodes,
-  routeService,
-} from "./link-services.ts";
+import type { Links } from "./link-services.ts";
+import { loadLinkServices } from "./links-on-demand.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
 import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
-import { backgroundTask, type Pending, Services } from "./service.ts";
-import { ShutdownDrain } from "./shutdown-drain.ts";
+import { backgroundTask, optionalService, type Pending, Services } from "./service.ts";
+import { publishBacklogs } from "./shutdown-waits.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
@@ -65,15 +60,10 @@ export class Server implements RunningState {
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
   readonly monitor: MonitorPort;
-  readonly holding: HoldingService;
   readonly jetStream: JetStreamService;
   readonly clusterName: ClusterName;
-  readonly cluster: Cluster;
-  readonly identities: PeerIdentities;
-  readonly gateways: Gateways;
   readonly clientInfo: ClientInfoService = new ClientInfoService(this);
   readonly system: SystemService | null;
-  readonly leafnodes: LeafnodeService;
   readonly mqtt: MqttService = new MqttService(this);
   readonly httpGateway: HttpGatewayService = new HttpGatewayService(this);
   readonly reloads: ReloadQueue;
@@ -86,7 +76,8 @@ export class Server implements RunningState {
   readonly #resolveStopped: (code: number) => void;
   readonly #tcpClients: TcpClients = new TcpClients(this);
   readonly #websocketClients: WebsocketClients = new WebsocketClients(this);
-  readonly #drain: ShutdownDrain = new ShutdownDrain(this);
+  #links: Links | null = null;
+  #hasStartedHolding = false;
   #options: Options;
   #configLoadNanos: bigint;
   #lameDuck: LameDuck | null = null;
@@ -113,13 +104,11 @@ export class Server implements RunningState {
     this.accountSource = new AccountSource(options, host, identity, this.tls);
     this.accounts = accountsOf(this.accountSource.withAccounts(options), host);
     this.broker = this.#openBroker();
-    this.holding = new HoldingService(this);
     this.jetStream = this.#openJetStream();
-    this.identities = openIdentities(this, () => this.#onJetStreamChanged());
-    this.gateways = new Gateways(this);
-    this.cluster = openCluster(this);
-    this.leafnodes = openLeafnodes(this, this.cluster);
-    this.broker.imports.services.gate = relayedReplies(this.broker, host.timers, this.leafnodes);
+    if (hasLinks(options)) {
+      this.#openLinks();
+    }
+    this.broker.imports.services.gate = relayedReplies(this);
     const view = new ServerStatus(this);
     this.monitor = new MonitorPort(this, view);
     this.system = openSystemService({
@@ -128,7 +117,7 @@ export class Server implements RunningState {
       accounts: this.accounts,
       view,
       reload: () => this.reloads.add(),
-      requestCounts: () => this.monitor.pages.requestCounts(),
+      requestCounts: () => this.monitor.requestCounts(),
       hasReplicas: () => this.jetStream.hasReplicas,
       claimsStore: this.accountSource.claimsStore,
       keepsOwnStreams: (cluster) => this.gateways.mesh.keepsOwnStreams(cluster),
@@ -153,16 +142,16 @@ export class Server implements RunningState {
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],
       [tls.revocation, "storage"],
-      [this.holding, "storage"],
+      [{ start: () => this.#startHolding(), close: () => this.#links?.holding.close() }, "storage"],
       [new ImportService(this), "storage"],
       [this.jetStream, "storage"],
       [this.clientInfo, "cluster"],
       [this.mqtt, "clients"],
       [this.#websocketClients, "clients"],
-      [this.leafnodes, "leafnodes"],
+      [optionalService(() => this.#links?.leafnodes), "leafnodes"],
       [this.#tcpClients, "clients"],
-      [gatewayService(this.gateways), "cluster"],
-      [routeService(this.cluster), "cluster"],
+      [optionalService(() => this.#links?.gatewayService), "cluster"],
+      [optionalService(() => this.#links?.routeService), "cluster"],
       [this.httpGateway, "clients"],
       [new DiscoveryFiles(this), "storage"],
       [backgroundTask(() => new CertificateWatch(host, tls)), "background"],
@@ -175,6 +164,31 @@ export class Server implements RunningState {
     return this.#options;
   }
 
+  /** Null on a server that has never needed links. Reading one of the five parts below loads and creates them. */
+  get links(): Links | null {
+    return this.#links;
+  }
+
+  get cluster(): Cluster {
+    return this.#openLinks().cluster;
+  }
+
+  get gateways(): Gateways {
+    return this.#openLinks().gateways;
+  }
+
+  get leafnodes(): LeafnodeService {
+    return this.#openLinks().leafnodes;
+  }
+
+  get identities(): PeerIdentities {
+    return this.#openLinks().identities;
+  }
+
+  get holding(): HoldingService {
+    return this.#openLinks().holding;
+  }
+
   /** What this server advertises about JetStream to other servers. */
   jetStreamInfo(): JetStreamInfo {
     const { engine, hasReplicas } = this.jetStream;
@@ -184,7 +198,7 @@ export class Server implements RunningState {
       hasReplicas,
       peer,
       streamGroup: group,
-      isRefusedCopy: engine === null && this.identities.withdrawal !== null,
+      isRefusedCopy: engine === null && (this.#links?.identities.withdrawal ?? null) !== null,
       holdsMessages: this.accounts.system !== null,
     };
   }
@@ -277,6 +291,10 @@ export class Server implements RunningState {
       throw new StartError("reload", "there is no configuration file to reload");
     }
     return reload(this, readOptions, (next) => {
+      // The links are created with the former options, so that they apply this reload like any other.
+      if (hasLinks(next)) {
+        this.#openLinks();
+      }
       this.#options = next;
       this.#configLoadNanos = this.host.clock.wallNanos();
     });
@@ -312,9 +330,9 @@ export class Server implements RunningState {
       durationMillis: lameDuckDurationMillis,
       graceMillis: lameDuckGraceMillis,
       disconnect: (client) =>
-        this.#after(this.#drain.publishBacklogs([client]), () =>
-          this.#drain.isWanted
-            ? this.#drain.disconnect(client)
+        this.#after(publishBacklogs(this, [client]), () =>
+          this.#links?.drain.isWanted
+            ? this.#links.drain.disconnect(client)
             : client.connection.closeFor(closedReason.serverShutdown),
         ),
       onDone: () => this.#stopNow(),
@@ -336,22 +354,20 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
-    this.#after(this.#drain.publishBacklogs(this.broker.connections.clients), () =>
-      this.#stopServices(),
-    );
+    this.#after(publishBacklogs(this, this.broker.connections.clients), () => this.#stopServices());
   }
 
   #stopServices(): void {
-    this.#after(this.#drain.isWanted ? this.#leave() : null, () =>
+    this.#after(this.#links?.drain.isWanted ? this.#leave() : null, () =>
       this.#after(this.services.stop(), () =>
-        this.#after(this.#drain.flushLinks(), () => this.#stopBroker()),
+        this.#after(this.#links?.drain.flushLinks() ?? null, () => this.#stopBroker()),
       ),
     );
   }
 
   async #leave(): Promise<void> {
     await this.services.leave();
-    await this.#drain.disconnectAll();
+    await this.#links?.drain.disconnectAll();
   }
 
   /** Calls `next` when the pending work is done and the messages that it sent, such as acknowledgements, have been flushed. */
@@ -365,7 +381,7 @@ export class Server implements RunningState {
 
   #stopBroker(): void {
     const { log, timers } = this.host;
-    this.#drain[Symbol.dispose]();
+    this.#links?.drain[Symbol.dispose]();
     this.broker.stop();
     this.services.close();
     // The last writes are flushed at the end of this turn.
@@ -377,6 +393,22 @@ export class Server implements RunningState {
 
   // --- creating the modules
 
+  #openLinks(): Links {
+    if (this.#links === null) {
+      this.#links = new (loadLinkServices().Links)(this, () => this.#onJetStreamChanged());
+      if (this.#hasStartedHolding) {
+        this.#links.holding.start();
+      }
+    }
+    return this.#links;
+  }
+
+  #startHolding(): void {
+    this.#hasStartedHolding = true;
+    this.broker.memory.report("held_messages", () => this.#links?.holding.holding.heldBytes ?? 0);
+    this.#links?.holding.start();
+  }
+
   #openJetStream(): JetStreamService {
     return new JetStreamService({
       host: this.host,
@@ -386,19 +418,19 @@ export class Server implements RunningState {
       clusterName: this.clusterName,
       serverId: this.id,
       options: () => this.#options,
-      holding: this.holding.holding,
+      holding: () => this.holding.holding,
+      isAcknowledgedElsewhere: (account, subject) =>
+        this.#links?.holding.holding.acknowledges(account, subject) ?? false,
       ...jetStreamPeers(this),
       fetchAccount: (name) => this.accountSource.fetch(name),
       onChanged: () => this.#onJetStreamChanged(),
-      onGroupChanged: () => this.leafnodes.onGroupChanged(),
+      onGroupChanged: () => this.#links?.leafnodes.onGroupChanged(),
     });
   }
 
   #onJetStreamChanged(): void {
     this.clientInfo.broadcast();
-    this.cluster.mesh.checkStoreConflicts();
-    this.gateways.mesh.checkStoreConflicts();
-    this.leafnodes.onGroupChanged();
+    this.#links?.onJetStreamChanged();
   }
 
   #openBroker(): Broker {
@@ -427,6 +459,10 @@ export class Server implements RunningState {
     });
     return broker;
   }
+}
+
+function hasLinks({ cluster, gateway, leafnodes }: Options): boolean {
+  return cluster !== null || gateway !== null || leafnodes !== null;
 }
 
 function watchDescriptors({ network, clock, log }: Host, { rejections }: Broker): Disposable {

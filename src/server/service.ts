@@ -125,6 +125,19 @@ export function backgroundTask(create: () => Disposable): Service {
   };
 }
 
+/** A service that exists only in some configurations. Each step is skipped while `current` returns none. */
+export function optionalService(current: () => Service | undefined): Required<Service> {
+  return {
+    start: () => current()?.start?.(),
+    reload: (change) => current()?.reload?.(change),
+    drain: () => current()?.drain?.(),
+    leave: () => current()?.leave?.(),
+    stop: () => current()?.stop?.(),
+    close: () => current()?.close?.(),
+    status: () => current()?.status?.() ?? { notReady: null },
+  };
+}
+
 function allOf(steps: readonly Pending[]): Pending {
   const pending = steps.filter((step) => step !== null);
   return pending.length === 0 ? null : Promise.all(pending).then(() => undefined);

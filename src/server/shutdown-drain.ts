@@ -11,8 +11,8 @@ import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";
 import type { HoldingService } from "./holding-service.ts";
 import type { Pending, ServerParts } from "./service.ts";
+import { until } from "./shutdown-waits.ts";
 
-const pollMillis = 5;
 /** A stopping server waits this long for its clients to leave, and then as long for its leaf nodes and inbound gateways. */
 const maxDepartureMillis = 3500;
 /** A stopping server waits this long for the responses to requests that it has passed through a service import. */
@@ -28,9 +28,6 @@ const hubSpreadMillis = 100;
 /** A leaf node is assumed to be linked to another server after this time and so many round trips. */
 const minRelinkMillis = 200;
 const relinkRoundTrips = 7;
-
-/** A stopping server waits this long for the messages that rate limits have held back. */
-const maxBacklogMillis = 2000;
 
 /** These are read on each use. */
 export interface ShutdownDrainDeps extends ServerParts {
@@ -65,16 +62,6 @@ export class ShutdownDrain implements Disposable {
 
   get #hasRoutes(): boolean {
     return this.#links.some(({ kind }) => kind === "route");
-  }
-
-  /** Lifts the rate limits of these clients, and resolves when their backlogs are published. A server without links does this too. */
-  publishBacklogs(clients: Iterable<OpenConnection>): Pending {
-    const limited = [...clients].filter(({ connection }) => connection.limited !== null);
-    for (const { connection } of limited) {
-      this.#deps.broker.rates.lift(connection);
-    }
-    const isDone = (): boolean => !limited.some(({ connection }) => connection.limited?.hasBacklog);
-    return isDone() ? null : this.#until(isDone, maxBacklogMillis);
   }
 
   /** Begins to disconnect one client or accepted link. */
@@ -185,12 +172,8 @@ export class ShutdownDrain implements Disposable {
     return waiting;
   }
 
-  async #until(isDone: () => boolean, maxMillis: number): Promise<void> {
-    const { clock, timers } = this.#deps.host;
-    const endMillis = clock.monotonicMillis() + maxMillis;
-    while (!isDone() && clock.monotonicMillis() < endMillis) {
-      await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
-    }
+  #until(isDone: () => boolean, maxMillis: number): Promise<void> {
+    return until(this.#deps.host, isDone, maxMillis);
   }
 
   [Symbol.dispose](): void {

@@ -11,7 +11,6 @@ import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { relayedRequests } from "../jetstream/api/api-subjects.ts";
-import { MonitorPages } from "../monitor/page-source.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import { AccountCounts } from "../system/account-counts.ts";
@@ -22,6 +21,7 @@ import { EventIds } from "../system/event-id.ts";
 import { SystemEvents } from "../system/events.ts";
 import { InfoRequests } from "../system/info-requests.ts";
 import { type OtherServer, OtherServers } from "../system/other-servers.ts";
+import type { PageSource } from "../system/page-source.ts";
 import { Replies, type SystemChannel, type SystemParts } from "../system/replies.ts";
 import { SystemRequests } from "../system/requests.ts";
 import { ServerStatistics } from "../system/statistics.ts";
@@ -29,6 +29,7 @@ import { addSystemImports } from "../system/system-imports.ts";
 import type { SystemControls } from "../system/system-view.ts";
 import { interestSource } from "../wasm/fabric.ts";
 import { maybeShared } from "./jetstream-settings.ts";
+import { loadMonitorPages } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
 const evaluationMillis = 5000;
@@ -96,6 +97,17 @@ function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
   };
 }
 
+/** The code of the monitoring endpoints is loaded for the first request. */
+function pagesOf({ view, requestCounts }: SystemServiceDeps): PageSource {
+  let pages: PageSource | null = null;
+  return {
+    render: (page, options, account) => {
+      pages ??= new (loadMonitorPages().MonitorPages)(view, requestCounts);
+      return pages.render(page, options, account);
+    },
+  };
+}
+
 export class SystemService implements Service {
   readonly events: SystemEvents;
   readonly counts: AccountCounts;
@@ -121,7 +133,7 @@ export class SystemService implements Service {
     const othersCount = (): number => this.#others?.count ?? 0;
     const statistics = new ServerStatistics({ ...parts, othersCount });
     this.#statistics = statistics;
-    const pages = new MonitorPages(view, deps.requestCounts);
+    const pages = pagesOf(deps);
     this.events = new SystemEvents({
       ...parts,
       counts,

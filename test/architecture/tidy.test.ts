@@ -67,7 +67,7 @@ describe("tidiness", () => {
 
   test("outside the host module, only the on-demand.ts files call require", () => {
     const others = sources.filter(
-      ({ path }) => !path.startsWith("src/host/") && basename(path) !== "on-demand.ts",
+      ({ path }) => !path.startsWith("src/host/") && !path.endsWith("on-demand.ts"),
     );
     expect(findLines(others, /\brequire\s*\(/)).toEqual([]);
   });

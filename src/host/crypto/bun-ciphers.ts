@@ -2,8 +2,8 @@
 // library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
-import nacl from "tweetnacl";
 import type { Boxes, CipherName, Ciphers, XWing } from "../../ports/crypto.ts";
+import { loadNacl } from "../libraries.ts";
 import { cipherModule } from "../wasm-modules.ts";
 import { bunXWing } from "./bun-x-wing.ts";
 import { tagBytes, WasmChaCha } from "./wasm-chacha.ts";
@@ -91,18 +91,18 @@ export class BunBoxes implements Boxes {
   readonly xWing: XWing = bunXWing;
 
   x25519PublicKey(secret: Uint8Array): Uint8Array {
-    return nacl.scalarMult.base(secret);
+    return loadNacl().scalarMult.base(secret);
   }
 
   sharedKey(peer: Uint8Array, secret: Uint8Array): Uint8Array {
-    return nacl.box.before(peer, secret);
+    return loadNacl().box.before(peer, secret);
   }
 
   sealBox(bytes: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array {
-    return nacl.box.after(bytes, nonce, sharedKey);
+    return loadNacl().box.after(bytes, nonce, sharedKey);
   }
 
   openBox(sealed: Uint8Array, nonce: Uint8Array, sharedKey: Uint8Array): Uint8Array | null {
-    return nacl.box.open.after(sealed, nonce, sharedKey);
+    return loadNacl().box.open.after(sealed, nonce, sharedKey);
   }
 }

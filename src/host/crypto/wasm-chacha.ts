@@ -1,9 +1,9 @@
 // Implements ChaCha20 and ChaCha20-Poly1305, which Bun lacks, with the cipher module. A nonce of 24 bytes selects XChaCha20.
 
 import { timingSafeEqual } from "node:crypto";
-import { hchacha } from "@noble/ciphers/chacha.js";
 import { assert } from "../../base/assert.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
+import { loadNobleChaCha } from "../libraries.ts";
 
 export const tagBytes = 16;
 const keyBytes = 32;
@@ -81,7 +81,7 @@ export class WasmChaCha {
       const words = (at: number, count: number): Uint32Array =>
         new Uint32Array(state.buffer, state.byteOffset + at, count);
       state.set(nonce.subarray(0, 16), counterAt);
-      hchacha(words(0, 4), words(keyAt, 8), words(counterAt, 4), words(keyAt, 8));
+      loadNobleChaCha().hchacha(words(0, 4), words(keyAt, 8), words(counterAt, 4), words(keyAt, 8));
     }
     state.fill(0, counterAt);
     state.set(isExtended ? nonce.subarray(16) : nonce, isExtended ? nonceAt + 4 : nonceAt);

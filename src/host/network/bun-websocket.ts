@@ -18,7 +18,7 @@ import type {
 } from "../../ports/websocket.ts";
 import { timerMillis } from "../bun-clock.ts";
 import { exitingOnError } from "../fatal-errors.ts";
-import { loadZlib } from "../on-demand.ts";
+import { loadZlib } from "../libraries.ts";
 import { targetOf } from "./bun-http.ts";
 import { BunNetwork } from "./bun-network.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";

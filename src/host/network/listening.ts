@@ -1,7 +1,6 @@
 // Makes Bun listen as nats-server does: on the same address for a configured host, and with the same backlog.
 
 import { FFIType, type Pointer, read } from "bun:ffi";
-import { isIP } from "node:net";
 import { cFunctions } from "../c-library.ts";
 import { listenFailure } from "./network-failure.ts";
 
@@ -57,7 +56,7 @@ function findLookup(): Find | null {
  * first, and has no option to prefer IPv4. Returns null if `host` is already an IP address or has no IPv4 address.
  */
 export function ipv4OfName(host: string): string | null {
-  if (host === "" || isIP(host) !== 0) {
+  if (host === "" || host.includes(":") || /^(?:\d{1,3}\.){3}\d{1,3}$/.test(host)) {
     return null;
   }
   lookup ??= findLookup();

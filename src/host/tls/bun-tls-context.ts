@@ -2,9 +2,9 @@
 // the settings.
 
 import { constants, X509Certificate } from "node:crypto";
-import { createSecureContext, getCACertificates } from "node:tls";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { CertificateInfo, TlsSettings } from "../../ports/tls.ts";
+import { loadNodeTls } from "../libraries.ts";
 import { codeOf } from "../network/bun-socket.ts";
 import { isForHost } from "./certificate-names.ts";
 
@@ -31,9 +31,9 @@ export function trustedPem({ authorities }: TlsSettings): string {
     return authorities;
   }
   if (systemPem === undefined) {
-    const system = getCACertificates("system");
-    const roots = system.length > 0 ? system : getCACertificates("bundled");
-    systemPem = [...new Set([...roots, ...getCACertificates("extra")])].join("\n");
+    const system = loadNodeTls().getCACertificates("system");
+    const roots = system.length > 0 ? system : loadNodeTls().getCACertificates("bundled");
+    systemPem = [...new Set([...roots, ...loadNodeTls().getCACertificates("extra")])].join("\n");
   }
   return systemPem;
 }
@@ -60,7 +60,7 @@ export function secureContext(settings: TlsSettings): unknown {
   let context = contexts.get(settings);
   if (context === undefined) {
     const minVersion = `TLSv${settings.minVersion}` as const;
-    context = createSecureContext({ ...tlsOptions(settings), minVersion }).context;
+    context = loadNodeTls().createSecureContext({ ...tlsOptions(settings), minVersion }).context;
     contexts.set(settings, context);
   }
   return context;

@@ -2,13 +2,13 @@
 // falls back to the common name, which RFC 9525 forbids and nats-server does not do.
 
 import type { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
+import { loadNodeNet } from "../libraries.ts";
 
 export function isForHost(certificate: X509Certificate, host: string): boolean {
   if (host === "" || host.includes("\0")) {
     return false;
   }
-  if (isIP(host) !== 0) {
+  if (loadNodeNet().isIP(host) !== 0) {
     return certificate.checkIP(host.split("%", 1)[0] ?? "") !== undefined;
   }
   const name = host.endsWith(".") ? host.slice(0, -1) : host;
@@ -20,7 +20,7 @@ export function hostNameError(certificate: X509Certificate, host: string): strin
   if (isForHost(certificate, host)) {
     return null;
   }
-  const kind = isIP(host) === 0 ? "DNS" : "IP Address";
+  const kind = loadNodeNet().isIP(host) === 0 ? "DNS" : "IP Address";
   const names = (certificate.subjectAltName ?? "")
     .split(", ")
     .filter((name) => name.startsWith(`${kind}:`))

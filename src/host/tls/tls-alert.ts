@@ -2,7 +2,7 @@
 // certificate, and has no call that sends an alert, so the record is built here and written to the TCP connection.
 
 import { createCipheriv, createHmac } from "node:crypto";
-import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { loadNobleChaCha } from "../libraries.ts";
 
 /** Alert descriptions of RFC 8446, section 6. */
 export const alert = {
@@ -33,7 +33,10 @@ export function encryptedAlert(description: number, suite: string, secret: Uint8
   const content = Uint8Array.of(fatal, description, alertType);
   const header = Uint8Array.of(applicationDataType, 3, 3, 0, content.length + tagBytes);
   if (suite.includes("CHACHA20")) {
-    return Buffer.concat([header, chacha20poly1305(key, nonce, header).encrypt(content)]);
+    return Buffer.concat([
+      header,
+      loadNobleChaCha().chacha20poly1305(key, nonce, header).encrypt(content),
+    ]);
   }
   const cipher = createCipheriv(key.length === 16 ? "aes-128-gcm" : "aes-256-gcm", key, nonce);
   cipher.setAAD(header);

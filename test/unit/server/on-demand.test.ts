@@ -22,6 +22,17 @@ const fileOf = {
   ocspParser: "src/host/tls/bun-ocsp.ts",
   syslog: "src/host/logging/syslog.ts",
   commands: "src/cli/commands.ts",
+  links: "src/links/link-session.ts",
+  routes: "src/links/route/route-mesh.ts",
+  gateways: "src/links/gateway/gateway-mesh.ts",
+  leafnodes: "src/links/leafnode-service.ts",
+  holding: "src/jetstream/failover/holding.ts",
+  monitoring: "src/monitor/pages/varz.ts",
+  diagnosis: "src/monitor/diagnosis/local-diagnosis.ts",
+  websocket: "src/websocket/websocket-listener.ts",
+  websocketHost: "src/host/network/bun-websocket.ts",
+  permissionChecks: "src/jetstream/permissions/indirect-writes.ts",
+  boxes: "node_modules/tweetnacl/nacl-fast.js",
 };
 const reporter = `process.on("SIGWINCH", () => {
   const loaded = Object.keys(require.cache).join();
@@ -79,5 +90,20 @@ test("a plain server loads no feature, and a reload loads only the one that it e
 
 test("listeners load their features at startup", async () => {
   const text = `jetstream { store_dir: store }, mqtt { listen: "127.0.0.1:-1" }, http: "127.0.0.1:-1"`;
-  expect(await loadedFeatures(text)).toEqual([["jetStream", "stores", "mqtt", "dashboard"]]);
+  expect(await loadedFeatures(text)).toEqual([
+    ["jetStream", "stores", "mqtt", "dashboard", "monitoring", "diagnosis"],
+  ]);
+});
+
+test("a WebSocket listener loads no links", async () => {
+  const text = `websocket { listen: "127.0.0.1:-1", no_tls: true }`;
+  expect(await loadedFeatures(text)).toEqual([["websocket", "websocketHost"]]);
+});
+
+test("a reload that adds the first leaf node remote loads the links", async () => {
+  const text = `leafnodes { remotes: [{ url: "nats://127.0.0.1:7422", disabled: true }] }`;
+  expect(await loadedFeatures("", text)).toEqual([
+    [],
+    ["links", "routes", "gateways", "leafnodes", "holding"],
+  ]);
 });
