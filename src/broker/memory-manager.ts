@@ -50,7 +50,11 @@ const slowMillis = 20_000;
  */
 const keptBytes: number = 16 * 1024 * 1024;
 const quietMillis = 30_000;
-/** Replaces `quietMillis` once a collection has run after that much rest, because further ones find little. */
+/** The process has settled after this much rest. The garbage of its startup is collected then. */
+const settleMillis = 5000;
+/** A collection can keep the process from resting for this long, which is no reason for another one. */
+const ownWorkMillis = 3000;
+/** Replaces `quietMillis` once a collection has run in a settled process, because further ones find little. */
 const restingMillis = 300_000;
 /** For a process above this size, both times grow in proportion, as the cost of a collection does. */
 const smallProcessBytes: number = 256 * 1024 * 1024;
@@ -74,6 +78,8 @@ export class MemoryManager implements Disposable {
   #collectedMillis: number;
   /** The same for a collection of any kind. */
   #collectedYoungMillis = Number.NEGATIVE_INFINITY;
+  /** Whether a collection has ever run while the process had settled. */
+  #hasSettled = false;
   /** When the process was last not at rest. */
   #busyMillis: number;
 
@@ -105,12 +111,19 @@ export class MemoryManager implements Disposable {
     const watch = (plannedMillis = watchMillis): void => {
       // The host lengthens the wait only while the process is at rest.
       if (plannedMillis <= watchMillis) {
-        this.#busyMillis = host.clock.monotonicMillis();
+        this.#noteBusy();
       }
       this.#watchTraffic();
       this.#watchGrowth();
     };
     this.#timers.use(timers.every(watchMillis, watch, "shared"));
+  }
+
+  #noteBusy(): void {
+    const now = this.#host.clock.monotonicMillis();
+    if (!this.#hasSettled || now - this.#collectedMillis > ownWorkMillis) {
+      this.#busyMillis = now;
+    }
   }
 
   #watchTraffic(): void {
@@ -149,8 +162,9 @@ export class MemoryManager implements Disposable {
     this.#smallest = Math.min(this.#smallest, bytes);
     this.#smallestYoung = Math.min(this.#smallestYoung, bytes);
     const now = clock.monotonicMillis();
-    if (this.#isCollectionDue(bytes, now - this.#collectedMillis)) {
+    if (this.#isCollectionDue(bytes, now)) {
       memory.collectInBackground();
+      this.#hasSettled ||= now - this.#busyMillis >= settleMillis;
       this.#collectedMillis = now;
       this.#collectedYoungMillis = now;
       // The collection will soon shrink the process below this size, and growth is then measured from the new low point.
@@ -173,17 +187,20 @@ export class MemoryManager implements Disposable {
     return growth > youngGrowthBytes && !mayWait;
   }
 
-  #isCollectionDue(bytes: number, sinceMillis: number): boolean {
+  #isCollectionDue(bytes: number, now: number): boolean {
+    const sinceMillis = now - this.#collectedMillis;
     const growth = bytes - this.#smallest;
     const scale = Math.max(1, bytes / smallProcessBytes);
     const hasGrownMuch = growth > Math.max(growthBytes, this.#smallest * growthShare);
-    const hasRested = this.#collectedMillis - this.#busyMillis >= quietMillis;
+    const hasRested = this.#collectedMillis - this.#busyMillis >= settleMillis;
     const repeatMillis = hasRested ? restingMillis : quietMillis;
+    const hasFirstSettled = !this.#hasSettled && now - this.#busyMillis >= settleMillis;
     return (
       (hasGrownMuch && sinceMillis >= collectingMillis) ||
       (this.#smallestYoung - this.#smallest > slowGrowthBytes &&
         sinceMillis >= slowMillis * scale) ||
-      (bytes - this.#startBytes > keptBytes && sinceMillis >= repeatMillis * scale)
+      (bytes - this.#startBytes > keptBytes &&
+        (hasFirstSettled || sinceMillis >= repeatMillis * scale))
     );
   }
 

@@ -19,7 +19,13 @@ function openScene(create: (seed: number) => Stage["fabric"], isAtRest = false) 
     const every = time.every.bind(time);
     time.every = (millis, action: (plannedMillis?: number) => void): Disposable => {
       const plannedMillis = Math.max(millis, 1000);
-      return every(plannedMillis, () => action(plannedMillis));
+      let collected = 0;
+      return every(plannedMillis, () => {
+        // The CPU time of a collection interrupts the rest.
+        const isBusy = seen.collected > collected;
+        collected = seen.collected;
+        action(isBusy ? millis : plannedMillis);
+      });
     };
   }
   const stage = new Stage(create(1));
@@ -223,12 +229,13 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("collects only every five minutes at rest", async () => {
+    test("collects once when it has settled, and then every five minutes at rest", async () => {
       const { time, seen, stateWriter } = openScene(create, true);
       seen.resident = 130 * mebibyte;
-      await time.run(60_000);
+      await time.run(10_000);
+      // The growth has caused another one.
       expect(seen.collected).toBe(2);
-      await time.run(600_000);
+      await time.run(650_000);
       expect(seen.collected).toBe(4);
       stateWriter[Symbol.dispose]();
     });
