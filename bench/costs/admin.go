@@ -70,7 +70,7 @@ func adminRows() {
 	addJetStream("purge-subject", 100, 50, 1, 1, removing(10, func(s jetstream.Stream, i int) error {
 		return s.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprintf("s.%d.0", i)))
 	}))
-	addJetStream("purge-wildcard", 10, 0, 1, 1, removing(1000, func(s jetstream.Stream, i int) error {
+	addJetStream("purge-wildcard", 10, 10, 1, 1, removing(1000, func(s jetstream.Stream, i int) error {
 		return s.Purge(ctx, jetstream.WithPurgeSubject(fmt.Sprintf("s.%d.*", i)))
 	}))
 	addJetStream("message-delete", 200, 100, 1, 1, removing(1, func(s jetstream.Stream, i int) error { return s.DeleteMsg(ctx, uint64(i+1)) }))

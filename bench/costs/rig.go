@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,10 +31,40 @@ type rig struct {
 	side     int    // It is 0 for the first executable and 1 for the second.
 	reuseKey string // Rows with the same key can share servers. It is empty without JetStream.
 	total    int    // This is the number of steps in all rounds.
+	meta     int    // This is the index of the meta leader in servers.
 	servers  launcher.Cluster
 	conns    []*nats.Conn
 	nc       *nats.Conn
 	js       jetstream.JetStream
+}
+
+// In a cluster, each role has its own server. Otherwise elections would decide how many servers an operation passes through.
+type role int
+
+const (
+	metaLeader role = iota
+	streamLeader
+	clientServer
+)
+
+func (r *rig) serverWith(wanted role) *launcher.Server {
+	return r.servers[(r.meta+int(wanted))%len(r.servers)]
+}
+
+// assignRoles finds the meta leader, and connects the client accordingly.
+func (r *rig) assignRoles() {
+	if len(r.servers) > 1 {
+		until("the meta leader", func() bool {
+			var jsz struct {
+				Meta struct{ Leader string } `json:"meta_cluster"`
+			}
+			r.servers[0].Get("/jsz", &jsz)
+			r.meta = slices.IndexFunc(r.servers, func(s *launcher.Server) bool { return s.Name == jsz.Meta.Leader })
+			return r.meta >= 0
+		})
+	}
+	r.nc = r.dial(r.serverWith(clientServer).Address)
+	r.js = must(jetstream.New(r.nc, jetstream.WithDefaultTimeout(20*time.Second)))
 }
 
 // kept maps a reuseKey to servers that no row is using.
@@ -56,18 +87,18 @@ func (r *rig) start(configs ...string) string {
 	return r.launch(len(configs), func(i int, s *launcher.Server) error { return s.Launch(configs[i]) })
 }
 
-// monitor returns the first server's response to a monitoring request.
-func (r *rig) monitor(path string) string { return string(must(r.servers[0].Read(path))) }
+// monitor returns the first server's or the meta leader's response to a monitoring request.
+func (r *rig) monitor(path string) string { return string(must(r.serverWith(metaLeader).Read(path))) }
 
 func (r *rig) startJetStream(size int, more string) {
 	r.reuseKey = fmt.Sprint(r.side, size, more)
 	if servers, found := kept.LoadAndDelete(r.reuseKey); found {
 		r.servers = servers.(launcher.Cluster)
-		r.use(0)
+		r.assignRoles()
 		return
 	}
 	r.launch(size, func(_ int, s *launcher.Server) error { return r.servers.Launch(s, *options[r.side]+"\n"+more, "") })
-	r.use(0)
+	r.assignRoles()
 	until("JetStream", func() bool {
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -81,11 +112,6 @@ func (r *rig) dial(url string, with ...nats.Option) *nats.Conn {
 	nc := must(nats.Connect(url, append(with, nats.NoReconnect(), nats.Timeout(10*time.Second))...))
 	r.conns = append(r.conns, nc)
 	return nc
-}
-
-func (r *rig) use(i int) {
-	r.nc = r.dial(r.servers[i].Address)
-	r.js = must(jetstream.New(r.nc, jetstream.WithDefaultTimeout(20*time.Second)))
 }
 
 // certificate returns a tls block, and the client option that trusts it.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -32,18 +33,31 @@ func (r *rig) create(name string, c config) jetstream.Stream {
 	return must(r.js.CreateStream(ctx, c))
 }
 
-// follow moves the client to a server that does not lead the stream, as two of three clients are.
-func (r *rig) follow(name string) jetstream.Stream {
-	if len(r.servers) > 1 && must(r.js.Stream(ctx, name)).CachedInfo().Cluster.Leader == "n0" {
-		r.use(1)
-	}
-	return must(r.js.Stream(ctx, name))
+// place gives a replicated stream the leader that has this role.
+func (r *rig) place(name string, leader role) (s jetstream.Stream) {
+	wanted := r.serverWith(leader).Name
+	until("the stream's leader", func() bool {
+		// nats-server does not respond during an election.
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		var err error
+		if s, err = r.js.Stream(short, name); err != nil {
+			return false
+		}
+		if len(r.servers) == 1 || s.CachedInfo().Cluster.Leader == wanted {
+			return true
+		}
+		r.nc.RequestWithContext(short, "$JS.API.STREAM.LEADER.STEPDOWN."+name, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, wanted))
+		time.Sleep(500 * time.Millisecond) // The new leader's subscriptions must reach the client's server.
+		return false
+	})
+	return s
 }
 
 // stream creates "s" with so many messages, on 1,000 subjects of the form s.0-99.0-9.
 func (r *rig) stream(c config, messages int) jetstream.Stream {
 	r.create("s", c)
-	s := r.follow("s")
+	s := r.place("s", streamLeader)
 	r.fill(messages, 256, subject)
 	return s
 }
@@ -64,7 +78,7 @@ func (r *rig) fill(count, size int, subject func(int) string) {
 func (r *rig) bucket(c jetstream.KeyValueConfig, puts, keys int) jetstream.KeyValue {
 	c.Bucket, c.Replicas = "b", len(r.servers)
 	must(r.js.CreateKeyValue(ctx, c))
-	r.follow("KV_b")
+	r.place("KV_b", streamLeader)
 	r.fill(puts, 256, func(i int) string { return fmt.Sprintf("$KV.b.k.%d", i%keys) })
 	time.Sleep(100 * time.Millisecond) // Followers serve reads too.
 	return must(r.js.KeyValue(ctx, "b"))
@@ -120,7 +134,8 @@ func flow(c config, size, readers int, copy *config) func(*rig) step {
 	return func(r *rig) step {
 		s, done := r.stream(c, 0), make(chan bool, 100*readers)
 		if copy != nil {
-			s = r.create("copy", *copy)
+			r.create("copy", *copy)
+			s = r.place("copy", metaLeader)
 		}
 		for k := range readers {
 			work(s, consumer{Durable: fmt.Sprintf("c%d", k)}, done)
