@@ -2,7 +2,7 @@
 // compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
 
 /** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
-export const protocolLevel = 12;
+export const protocolLevel = 13;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -40,6 +40,8 @@ export const featureLevels = {
   reclaims: 12,
   /** Gives the copy of a migration the creation time, source positions and consumer states of its origin. */
   migratedState: 12,
+  /** Responds to a request for the infos of several streams. */
+  listBatches: 13,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

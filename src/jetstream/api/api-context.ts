@@ -263,7 +263,7 @@ export type ChangeResult<T> =
 export type OnChange<T> = (result: ChangeResult<T>) => void;
 
 export interface StreamPage {
-  readonly streams: readonly object[] | GradualList<ApiStream>;
+  readonly streams: GradualList<string> | GradualList<ApiStream>;
   /** Streams whose info is not available. */
   readonly missing: readonly string[];
   /** The reason, by stream name, for those missing streams that are known to be offline. */

@@ -15,7 +15,7 @@ import { headerBlock } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ApiContext } from "./api-context.ts";
 
-const infoTimeoutMillis = 4000;
+export const infoTimeoutMillis = 4000;
 
 export interface InternalRequest {
   readonly account: string;

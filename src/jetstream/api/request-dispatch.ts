@@ -2,6 +2,7 @@
 // the same; the implementation for clusters is jetstream/control/cluster-dispatch.ts.
 
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
 import type { CreationAttempt } from "./api-context.ts";
 
 /**
@@ -44,7 +45,17 @@ export type CatalogOperation =
       readonly maxAckPending: number;
     };
 
-export interface RoutedRequest<Operation = ApiOperation | CatalogOperation> {
+/**
+ * Requests the infos of streams from one server, whatever the scope, and is attempted only once. The reply has a line for each
+ * stream, which is empty if that server cannot report the stream now.
+ */
+export interface ListOperation {
+  readonly kind: "list";
+  readonly peer: PeerId;
+  readonly streams: readonly string[];
+}
+
+export interface RoutedRequest<Operation = ApiOperation | CatalogOperation | ListOperation> {
   readonly scope: ApiScope;
   readonly account: string;
   /** "" is none. */

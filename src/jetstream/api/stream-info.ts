@@ -65,7 +65,7 @@ export function streamInfoJson(
       (form === "info" ? { leader: context.serverName } : undefined),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(stream.sourceStatus().map(sourceStatusJson)),
-    alternates: form === "info" ? alternatesJson(context, access, wanted.nearClusters) : undefined,
+    alternates: form === "info" || form === "list" ? alternatesJson(context, access, wanted.nearClusters) : undefined,
     ts: goTime(context.clock.wallNanos()),
     tiered_storage: tier,
   };

@@ -237,6 +237,8 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const waited = clock.monotonicMillis() - owned.sinceMillis;
     if (response.kind !== "retry") {
       this.#finish(owned, response);
+    } else if (owned.request.operation.kind === "list") {
+      this.#finish(owned, { kind: "unavailable" });
     } else if (this.#isDisposed || waited > this.#timeoutOf(owned.request) + 4 * maxRetryMillis) {
       // The margin leaves time for attempts that are marked as late.
       this.#finish(owned, { kind: "unavailable" });
@@ -489,6 +491,10 @@ function isRequest(value: unknown): value is RoutedRequest {
       [skipped, operation["purged"] ?? 0].every(Number.isFinite) &&
       hasClient
     );
+  }
+  if (kind === "list") {
+    const { peer, streams } = operation;
+    return isPeerId(peer) && Array.isArray(streams) && streams.every(isText);
   }
   if (kind === "checkTierUnused") {
     return true;

@@ -18,6 +18,7 @@ import { ClusterAdministration } from "./cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster-advisories.ts";
 import type { ClusterBasis, ControlDeps } from "./cluster-deps.ts";
 import { ClusterDispatch } from "./cluster-dispatch.ts";
+import { ClusterLists } from "./cluster-lists.ts";
 import { ClusterRestores } from "./cluster-restores.ts";
 import { type DecodedStream, StreamIndex } from "./cluster-streams.ts";
 import { ClusterUsage } from "./cluster-usage.ts";
@@ -65,6 +66,7 @@ export class EngineCluster {
   readonly #advisories: ClusterAdvisories;
   readonly #administration: ClusterAdministration;
   /** Disposed of when the server begins to stop. */
+  readonly #lists: ClusterLists;
   readonly #timedServices: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
   readonly #streams: StreamIndex = new StreamIndex();
@@ -141,6 +143,7 @@ export class EngineCluster {
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
     });
     this.dispatch = this.#makeDispatch(shared, routing);
+    this.#lists = this.#makeLists(shared, routing);
     this.catalog = this.#makeCatalog(shared, routing, placement, usage);
     restorePulls(deps);
   }
@@ -202,10 +205,26 @@ export class EngineCluster {
       tokenOf: (name) => accountDeps.hashOf(`${accountDeps.settings.domain} ${name}`),
       routing,
       pauses: this.#pauses,
-      execute: ({ operation, ...request }, execution) =>
-        operation.kind === "api"
-          ? execute({ ...request, operation }, execution)
-          : this.catalog.execute({ ...request, operation }, execution),
+      execute: ({ operation, ...request }, execution) => {
+        if (operation.kind === "api") {
+          execute({ ...request, operation }, execution);
+        } else if (operation.kind === "list") {
+          this.#lists.execute({ ...request, operation }, execution);
+        } else {
+          this.catalog.execute({ ...request, operation }, execution);
+        }
+      },
+    });
+  }
+
+  #makeLists(shared: ControlDeps, routing: RequestRouting): ClusterLists {
+    const { timers } = shared.storage;
+    return new ClusterLists({
+      ...shared,
+      timers,
+      routing,
+      pauses: this.#pauses,
+      dispatch: this.dispatch,
     });
   }
 
@@ -222,6 +241,7 @@ export class EngineCluster {
       streamsOf: (account) => this.#streams.ofAccount(meta.state, account),
       local: this.#replicas,
       placement,
+      lists: this.#lists,
       restores: new ClusterRestores({
         ...shared,
         clusterFor: (config, near) => placement.clusterFor(config, near),

@@ -3,10 +3,9 @@
 // reply with. Changes to one stream run serially.
 
 import { assert } from "../../base/assert.ts";
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
-import { goJson, omitEmpty } from "../../formats/go-json.ts";
+import { goJson } from "../../formats/go-json.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { errorJson } from "../api/api-call.ts";
 import {
@@ -23,7 +22,7 @@ import {
   type StreamRestore,
 } from "../api/api-context.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
-import { errorIn, objectIn, requestInfo } from "../api/internal-request.ts";
+import { errorIn, objectIn } from "../api/internal-request.ts";
 import type {
   CatalogOperation,
   DispatchResult,
@@ -33,7 +32,6 @@ import type {
 } from "../api/request-dispatch.ts";
 import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { withoutReplyKeys } from "../asset-level.ts";
 import {
   changesConsumerLimits,
   consumerLimitError,
@@ -50,6 +48,7 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { disablesTier, disablingRefusal } from "../stream/config/tier-config.ts";
 import type { ClusterAdvisories } from "./cluster-advisories.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
+import type { ClusterLists } from "./cluster-lists.ts";
 import type { ClusterRestores } from "./cluster-restores.ts";
 import { alternatesOf, type DecodedStream, decodedStream } from "./cluster-streams.ts";
 import type { ClusterUsage } from "./cluster-usage.ts";
@@ -70,6 +69,7 @@ export interface MetaCatalogDeps extends ControlDeps {
   readonly streamsOf: (account: string) => ConfigIndex;
   readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
+  readonly lists: ClusterLists;
   readonly restores: ClusterRestores;
   readonly admin: ClusterAdmin;
   readonly usage: ClusterUsage;
@@ -440,26 +440,7 @@ export class MetaCatalog implements StreamCatalog {
     limit: number,
     onPage: (page: StreamPage) => void,
   ): void {
-    const names = all.slice(0, limit);
-    const infos: (object | null)[] = names.map(() => null);
-    let waiting = 1;
-    const received = (): void => {
-      if (--waiting === 0) {
-        const missing = names.filter((_, at) => infos[at] === null).map(readableText);
-        onPage({ streams: infos.filter((info) => info !== null), missing, offline: {} });
-      }
-    };
-    for (const [at, name] of names.entries()) {
-      const known = this.#find(account, name);
-      if (known === null || !this.#deps.routing.isOffline(known.placed)) {
-        waiting++;
-        requestInfo(this.#deps.context(), account, `STREAM.INFO.${name}`, (info) => {
-          infos[at] = info && withoutServerMetadata(info);
-          received();
-        });
-      }
-    }
-    received();
+    this.#deps.lists.collect(account, all.slice(0, limit), onPage);
   }
 
   usage(account: ApiAccount): AccountUsage {
@@ -497,16 +478,6 @@ function changeResultOf(result: DispatchResult): ChangeResult<string> {
     return resultOf(isOffline ? apiErrors.streamOffline : apiErrors.clusterNotAvail, "");
   }
   return resultOf(errorIn(objectIn(result.json)), result.json);
-}
-
-/** A list omits the metadata that an info adds about the server, and the status of tiered storage. */
-function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object {
-  const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
-  return {
-    ...info,
-    config: { ...config, metadata: omitEmpty(withoutReplyKeys(config.metadata ?? {})) },
-    tiered_storage: undefined,
-  };
 }
 
 /**

@@ -37,12 +37,26 @@ export class RequestRouting {
 
   /** `isLate`: the request has waited for a leader as long as it can. */
   destinationOf(request: RoutedRequest, isLate: boolean): Destination {
-    const { meta, isLocalUnreplicated, linked } = this.#deps;
-    const { scope, account, stream, operation } = request;
-    const isOfStream = scope === "stream" || scope === "show";
+    const { meta, replicator } = this.#deps;
+    const { operation } = request;
+    if (operation.kind === "list") {
+      return operation.peer === replicator.peer
+        ? { kind: "here", epoch: "" }
+        : { kind: "peers", peers: [operation.peer], isProbe: true };
+    }
     if (operation.kind === "confirm" && (meta.group?.applied ?? 0) < operation.index) {
       return { kind: "wait" };
     }
+    return this.locate(request, isLate);
+  }
+
+  /** Like `destinationOf`, for any API request with this scope and stream. */
+  locate(
+    { scope, account, stream }: Pick<RoutedRequest, "scope" | "account" | "stream">,
+    isLate: boolean,
+  ): Destination {
+    const { meta, isLocalUnreplicated, linked } = this.#deps;
+    const isOfStream = scope === "stream" || scope === "show";
     if (this.#deps.holdsRequests?.() === true) {
       return { kind: isLate ? "unavailable" : "wait" };
     }
