@@ -18,6 +18,14 @@ const sequenceKey: usize = memory.data<u8>([
 const timeKey: usize = memory.data<u8>([
   13, 10, 78, 97, 116, 115, 45, 84, 105, 109, 101, 45, 83, 116, 97, 109, 112, 58, 32,
 ]);
+/** CRLF "Nats-Num-Pending: " */
+const pendingKey: usize = memory.data<u8>([
+  13, 10, 78, 97, 116, 115, 45, 78, 117, 109, 45, 80, 101, 110, 100, 105, 110, 103, 58, 32,
+]);
+/** CRLF "Nats-Last-Sequence: " */
+const lastSequenceKey: usize = memory.data<u8>([
+  13, 10, 78, 97, 116, 115, 45, 76, 97, 115, 116, 45, 83, 101, 113, 117, 101, 110, 99, 101, 58, 32,
+]);
 
 const HEADER_END: u32 = 0x0a0d0a0d;
 const ZERO: u8 = 48;
@@ -79,6 +87,7 @@ function writeTime(target: usize, micros: u64, restNanos: u32): usize {
 /**
  * Returns the number of receivers. The reply subject and the first lines of the header block are staged at `to`, followed by free
  * space for the other lines. `subject` and `body` are staged after that space, and two more bytes are free for CRLF.
+ * `pending` is negative unless the message is part of a batch.
  */
 export function replyStored(
   account: Account,
@@ -92,11 +101,17 @@ export function replyStored(
   sequence: f64,
   timeMicros: f64,
   restNanos: u32,
+  pending: f64,
+  lastSequence: f64,
 ): u32 {
   const lines = to + toLength;
   let pointer = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
   pointer = writeNumber(put(pointer, sequenceKey, 17), <u64>sequence);
   pointer = writeTime(put(pointer, timeKey, 19), <u64>timeMicros, restNanos);
+  if (pending >= 0) {
+    pointer = writeNumber(put(pointer, pendingKey, 20), <u64>pending);
+    pointer = writeNumber(put(pointer, lastSequenceKey, 22), <u64>lastSequence);
+  }
   store<u32>(pointer, HEADER_END);
   const headerLength = <u32>(pointer + 4 - lines);
   const header = body - headerLength;

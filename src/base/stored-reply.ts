@@ -12,9 +12,18 @@ export interface StoredParts {
   readonly bodyLength: number;
 }
 
+/** The values of the headers Nats-Num-Pending and Nats-Last-Sequence, which end the header block of each message in a batch. */
+export interface BatchProgress {
+  pending: number;
+  /** The sequence last sent, or 0 if there is none. */
+  lastSequence: number;
+}
+
 /** Locates the reply subject of a request. */
 export interface ReplyTo {
   readonly bytes: Uint8Array;
   readonly replyStart: number;
   readonly replyLength: number;
+  /** Present if the request is for a batch. */
+  readonly batchProgress?: BatchProgress;
 }

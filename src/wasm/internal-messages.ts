@@ -8,7 +8,7 @@ import type { FabricExports } from "./module.ts";
 import { lengthOf, type Stage } from "./staged-text.ts";
 
 /** Space for the header lines of `replyStored` apart from the subject, and for the bytes that a write touches after them. */
-const metadataBytes = 128;
+const metadataBytes = 208;
 
 export class InternalMessages {
   readonly #exports: FabricExports;
@@ -83,6 +83,8 @@ export class InternalMessages {
       message.sequence,
       message.timeMicros,
       message.restNanos,
+      to.batchProgress?.pending ?? -1,
+      to.batchProgress?.lastSequence ?? 0,
     );
     stage.clear();
     return receivers;

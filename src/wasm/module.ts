@@ -152,6 +152,8 @@ export interface FabricExports {
     sequence: number,
     timeMicros: number,
     restNanos: number,
+    pending: number,
+    lastSequence: number,
   ): number;
   readAcks(row: number, prefixLength: number, below: number): number;
   targetsAddress(): number;

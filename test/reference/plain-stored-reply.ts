@@ -13,8 +13,12 @@ export function storedReplyOf(
   const { bytes, subjectStart, subjectLength, bodyStart, bodyLength } = message;
   const subject = textOf(bytes.subarray(subjectStart, subjectStart + subjectLength));
   const time = goTime(BigInt(message.timeMicros) * 1000n + BigInt(message.restNanos));
+  const { batchProgress: batch } = to;
+  const progress = batch
+    ? `Nats-Num-Pending: ${batch.pending}\r\nNats-Last-Sequence: ${batch.lastSequence}\r\n`
+    : "";
   const headers = bytesOf(
-    `${textOf(lines)}Nats-Subject: ${subject}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n\r\n`,
+    `${textOf(lines)}Nats-Subject: ${subject}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n${progress}\r\n`,
   );
   return Object.assign(new OutgoingMessage(), {
     toBytes: to.bytes,

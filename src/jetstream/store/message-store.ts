@@ -136,6 +136,8 @@ export interface StoreIndex {
   countBetween(first: number, last: number): number;
   /** The number of matching messages from a sequence on, or null if that needs a search. */
   countAtOnce(filter: SubjectFilter, from: number): number | null;
+  /** Visits the last sequence of each matching subject, as far as the position allows. */
+  eachLast(filter: SubjectFilter, position: WalkPosition, visit: (last: number) => void): void;
   /** Returns the number of messages on a literal subject. */
   messagesOf(subject: TextBytes): number;
   /** Returns a copy of the deleted sequences between the first and the last. */

@@ -129,7 +129,10 @@ describeFabrics("batches", (implementation) => {
     const times = edges.flatMap((day) => [0, -1].map((step) => Date.parse(day) * 1000 + step));
     const others = dice.many(400, 400, () => dice.below(2 ** 32) * 1e6 + dice.below(1e3) * 1e3);
     for (const timeMicros of [...times.filter((time) => time >= 0), ...others]) {
-      const own = dice.pick(["", "NATS/1.0\r\nNats-Sequence: 9\r\nA: b\r\n\r\n"]);
+      const own = dice.pick([
+        "",
+        "NATS/1.0\r\nNats-Sequence: 9\r\nNats-Num-Pending: 4\r\nA: b\r\n\r\n",
+      ]);
       const message = {
         sequence: dice.pick([1, 2 ** 53 - 1]),
         timeMicros,
@@ -140,12 +143,22 @@ describeFabrics("batches", (implementation) => {
         bodyStart: 3 + own.length,
         bodyLength: 5,
       };
-      const lines = metadata.firstLines(message.bytes, 3, own.length);
-      expect(here.fabric.replyStored(here.account, to, lines, message)).toBe(1);
-      metadata.begin(message.bytes, 3, own.length, "get");
+      const purpose = dice.pick(["get", "batch"] as const);
+      const batchProgress = {
+        pending: dice.pick([0, 2 ** 53 - 1]),
+        lastSequence: message.sequence - 1,
+      };
+      const target = purpose === "batch" ? { ...to, batchProgress } : to;
+      const lines = metadata.firstLines(message.bytes, 3, own.length, purpose);
+      expect(here.fabric.replyStored(here.account, target, lines, message)).toBe(1);
+      metadata.begin(message.bytes, 3, own.length, purpose);
       metadata.subjectText("key");
       metadata.sequence(message.sequence);
       metadata.time(timeMicros, message.restNanos);
+      if (purpose === "batch") {
+        metadata.line("Nats-Num-Pending: ", batchProgress.pending);
+        metadata.line("Nats-Last-Sequence: ", batchProgress.lastSequence);
+      }
       const block = text(metadata.end(), 0, metadata.length);
       const line = `HMSG to 1 ${block.length} ${block.length + 5}\r\n`;
       expect(client.received()).toBe(`${line}${block}value\r\n`);

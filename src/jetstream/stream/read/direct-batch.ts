@@ -3,7 +3,7 @@
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { countBelow } from "../../../base/lists.ts";
-import type { ReplyTo } from "../../../base/stored-reply.ts";
+import type { BatchProgress, ReplyTo } from "../../../base/stored-reply.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import {
   findNearby,
@@ -224,32 +224,29 @@ class BatchSender {
   readonly #responder: DirectResponder;
   readonly #to: ReplyTo;
   readonly #hasMetadata: boolean;
+  readonly #progress: BatchProgress = { pending: 0, lastSequence: 0 };
   #bytesLeft: number;
-  /** The sequence last sent, or 0 if there is none. */
-  #lastSequence = 0;
   #isHeld = false;
 
   constructor(responder: DirectResponder, to: ReplyTo, request: DirectGetRequest) {
     this.#responder = responder;
-    this.#to = keptReply(to);
+    this.#to = { ...keptReply(to), batchProgress: this.#progress };
     this.#hasMetadata = !request.no_hdr;
     this.#bytesLeft = request.max_bytes || responder.stream.settings.maxPending;
   }
 
   /** Returns false once the byte limit has been reached. */
   send(message: MessageView, pending: number): boolean {
-    let headers = noHeaders;
-    if (this.#hasMetadata) {
-      const metadata = this.#responder.beginHeaders(message, "batch");
-      metadata.line("Nats-Num-Pending: ", pending);
-      metadata.line("Nats-Last-Sequence: ", this.#lastSequence);
-      headers = metadata.end();
-    }
+    this.#progress.pending = pending;
     // Once one message waits to become durable, all later ones must wait too, to keep the order.
     this.#isHeld ||= this.#responder.isHeld(message.sequence);
-    this.#responder.send(this.#to, headers, message, this.#isHeld);
+    if (this.#hasMetadata) {
+      this.#responder.sendStored(this.#to, message, this.#isHeld);
+    } else {
+      this.#responder.send(this.#to, noHeaders, message, this.#isHeld);
+    }
     this.sent++;
-    this.#lastSequence = message.sequence;
+    this.#progress.lastSequence = message.sequence;
     this.#bytesLeft -= message.subjectLength + message.headerLength + message.bodyLength;
     return this.#bytesLeft > 0;
   }
@@ -259,9 +256,13 @@ class BatchSender {
   }
 
   /** Sends the end-of-batch status. `more` holds further header lines. */
-  end(pending: number, more = ""): void {
+  end(pending: number | "unavailable", more = ""): void {
+    if (pending === "unavailable") {
+      this.status(missingStatus.unavailable);
+      return;
+    }
     this.status(
-      `204 EOB\r\nNats-Num-Pending: ${pending}\r\nNats-Last-Sequence: ${this.#lastSequence}${more}`,
+      `204 EOB\r\nNats-Num-Pending: ${pending}\r\nNats-Last-Sequence: ${this.#progress.lastSequence}${more}`,
     );
   }
 }
@@ -290,7 +291,8 @@ function* sendBatch(
     if (sender.sent > 0) {
       yield null;
     }
-    const located = yield* locatedFrom(store, filter, next, sender.sent);
+    const wait = waitBeforeRead(store, filter, next, sender.sent);
+    const located = wait === null ? next : yield* wait;
     if (located === "unavailable") {
       return sender.status(missingStatus.unavailable);
     }
@@ -310,7 +312,7 @@ function* sendBatch(
   const pending = hasGrown
     ? yield* scanned(store.search.count(filter, next))
     : Math.max(0, matching - sender.sent);
-  return pending === "unavailable" ? sender.status(missingStatus.unavailable) : sender.end(pending);
+  sender.end(pending);
 }
 
 function presentFrom(store: MessageStore, from: number, count: number): number[] {
@@ -338,20 +340,28 @@ function readRemoved(
   );
 }
 
-/** Returns a sequence from which the next match is near. */
-function* locatedFrom(
+/** Returns null if the next match can be read at once. Otherwise the steps return a sequence from which it is near. */
+function waitBeforeRead(
   store: MessageStore,
   filter: SubjectFilter,
   from: number,
   sent: number,
-): Steps<number | "unavailable"> {
-  const nearby = matchesAll(store, filter) ? from : findNearby(store, filter, from);
+): Steps<number | "unavailable"> | null {
+  const isFar = !matchesAll(store, filter) && findNearby(store, filter, from) === 0;
   // A filter may pass many records for each match.
   const maxSent = filter.isAll ? maxSentAtOnce : maxSentAtOnce / 16;
-  if (sent % maxSent === maxSent - 1 && (yield* scanned(nextStep())) === "unavailable") {
+  const search = isFar ? scanned(locateNext(store, filter, from, "lookup")) : null;
+  return sent % maxSent === maxSent - 1 ? inNextStep(search, from) : search;
+}
+
+function* inNextStep(
+  search: Steps<number | "unavailable"> | null,
+  from: number,
+): Steps<number | "unavailable"> {
+  if ((yield* scanned(nextStep())) === "unavailable") {
     return "unavailable";
   }
-  return nearby === 0 ? yield* scanned(locateNext(store, filter, from, "lookup")) : from;
+  return search === null ? from : yield* search;
 }
 
 function* sendLastOfEach(

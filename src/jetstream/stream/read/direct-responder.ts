@@ -7,7 +7,7 @@ import type { MessageView } from "../../store/message-view.ts";
 import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../../store/read-waits.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { MessageMetadata, type MetadataPurpose } from "./message-metadata.ts";
+import { MessageMetadata } from "./message-metadata.ts";
 
 type Body = Pick<MessageView, "bytes" | "bodyStart" | "bodyLength">;
 
@@ -38,28 +38,30 @@ export class DirectResponder {
     return !this.stream.isReplicated && sequence > this.stream.visibleSequence;
   }
 
-  /** Starts the header block for a message. The caller may add lines, and must end it. */
-  beginHeaders(message: MessageView, purpose: MetadataPurpose): MessageMetadata {
+  /** Sends a message with its metadata. */
+  sendStored(
+    to: ReplyTo,
+    message: MessageView,
+    isHeld: boolean = this.isHeld(message.sequence),
+  ): void {
     const metadata = this.#metadata;
-    metadata.begin(message.bytes, message.headerStart, message.headerLength, purpose);
-    metadata.subject(message.bytes, message.subjectStart, message.subjectLength);
-    metadata.sequence(message.sequence);
-    metadata.time(message.timeMicros, message.restNanos);
-    return metadata;
-  }
-
-  /** Sends a single message with its metadata. */
-  sendStored(to: ReplyTo, message: MessageView): void {
-    if (this.isHeld(message.sequence)) {
-      this.send(to, this.beginHeaders(message, "get").end(), message, true);
+    const { bytes, headerStart, headerLength } = message;
+    const { batchProgress } = to;
+    const purpose = batchProgress === undefined ? "get" : "batch";
+    if (!isHeld) {
+      const lines = metadata.firstLines(bytes, headerStart, headerLength, purpose);
+      this.stream.accountClient.replyStored(to, lines, message);
       return;
     }
-    const lines = this.#metadata.firstLines(
-      message.bytes,
-      message.headerStart,
-      message.headerLength,
-    );
-    this.stream.accountClient.replyStored(to, lines, message);
+    metadata.begin(bytes, headerStart, headerLength, purpose);
+    metadata.subject(bytes, message.subjectStart, message.subjectLength);
+    metadata.sequence(message.sequence);
+    metadata.time(message.timeMicros, message.restNanos);
+    if (batchProgress !== undefined) {
+      metadata.line("Nats-Num-Pending: ", batchProgress.pending);
+      metadata.line("Nats-Last-Sequence: ", batchProgress.lastSequence);
+    }
+    this.send(to, metadata.end(), message, true);
   }
 
   /**

@@ -25,6 +25,10 @@ export function* findLastMessages(
   patterns: readonly string[],
   ceiling: number | null,
 ): Gradual<LastMessages | null> {
+  const few = ceiling === null ? lastsAtOnce(store, patterns) : null;
+  if (few !== null) {
+    return few;
+  }
   const filter = new SubjectFilter(patterns);
   const subjects = new Set<string>();
   const add = (subject: string, sequence: number): boolean => {
@@ -59,6 +63,27 @@ export function* findLastMessages(
   found.delete(0);
   const sequences = [...found].sort((one, other) => one - other);
   return found.size > maxLastMessages ? null : { sequences, upTo };
+}
+
+/** Returns null unless one step finds all subjects. Nothing can change during that step, so their names are not needed. */
+function lastsAtOnce(
+  { index, state }: MessageStore,
+  patterns: readonly string[],
+): LastMessages | null {
+  const found: number[] = [];
+  let nodesLeft = maxStepNodes;
+  for (const pattern of patterns) {
+    const position = new WalkPosition().allow(nodesLeft);
+    index.eachLast(new SubjectFilter([pattern]), position, (last) => found.push(last));
+    nodesLeft = position.nodesLeft - 1;
+    if (!position.isComplete || nodesLeft <= 0 || found.length > maxLastMessages) {
+      return null;
+    }
+  }
+  found.sort((one, other) => one - other);
+  // Patterns may overlap.
+  const sequences = found.filter((last, at) => last > 0 && last !== found[at + 1]);
+  return { sequences, upTo: state.lastSequence };
 }
 
 function* walkSubjects(

@@ -74,11 +74,16 @@ export class MessageMetadata {
   }
 
   /** Returns the lines of a direct get's header block that come before Nats-Subject. They are valid until the next call. */
-  firstLines(headerBytes: Uint8Array, start: number, length: number): Uint8Array {
+  firstLines(
+    headerBytes: Uint8Array,
+    start: number,
+    length: number,
+    purpose: MetadataPurpose,
+  ): Uint8Array {
     if (length === 0 && this.#bareLines !== null) {
       return this.#bareLines;
     }
-    this.begin(headerBytes, start, length, "get");
+    this.begin(headerBytes, start, length, purpose);
     if (length === 0) {
       this.#bareLines = this.block.slice();
     }
