@@ -21,6 +21,8 @@ import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.
 import { SegmentTable } from "./segment-table.ts";
 
 const footerStepBytes = 512 * 1024;
+/** Compaction collects blocks up to this size for one write, because each write may be handed to another thread. */
+const maxUnwrittenBytes = 64 * 1024;
 
 export class SegmentRewriter {
   readonly table: SegmentTable = new SegmentTable();
@@ -38,6 +40,9 @@ export class SegmentRewriter {
   #bytes: Uint8Array<ArrayBuffer>;
   #view: DataView;
   #used = 0;
+  /** The finished blocks that precede `end` and are not in the file yet. */
+  readonly #unwritten: Uint8Array = new Uint8Array(maxUnwrittenBytes);
+  #unwrittenBytes = 0;
   #next: number;
   /** A lower bound on the message sequences in the current block. */
   #first: number;
@@ -92,6 +97,7 @@ export class SegmentRewriter {
   /** Writes the remaining records and the footer. Throws DiskError. */
   *finish(): Gradual<void> {
     this.#flush();
+    this.#writeBlocks();
     this.table.end = this.end;
     const { table, removed, removedBelow, lastSequence } = this;
     const footer = yield* encodeFooter(
@@ -140,9 +146,25 @@ export class SegmentRewriter {
         ? records
         : checksum.frameOf(this.#sealer, records, this.#first, last, salt);
     this.table.add(this.#first, this.end);
-    this.#file.write(part, 0, part.length, this.end);
+    if (this.#unwrittenBytes + part.length > maxUnwrittenBytes) {
+      this.#writeBlocks();
+    }
+    if (part.length > maxUnwrittenBytes) {
+      this.#file.write(part, 0, part.length, this.end);
+    } else {
+      this.#unwritten.set(part, this.#unwrittenBytes);
+      this.#unwrittenBytes += part.length;
+    }
     this.end += part.length;
     this.#used = 0;
     this.#first = this.#next;
+  }
+
+  #writeBlocks(): void {
+    const length = this.#unwrittenBytes;
+    if (length > 0) {
+      this.#file.write(this.#unwritten, 0, length, this.end - length);
+      this.#unwrittenBytes = 0;
+    }
   }
 }
