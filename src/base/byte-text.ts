@@ -17,6 +17,9 @@ const viewsByLength: readonly Uint8Array[] = Array.from(
 
 /** Returns bytes[start, start + length) as byte text. */
 export function byteTextAt(bytes: Uint8Array, start: number, length: number): string {
+  if (length === 0) {
+    return "";
+  }
   const view = viewsByLength[length];
   let all = 0;
   if (view === undefined) {

@@ -1,7 +1,9 @@
 // Formats and parses times and durations in Go's notation, which the configuration and the JSON of nats-server use.
 
+import { byteTextAt, byteTextBytes } from "../base/byte-text.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
+import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";
 
 const secondsPerDay = 86_400;
@@ -33,8 +35,9 @@ export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
 export const minTimeNanos: bigint = -62_167_219_200_000_000_000n;
 export const maxTimeNanos: bigint = 253_402_300_799_999_999_999n;
 
-/** The minute that was formatted last, as "2006-01-02T15:04:". The times in one response are often close together. */
-const lastMinute = { sinceEpoch: Number.NaN, text: "" };
+/** The time that was formatted last. Those in one response are often in the same minute, whose text is then kept. */
+const lastTime = { minutes: Number.NaN, bytes: new Uint8Array(48), secondsAt: 0 };
+const [point, zero, utcZone] = [0x2e, 0x30, 0x5a];
 
 /** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
@@ -45,11 +48,24 @@ export function goTime(nanos: bigint): string {
     fraction += 1_000_000_000;
   }
   const minutes = Math.floor(seconds / 60);
-  if (minutes !== lastMinute.sinceEpoch) {
-    lastMinute.sinceEpoch = minutes;
-    lastMinute.text = minuteText(minutes);
+  const { bytes } = lastTime;
+  if (minutes !== lastTime.minutes) {
+    const text = byteTextBytes(minuteText(minutes));
+    bytes.set(text);
+    lastTime.minutes = minutes;
+    lastTime.secondsAt = text.length;
   }
-  return `${lastMinute.text}${pad(seconds - minutes * 60, 2)}${decimals(fraction, 9)}Z`;
+  // Joining strings would allocate each part, and the encoder of a response would have to flatten the result.
+  const pointAt = lastTime.secondsAt + 2;
+  writeDigits(bytes, lastTime.secondsAt, 2, seconds - minutes * 60);
+  bytes[pointAt] = point;
+  writeDigits(bytes, pointAt + 1, 9, fraction);
+  let end = fraction === 0 ? pointAt : pointAt + 10;
+  while (end > pointAt && bytes[end - 1] === zero) {
+    end--;
+  }
+  bytes[end] = utcZone;
+  return byteTextAt(bytes, 0, end + 1);
 }
 
 function minuteText(sinceEpoch: number): string {

@@ -63,7 +63,12 @@ export function isGradual(value: unknown): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     return false;
   }
-  return isMadeLater(value) || Object.values(value).some(isMadeLater);
+  for (const key in value) {
+    if (isMadeLater(value[key as keyof object])) {
+      return true;
+    }
+  }
+  return isMadeLater(value);
 }
 
 function isMadeLater(value: unknown): boolean {

@@ -87,7 +87,7 @@ export class ApiRouter {
     this.#slow = new SlowRequests(context.clock, context.log);
     this.#held = new HeldReplies(context);
     for (const route of routes) {
-      const [first = ""] = route.pattern.split(".");
+      const [first = ""] = route.patternTokens;
       this.#routes.set(first, [...(this.#routes.get(first) ?? []), route]);
     }
   }
@@ -170,7 +170,8 @@ export class ApiRouter {
     const request: ApiRequest = {
       scope,
       account: name,
-      stream: tokens[route.pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "",
+      stream:
+        tokens[route.patternTokens.findIndex((token) => token === "*" || token === ">")] ?? "",
       isReadOnly: isIdempotent || defaultName !== undefined,
       operation: {
         kind: "api",
@@ -365,7 +366,9 @@ export class ApiRouter {
   }
 
   #routeOf(isSystem: boolean, tokens: readonly string[]): Route {
-    const found = this.#routes.get(tokens[0] ?? "")?.find(({ pattern }) => fits(pattern, tokens));
+    const found = this.#routes
+      .get(tokens[0] ?? "")
+      ?.find(({ patternTokens }) => fits(patternTokens, tokens));
     if (isSystem) {
       return found?.isSystem === undefined ? foreignRequest : found;
     }
@@ -418,8 +421,7 @@ function relayedFor(message: PassingMessage): ClientInfo | null {
   return client?.acc === undefined ? null : client;
 }
 
-function fits(pattern: string, tokens: readonly string[]): boolean {
-  const wanted = pattern.split(".");
+function fits(wanted: readonly string[], tokens: readonly string[]): boolean {
   const hasTail = wanted.at(-1) === ">";
   const isLongEnough = hasTail ? tokens.length >= wanted.length : tokens.length === wanted.length;
   return (

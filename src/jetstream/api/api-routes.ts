@@ -56,6 +56,7 @@ import { createStream, deleteStream, purgeStream, streamInfo, updateStream } fro
 export interface Route extends ReplyForm {
   /** The subject after "API."; "*" matches one token and ">" one or more. */
   readonly pattern: string;
+  readonly patternTokens: readonly string[];
   readonly serve: Serve;
   /** A read-only request. It is executed only when no other requests are queued. */
   readonly isInfo?: boolean;
@@ -78,7 +79,7 @@ const served: Check = (call) => call.isServed();
 const hasBody: Check = (call) => call.check(!call.isEmpty, apiErrors.badRequest);
 const hasNoBody: Check = (call) => call.check(call.isEmpty, apiErrors.notEmptyRequest);
 
-interface RouteOptions extends Omit<Route, "pattern" | "type" | "serve"> {
+interface RouteOptions extends Omit<Route, "pattern" | "patternTokens" | "type" | "serve"> {
   /** In the order in which nats-server reports their errors. The default is `served` alone. */
   readonly checks?: readonly Check[];
 }
@@ -90,7 +91,7 @@ function route(pattern: string, type: string, handler: Serve, options: RouteOpti
       handler(call);
     }
   };
-  return { pattern, type, serve, ...rest };
+  return { pattern, patternTokens: pattern.split("."), type, serve, ...rest };
 }
 
 const noPage = { total: 0, offset: 0, limit: 0 };
@@ -202,11 +203,18 @@ export const routes: readonly Route[] = [
 ];
 
 /** A request that matches no route gets no reply, because a newer server may support it. */
-export const unknownRequest: Route = { pattern: ">", type: "system", serve: ignore, scope: "each" };
+export const unknownRequest: Route = {
+  pattern: ">",
+  patternTokens: [">"],
+  type: "system",
+  serve: ignore,
+  scope: "each",
+};
 
 /** Rejects a request that arrives in the system account but is served only in accounts with JetStream. */
 export const foreignRequest: Route = {
   pattern: ">",
+  patternTokens: [">"],
   type: "system",
   scope: "meta",
   serve: (call) => call.refuse(apiErrors.notEnabledForAccount),

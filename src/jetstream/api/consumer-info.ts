@@ -18,6 +18,9 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
 
+/** The `config` blocks for lists. An update replaces a configuration instead of changing it, so a cached value is never out of date. */
+const listedConfigs: WeakMap<ConsumerConfig, object> = new WeakMap();
+
 /** Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if the consumer stops first. */
 export function withConsumerInfo(
   call: ApiCall,
@@ -62,7 +65,10 @@ export function consumerInfoJson(
     stream_name: readableText(access.name),
     name: readableText(consumer.name),
     created: goTime(consumer.createdNanos),
-    config: consumerConfigJson({ ...config, metadata }),
+    config:
+      metadata === config.metadata
+        ? listedConfigs.getOrInsertComputed(config, consumerConfigJson)
+        : consumerConfigJson({ ...config, metadata }),
     delivered: positionJson(status.delivered),
     ack_floor: positionJson(status.ackFloor),
     num_ack_pending: status.ackPending,

@@ -12,6 +12,7 @@ import { apiErrors } from "../api-error.ts";
 import { type Metadata, reportedMetadata, withoutReplyKeys } from "../asset-level.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
   externalJson,
   streamConfigJson,
@@ -41,6 +42,14 @@ export interface StreamInfoRequest {
   readonly nearClusters?: readonly string[];
 }
 
+/** An update replaces a configuration instead of changing it, so a cached value is never out of date. */
+const listedConfigs: WeakMap<StreamConfig, object> = new WeakMap();
+
+/** The `config` block for lists, which monitoring tools poll. */
+export function listedConfigJson(config: StreamConfig): object {
+  return listedConfigs.getOrInsertComputed(config, streamConfigJson);
+}
+
 export function streamInfoJson(
   context: ApiContext,
   stream: ApiStream,
@@ -56,7 +65,10 @@ export function streamInfoJson(
     ...(tier && context.settings.hasStatusInMetadata && tierStatusMetadata(tier)),
   });
   return {
-    config: streamConfigJson(form === "list" ? config : { ...config, metadata: metadata() }),
+    config:
+      form === "list"
+        ? listedConfigJson(config)
+        : streamConfigJson({ ...config, metadata: metadata() }),
     created: goTime(access.createdNanos),
     state: stateJson(stream, wanted),
     domain: form === "create" ? undefined : omitEmpty(context.settings.domain),
@@ -65,7 +77,10 @@ export function streamInfoJson(
       (form === "info" ? { leader: context.serverName } : undefined),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(stream.sourceStatus().map(sourceStatusJson)),
-    alternates: form === "info" || form === "list" ? alternatesJson(context, access, wanted.nearClusters) : undefined,
+    alternates:
+      form === "info" || form === "list"
+        ? alternatesJson(context, access, wanted.nearClusters)
+        : undefined,
     ts: goTime(context.clock.wallNanos()),
     tiered_storage: tier,
   };

@@ -101,6 +101,9 @@ export class StreamIndex {
       this.#keyOfGroup.clear();
       this.#markStale(state?.streams.keys() ?? []);
     }
+    if (this.#staleGroups.size === 0) {
+      return;
+    }
     for (const group of this.#staleGroups) {
       const placed = state?.streams.get(group);
       const stream = placed === undefined ? null : decodedStream(placed);

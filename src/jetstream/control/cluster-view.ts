@@ -33,9 +33,13 @@ import type { DecodedStream } from "./cluster-streams.ts";
 
 /** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
+/** The cache of the hashes of server names is emptied at this size. */
+const maxCachedHashes = 1024;
 
 export class ClusterView implements ClusterStatus {
   readonly #deps: ControlDeps;
+  /** By server name. Every info names its replicas by these SHA-256 hashes. */
+  readonly #hashes: Map<string, string> = new Map();
 
   constructor(deps: ControlDeps) {
     this.#deps = deps;
@@ -115,7 +119,8 @@ export class ClusterView implements ClusterStatus {
     return {
       name: clusterName(),
       raft_group: group.name,
-      ...this.#leaderOf(group),
+      leader: this.#leaderOf(group),
+      leader_since: sinceOf(group),
       system_account: true,
       traffic_account: this.#deps.systemAccount,
       replicas: omitEmpty(this.#othersOf(group)),
@@ -127,7 +132,7 @@ export class ClusterView implements ClusterStatus {
     const group = this.#groupOf(this.#find(account, stream));
     return replicas > 1 || group === undefined
       ? this.clusterInfo(account, stream)
-      : { name: this.#deps.clusterName(), ...this.#leaderOf(group, false) };
+      : { name: this.#deps.clusterName(), leader: this.#leaderOf(group) };
   }
 
   groupOf(account: string, stream: string): string | undefined {
@@ -220,7 +225,7 @@ export class ClusterView implements ClusterStatus {
     const voters = group?.members.voters ?? [];
     return {
       name: clusterName(),
-      ...(group === null ? {} : this.#leaderOf(group, false)),
+      leader: group === null ? undefined : this.#leaderOf(group),
       peer: group === null || group.leader === "" ? undefined : this.peerHashOf(group.leader),
       replicas: group === null ? undefined : omitEmpty(this.#othersOf(group)),
       cluster_size: voters.length,
@@ -304,11 +309,8 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  #leaderOf(group: ReplicaGroup, isTimed = true): object {
-    return {
-      leader: group.leader === "" ? undefined : this.nameOf(group.leader),
-      leader_since: isTimed ? sinceOf(group) : undefined,
-    };
+  #leaderOf({ leader }: ReplicaGroup): string | undefined {
+    return leader === "" ? undefined : this.nameOf(leader);
   }
 
   /** The members other than this server. Without a leader, this server is listed too. */
@@ -354,9 +356,8 @@ export class ClusterView implements ClusterStatus {
 
   nameOf(id: ReplicaId): string {
     const { meta } = this.#deps;
-    const short = id.slice(0, id.indexOf("-"));
     const name = meta.state?.servers.get(peerOf(id))?.name;
-    return name ?? `Server name unknown at this time (peerID: ${short})`;
+    return name ?? `Server name unknown at this time (peerID: ${id.slice(0, id.indexOf("-"))})`;
   }
 
   clusterOf(id: ReplicaId): string {
@@ -365,7 +366,10 @@ export class ClusterView implements ClusterStatus {
   }
 
   peerHashOf(id: ReplicaId): string {
-    return this.#deps.hashOf(this.nameOf(id));
+    if (this.#hashes.size >= maxCachedHashes) {
+      this.#hashes.clear();
+    }
+    return this.#hashes.getOrInsertComputed(this.nameOf(id), this.#deps.hashOf);
   }
 
   serversWithout(feature: PeerFeature): readonly string[] | null {

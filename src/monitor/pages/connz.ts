@@ -205,7 +205,7 @@ export function connectionBody(
     uptime: goUptime(end - connection.startNanos),
     idle: goUptime(end - connection.lastActivityNanos),
     ...connectionStats(connection),
-    ...security(connection, options.auth && !isClosed(connection)),
+    ...(connection.tls && security(connection, options.auth && !isClosed(connection))),
     authorized_user: options.auth ? omitEmpty(connection.user) : undefined,
     account: includesAccount ? account : undefined,
     ...subscriptionLists(view, options.subscriptions, connection),

@@ -9,9 +9,8 @@ import { goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { consumerInfoJson, replicasOf } from "../../jetstream/api/consumer-info.ts";
-import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
+import { listedConfigJson, sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
 import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
-import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import { tierStatusJson } from "../../jetstream/tier/upload/tier-status.ts";
 import {
   type JetStreamStats,
@@ -26,6 +25,8 @@ import { sliceWindow, windowOf } from "./window.ts";
 /** "No limit" (-1) as an unsigned 64-bit number. */
 const unlimited = 2n ** 64n - 1n;
 const scanBatchSize = 100;
+/** A stream with up to this many consumers is written to /jsz in one piece. */
+const maxConsumersAtOnce = 4;
 
 export interface JszOptions {
   /** "" selects all accounts. */
@@ -283,6 +284,10 @@ function streamBody(
   }
   const body = (consumer: ApiConsumer): object =>
     consumer.advanceCount?.() ? new GradualValue(() => afterCount(consumer)) : counted(consumer);
+  const listOf = (consumers: readonly ApiConsumer[]): object | undefined =>
+    consumers.length > maxConsumersAtOnce || consumers.some((one) => one.advanceCount?.())
+      ? new GradualList(consumers, body)
+      : omitEmpty(consumers.map(counted));
   const listed = options.consumers ? [...reportedConsumers(stream)] : [];
   const includesDirect = options.consumers && options.directConsumers;
   const direct = includesDirect ? [...jetStream.directConsumersOf(stream)] : [];
@@ -292,12 +297,12 @@ function streamBody(
     name: access.name,
     created: goTime(access.createdNanos),
     cluster: status?.clusterInfo(access.account, access.name) ?? { leader: view.identity().name },
-    config: options.config ? streamConfigJson(access.config) : undefined,
+    config: options.config ? listedConfigJson(access.config) : undefined,
     state: { ...stateJson(stream), consumer_count: reportedConsumerCount(stream) },
     integrity: integrityBody(stream),
     tiered_storage: access.tiering ? tierStatusJson(access.tiering.status) : undefined,
-    consumer_detail: listUnlessEmpty(listed, body),
-    direct_consumer_detail: listUnlessEmpty(direct, body),
+    consumer_detail: listOf(listed),
+    direct_consumer_detail: listOf(direct),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(sources.map(sourceStatusJson)),
     stream_raft_group: group,
