@@ -663,7 +663,7 @@ export interface Fabric {
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number;
   /**
    * Responds to a direct get with a stored message's body, and returns the number of receivers. The header block consists of `lines`
-   * followed by Nats-Subject, Nats-Sequence and Nats-Time-Stamp.
+   * followed by Nats-Subject, Nats-Sequence, Nats-Time-Stamp and the headers of `to.batchProgress`.
    */
   replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number;
   /**
