@@ -4,14 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import {
-  innerLayers,
-  jetStreamAssembly,
-  jetStreamEntryFiles,
-  type Layer,
-  layers,
-  outsideFiles,
-} from "./layers.ts";
+import { innerLayers, type Layer, layers, outsideFiles } from "./layers.ts";
 import { filesBelow, importsOf, resolveImport, root, type SourceFile } from "./source-files.ts";
 
 const sources: readonly SourceFile[] = filesBelow("src", ".ts");
@@ -40,9 +33,6 @@ function fault(layer: Layer, file: SourceFile, specifier: string): string | null
     return layer.mayImport.includes(other)
       ? null
       : `${what}: ${layer.name} may not import ${other}`;
-  }
-  if (jetStreamEntryFiles.some((name) => target === `src/jetstream/${name}`)) {
-    return null;
   }
   const table = innerLayers[layer.name];
   const from = file.path.split("/")[2] ?? "";
@@ -113,29 +103,6 @@ describe("the modules of src", () => {
       expect(faults).toEqual([]);
     });
   }
-
-  test("every directory of jetstream has a row, and imports only earlier rows", () => {
-    const rows = Object.entries(innerLayers["jetstream"] ?? {});
-    const names = rows.map(([name]) => name);
-    const directories = sources
-      .map((file) => file.path.split("/"))
-      .filter((path) => path[1] === "jetstream" && path.length > 3)
-      .map((path) => path[2]);
-    expect(new Set(directories)).toEqual(new Set(names));
-    rows.forEach(([name, allowed], index) => {
-      expect(names.slice(0, index), name).toEqual(expect.arrayContaining([...allowed]));
-    });
-  });
-
-  test("no directory of jetstream imports the files that assemble it", () => {
-    const assembly = jetStreamAssembly.map((name) => `src/jetstream/${name}`);
-    const importers = sources
-      .filter((file) => layerOf(file.path) === "jetstream" && !assembly.includes(file.path))
-      .filter((file) =>
-        importsOf(file).some((path) => assembly.includes(resolveImport(file, path))),
-      );
-    expect(importers.map((file) => file.path)).toEqual([]);
-  });
 
   test("there are no import cycles, even of types", () => {
     expect(importCycles()).toEqual([]);

@@ -321,34 +321,9 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
 
 /**
  * The import order within a large module. A directory may import its module's top-level files and the directories listed here.
+ * JetStream has a table of its own, jetstream-parts.ts.
  */
 export const innerLayers: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
-  jetstream: {
-    client: [],
-    store: [],
-    stream: ["client", "store"],
-    consumer: ["client", "store", "stream"],
-    tier: ["store", "stream"],
-    replica: ["store", "stream", "consumer"],
-    failover: ["client", "store", "stream", "consumer", "replica"],
-    "meta-group": ["store", "stream"],
-    backup: ["client", "store", "stream", "consumer"],
-    api: ["client", "store", "stream", "consumer", "meta-group", "backup"],
-    permissions: ["stream", "consumer", "api"],
-    assets: ["client", "store", "stream", "consumer", "replica", "backup", "api"],
-    control: ["client", "store", "stream", "replica", "meta-group", "backup", "api", "assets"],
-    "nats-import": [
-      "client",
-      "store",
-      "stream",
-      "consumer",
-      "replica",
-      "meta-group",
-      "backup",
-      "api",
-      "assets",
-    ],
-  },
   mqtt: {
     packet: [],
     message: ["packet"],
@@ -361,53 +336,3 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     leafnode: [],
   },
 };
-
-/** The files through which the other directories of JetStream use failover and tiered storage. */
-export const jetStreamEntryFiles: readonly string[] = [
-  "failover/holding.ts",
-  "failover/leader-pause.ts",
-  "failover/publishes/carried-batches.ts",
-  "failover/publish-path.ts",
-  "failover/replica-failover.ts",
-  "failover/pulls/copies/announced-consumers.ts",
-  "failover/pulls/copies/copy-exchange.ts",
-  "failover/pulls/leader/departing-pulls.ts",
-  "failover/pulls/leader/inbox-requests.ts",
-  "failover/pulls/acks/lost-deliveries.ts",
-  "failover/pulls/leader/ordered-position.ts",
-  "failover/pulls/leader/parked-pulls.ts",
-  "failover/pulls/leader/pull-takeover.ts",
-  "failover/pulls/copies/receiver-copy.ts",
-  "failover/pulls/copies/receiver-report.ts",
-  "failover/pulls/copies/receiver-reporter.ts",
-  "failover/pulls/acks/recent-acks.ts",
-  "failover/pulls/repeated-ack.ts",
-  "failover/pulls/resumed-pull.ts",
-  "failover/pulls/handover-support.ts",
-  "failover/pulls/pull-checkpoint.ts",
-  "failover/previous-term.ts",
-  "failover/timing.ts",
-  "tier/archive/archive-catalog.ts",
-  "tier/archive/archive-deletions.ts",
-  "tier/archive/archive-restore.ts",
-  "tier/archive/archive-sweeper.ts",
-  "tier/archive/bucket-requests.ts",
-  "tier/archive/consumer-files.ts",
-  "tier/local/file-tier.ts",
-  "tier/local/lazy-tier.ts",
-  "tier/local/remote-messages.ts",
-  "tier/local/tier-catalog.ts",
-  "tier/local/tier-recovery.ts",
-  "tier/tiered-storage.ts",
-  "tier/upload/final-uploads.ts",
-  "tier/upload/stream-tiering.ts",
-  "tier/upload/tier-status.ts",
-  "tier/upload/upload-plan.ts",
-];
-
-/** These files assemble JetStream from its directories, so no directory may import them. */
-export const jetStreamAssembly: readonly string[] = [
-  "on-demand.ts",
-  "engine.ts",
-  "control/engine-cluster.ts",
-];

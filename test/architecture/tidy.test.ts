@@ -1,4 +1,4 @@
-// Enforces the rules of STYLE.md that the linter cannot: no direct access to the host, file names, opening comments, file lengths
+// Enforces the rules of STYLE.md that the linter cannot: no direct access to the host, file names, opening comments
 // and documents.
 
 import { describe, expect, test } from "bun:test";
