@@ -36,7 +36,7 @@ import {
 } from "../consumer/config/consumer-defaults.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
-import type { ConsumerSettings } from "../consumer/consumer-deps.ts";
+import type { ConsumerDeps, ConsumerSettings } from "../consumer/consumer-deps.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import {
@@ -51,6 +51,7 @@ import {
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
 import type { CopiedPending } from "../consumer/state/removals.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
+import { consumerFailover } from "../failover/pulls/consumer-failover.ts";
 import { removedFromConsumer } from "../guarantees.ts";
 import { type AccountResources, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
@@ -547,7 +548,7 @@ export class AccountConsumers implements ConsumerChanges {
   ): Consumer {
     const { accountDeps, location, stream } = this.#deps;
     const { clock, random, log, turns, interests, windows } = accountDeps;
-    return new Consumer({
+    const deps: ConsumerDeps = {
       clock,
       random,
       log,
@@ -572,7 +573,8 @@ export class AccountConsumers implements ConsumerChanges {
         onRejected: (cause) =>
           this.#deps.rejections.note(cause, `${this.#deps.stream.name} ${name}`),
       },
-    });
+    };
+    return new Consumer(deps, consumerFailover);
   }
 
   #run(consumer: Consumer, pending?: CopiedPending): void {

@@ -18,16 +18,12 @@ import { copyPending, type StateClock } from "../consumer/state/consumer-state.t
 import type { ConsumerLog, LoggedConsumer, LoggedPart } from "../consumer/state/consumer-store.ts";
 import { areAllStored } from "../consumer/state/removals.ts";
 import { LeaderPause } from "../failover/leader-pause.ts";
-import { AnnouncedConsumers } from "../failover/pulls/copies/announced-consumers.ts";
-import { CopyFetch, sendCopy } from "../failover/pulls/copies/copy-exchange.ts";
-import { ReceiverCopy } from "../failover/pulls/copies/receiver-copy.ts";
-import { decodeReport } from "../failover/pulls/copies/receiver-report.ts";
-import { ReceiverReporter } from "../failover/pulls/copies/receiver-reporter.ts";
+import { type FailoverLeadership, ReplicaPulls } from "../failover/pulls/replica-pulls.ts";
 import { unsentPollMillis } from "../failover/timing.ts";
 import type { ConsumerReplica } from "../replica/consumer-replica.ts";
 import type { ConsumerHost } from "../replica/replicated-stream.ts";
 import type { StreamReplica } from "../replica/stream-replica.ts";
-import { type Inheritance, type ReceiverState, statesOf } from "../stream/receiver-state.ts";
+import { type ReceiverState, statesOf } from "../stream/receiver-state.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
 /** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
@@ -42,18 +38,18 @@ export interface LeaderConsumersDeps {
   readonly group: () => ReplicaGroup | null;
 }
 
+type Announcer = Required<Pick<ConsumerLog, "announce" | "withdraw">>;
+
 interface Leadership {
   readonly log: LeadershipLog;
   readonly consumers: AccountConsumers;
-  readonly fetch: CopyFetch;
-  inheritanceOf: (consumer: string) => Inheritance;
+  readonly failover: FailoverLeadership;
   /** Identifies the running handover, if any. */
   onHandedOver: (() => void) | null;
 }
 
 export class LeaderConsumers implements ConsumerHost {
-  readonly receivers: ReceiverCopy = new ReceiverCopy();
-  readonly #announced: AnnouncedConsumers;
+  readonly failover: ReplicaPulls;
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
   /** The number of earlier periods of leadership whose consumers are still being stopped. */
@@ -63,18 +59,18 @@ export class LeaderConsumers implements ConsumerHost {
 
   constructor(deps: LeaderConsumersDeps) {
     this.#deps = deps;
-    this.#announced = new AnnouncedConsumers({
+    this.failover = new ReplicaPulls({
+      clock: deps.clock,
+      timers: () => this.replica?.stream.timers ?? null,
       group: deps.group,
-      isLeading: () => this.#leadership !== null,
       isLogged: (name) => this.replica?.consumers.has(name) === true,
       adopt: (description, snapshot) => {
         const { current } = this;
         const { name } = description;
         const exists = current?.find(name) !== null || this.replica?.consumers.has(name) === true;
         if (current?.closedError === null && !exists) {
-          current
-            .adopt(description, snapshot)
-            .inheritReceivers(required(this.#leadership, "the leadership").inheritanceOf(name));
+          const { failover } = required(this.#leadership, "the leadership");
+          current.adopt(description, snapshot).inheritReceivers(failover.inheritanceOf(name));
         }
       },
     });
@@ -123,36 +119,26 @@ export class LeaderConsumers implements ConsumerHost {
     const group = required(this.#deps.group(), "the leader's Raft group");
     const pause = new LeaderPause(lease, () => consumers.wake());
     replica.stream.publishing.pause = pause;
-    const reporter = new ReceiverReporter({
+    const start = (): void => this.#start(leadership, replica, onStarted);
+    const failover = this.failover.lead({
       group,
-      clock: this.#deps.clock,
       stream: replica.stream,
       wantTurnEnd: this.#deps.onTurnEnded,
       pause,
-      ownCopy: this.receivers,
+      onCopyFetched: start,
       all: () => consumers.reportables(),
     });
     const log = new LeadershipLog(
       entries,
-      { lease, reporter },
-      this.#announced,
+      { lease, reporter: failover.reporter },
+      this.failover.announced,
       this.#deps.onTurnEnded,
     );
     const consumers: AccountConsumers = this.#deps.make(log);
-    const { timers } = replica.stream;
-    const start = (): void => {
-      leadership.inheritanceOf = this.receivers.take(group);
-      this.#start(leadership, replica, onStarted);
-    };
-    const fetch = new CopyFetch(
-      { group, clock: this.#deps.clock, timers, copy: this.receivers },
-      replica.stream.guarded(start),
-    );
-    const inheritanceOf = this.receivers.take(group);
-    const leadership: Leadership = { log, consumers, fetch, inheritanceOf, onHandedOver: null };
+    const leadership: Leadership = { log, consumers, failover, onHandedOver: null };
     this.#leadership = leadership;
-    if (replica.consumers.size === 0 || !fetch.start()) {
-      this.#start(leadership, replica, onStarted);
+    if (replica.consumers.size === 0 || !failover.fetchCopy()) {
+      start();
     }
   }
 
@@ -168,7 +154,7 @@ export class LeaderConsumers implements ConsumerHost {
           return true;
         }
         if (waiting.next().done === true) {
-          this.#announced.lead();
+          this.failover.announced.lead();
           log.reporter.start();
           onStarted();
           break;
@@ -208,11 +194,10 @@ export class LeaderConsumers implements ConsumerHost {
 
   /** The receiver state that no other server is known to continue. */
   get untakenStates(): readonly ReceiverState[] {
-    const group = this.#deps.group();
     if (this.#leadership?.log.reporter.isStarting === false) {
       return statesOf([...this.#leadership.consumers.reportables()]);
     }
-    return group?.peers.includes(group.leader) ? [] : this.receivers.handedOver;
+    return this.failover.untakenStates;
   }
 
   resume(): void {
@@ -228,41 +213,18 @@ export class LeaderConsumers implements ConsumerHost {
   }
 
   maintain(): void {
-    const group = this.#deps.group();
-    this.#announced.maintain();
-    if (this.#leadership !== null) {
-      this.#leadership.log.reporter.maintain();
-    } else if (group !== null) {
-      this.receivers.maintain(group);
-    }
+    this.failover.maintain();
   }
 
   receive(received: ReplicaMessage): boolean {
-    const message = decodeReport(received.bytes, this.#deps.clock.monotonicMillis());
-    if (message?.kind === "report") {
-      this.receivers.apply(message);
-    } else if (message?.kind === "copy") {
-      this.#leadership?.fetch.receive(received.from, message);
-    } else if (message?.kind === "copyRequest") {
-      const [group, timers] = [this.#deps.group(), this.replica?.stream.timers];
-      if (group !== null && timers !== undefined) {
-        sendCopy(
-          { group, clock: this.#deps.clock, timers, copy: this.receivers },
-          received.from,
-          message,
-        );
-      }
-    } else if (message !== null) {
-      this.#leadership?.log.reporter.onIncomplete();
-    }
-    return message !== null || this.#announced.receive(received);
+    return this.failover.receive(received);
   }
 
   stopLeading(): void {
     const leadership = this.#leadership;
     this.#leadership = null;
     if (leadership !== null) {
-      leadership.fetch[Symbol.dispose]();
+      this.failover.stopLeading();
       leadership.log.end();
       this.#stopping++;
       leadership.consumers.stopInSteps(() => this.#stopping--);
@@ -272,7 +234,7 @@ export class LeaderConsumers implements ConsumerHost {
 
 /** Each step starts a consumer, or copies some of the pending messages of one that has many. */
 function* takeOverAll(
-  { log, consumers, inheritanceOf }: Leadership,
+  { log, consumers, failover }: Leadership,
   { consumers: replicas, clock, stream, hasSentAhead, forgotten }: StreamReplica,
 ): Gradual<void> {
   for (const description of forgotten) {
@@ -291,7 +253,7 @@ function* takeOverAll(
     // An announced consumer may have been started and logged between two steps.
     if (config !== null && consumers.find(name) === null) {
       log.takenOver = hasSentAhead ? "diverged" : ledger;
-      const inheritance = inheritanceOf(name);
+      const inheritance = failover.inheritanceOf(name);
       const consumer = consumers.adopt(
         { name, config, createdNanos },
         replica.snapshot(pending === undefined),
@@ -381,18 +343,18 @@ export class FollowerConsumer implements ApiConsumer {
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
-  readonly reporter: ReceiverReporter;
+  readonly reporter: FailoverLeadership["reporter"];
   /** The logged state of the consumer that begins next, unless that one is new or its replicas may differ. */
   takenOver: ConsumerLedger | "diverged" | null = null;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
-  readonly #announced: AnnouncedConsumers;
+  readonly #announced: Announcer;
   readonly #onTurnEnded: () => void;
 
   constructor(
     log: ConsumerLog,
     { lease, reporter }: Pick<LeadershipLog, "lease" | "reporter">,
-    announced: AnnouncedConsumers,
+    announced: Announcer,
     onTurnEnded: () => void,
   ) {
     this.#announced = announced;
@@ -404,7 +366,6 @@ class LeadershipLog implements ConsumerLog {
 
   end(): void {
     this.#log = null;
-    this.reporter.end();
   }
 
   began(consumer: LoggedConsumer): LedgerRecorder {

@@ -5,6 +5,7 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { UnsentDelivery } from "../stream/receiver-state.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
+import type { StreamName } from "../stream/stream-name.ts";
 import type { AckSubjectNames } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { keyOrderOf } from "./config/key-order-config.ts";
@@ -90,6 +91,11 @@ export class OwnedCore implements RemovalObserver {
       accountHash: settings.accountHash,
       namesDomain: settings.namesDomainInAcks,
     };
+  }
+
+  get streamName(): StreamName {
+    const { settings, stream } = this.deps;
+    return { domain: settings.domain, account: stream.account, name: stream.name };
   }
 
   get advisories(): ConsumerAdvisories {

@@ -6,7 +6,6 @@ import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/ti
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
-import { passOnUnsent } from "../failover/pulls/leader/departing-pulls.ts";
 import { failoverActiveMillis } from "../failover/timing.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -32,6 +31,7 @@ import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { startSequenceOf } from "./cursor.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
+import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
@@ -70,6 +70,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #deps: ConsumerDeps;
   readonly #core: OwnedCore;
   readonly #acks: AckHandler;
+  readonly #ackFailover: AckFailover;
   readonly #requests: NextHandler;
   readonly #delivery: Delivery;
   /** Exactly one of these two is set. */
@@ -95,7 +96,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #wantsPump = false;
 
   /** The consumer receives and sends nothing until `recover` has ended and `start` is called. */
-  constructor(deps: ConsumerDeps) {
+  constructor(deps: ConsumerDeps, failover: ConsumerFailover) {
     this.name = deps.name;
     this.createdNanos = deps.createdNanos;
     this.#deps = deps;
@@ -103,13 +104,14 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = new OwnedCore(deps, this);
     this.#core = core;
     this.#turn = deps.stream.guarded(() => this.#endTurn());
-    this.#pull = deps.config.deliverSubject === "" ? new PullReceiver(core) : null;
-    this.#requests = new NextHandler(core, this.#pull);
-    this.#acks = new AckHandler(core, this.#requests);
+    this.#pull = deps.config.deliverSubject === "" ? new PullReceiver(core, failover) : null;
+    this.#ackFailover = failover.forAcks(core);
+    this.#requests = new NextHandler(core, this.#pull, this.#ackFailover);
+    this.#acks = new AckHandler(core, this.#requests, this.#ackFailover);
     const receiver = this.#pull ?? new PushReceiver(core, this.#acks);
     this.#push = receiver instanceof PushReceiver ? receiver : null;
     this.#receiver = receiver;
-    this.#delivery = new Delivery(core, receiver, this.#acks);
+    this.#delivery = new Delivery(core, receiver, this.#ackFailover);
     this.#redeliveryTimer = new RedeliveryTimer(core);
   }
 
@@ -255,8 +257,7 @@ export class Consumer implements StreamListener, CoreOwner {
     // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     if (!mayCommit && reason === "leadership") {
-      passOnUnsent(this.#core);
-      this.#acks.passOnRecent();
+      this.#ackFailover.passOn();
     }
     const unserved = mayCommit ? undefined : sender.deferred?.discard();
     this.#pull?.endAll(reason, unserved);
@@ -364,10 +365,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   #noteReset(millis: number): void {
-    this.#acks.expectLostDeliveries(millis);
-    if (this.#pull?.position) {
-      this.#pull.position.resetAt = millis;
-    }
+    this.#ackFailover.onReset(millis);
+    this.#pull?.failover.onReset(millis);
   }
 
   whenCounted(onCounted: (isStopped: boolean) => void): void {

@@ -7,7 +7,7 @@ import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Reporter, UnsentDelivery } from "../stream/receiver-state.ts";
-import type { PullRequest } from "./receive/pull-queue.ts";
+import type { PullRequest } from "./receive/pull-request.ts";
 
 /** While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more. */
 const maxDeferredBytes = 1024 * 1024;

@@ -10,9 +10,9 @@ import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { ReadRetry } from "../store/read-waits.ts";
 import { misleadsConsumers } from "../stream/durable-state.ts";
-import type { AckHandler } from "./ack/ack-handler.ts";
 import { BatchSender } from "./batch-sender.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
+import type { AckFailover } from "./failover-hooks.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
@@ -45,7 +45,7 @@ const view: MessageView = new MessageView("ahead");
 export class Delivery {
   readonly #core: ConsumerCore;
   readonly #receiver: Receiver;
-  readonly #acks: AckHandler;
+  readonly #failover: AckFailover;
   /** Created when the consumer first has several messages to send. */
   #batches: BatchSender | null = null;
   /** The number of messages that the last step sent. */
@@ -65,10 +65,10 @@ export class Delivery {
   /** True while the consumer is paused. */
   isPaused = false;
 
-  constructor(core: ConsumerCore, receiver: Receiver, acks: AckHandler) {
+  constructor(core: ConsumerCore, receiver: Receiver, failover: AckFailover) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#acks = acks;
+    this.#failover = failover;
     core.cursor.onScanned = (): void => core.owner.wantPump();
   }
 
@@ -202,7 +202,7 @@ export class Delivery {
     let bytes = 0;
     let passed = 0;
     for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
-      this.#acks.lostDeliveries?.restore();
+      this.#failover.lostDeliveries?.restore();
       if (!receiver.isReady) {
         return outcome.noReceiver;
       }
@@ -278,7 +278,7 @@ export class Delivery {
 
   /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
   #sendBatch(max: number, pending: number, now: number): number {
-    if (pending < 2 || this.#isDeferring || this.#acks.lostDeliveries !== null) {
+    if (pending < 2 || this.#isDeferring || this.#failover.lostDeliveries !== null) {
       return 0;
     }
     this.#batches ??= new BatchSender(this.#core, this.#receiver);

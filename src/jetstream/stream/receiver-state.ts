@@ -20,6 +20,8 @@ export interface PullPriority {
 export const noEntry = "";
 /** A tally may count the request. It came through a gateway, or an earlier release has reported it. */
 export const unknownEntry = "?";
+/** This server forwarded the request before it became the leader. It drops its tally, so followers see `noEntry`. */
+export const ownEntry = ".";
 
 /** Says how far an entry server's tally covers a request, and the earlier ones with its reply subject. */
 export interface PullOrigin {

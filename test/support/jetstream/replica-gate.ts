@@ -12,6 +12,7 @@ import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-
 import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import type { Engine } from "../../../src/jetstream/engine.ts";
+import { consumerFailover } from "../../../src/jetstream/failover/pulls/consumer-failover.ts";
 import type { ConsumerRecorder } from "../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
@@ -273,7 +274,7 @@ export function followedConsumer({
           follower.consumerLog,
           follower.consumerLog !== follower.log.consumers,
         );
-  const consumer = new Consumer({ ...deps, openStore });
+  const consumer = new Consumer({ ...deps, openStore }, consumerFailover);
   atOnce(consumer.recover());
   follower?.consumers.set(deps.name, consumer);
   return consumer;

@@ -8,14 +8,10 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
-import { LostDeliveries } from "../../failover/pulls/acks/lost-deliveries.ts";
-import { RecentAcks } from "../../failover/pulls/acks/recent-acks.ts";
-import { streamNameOf } from "../../failover/pulls/leader/departing-pulls.ts";
-import { isRepeated, isRepeatedFromBefore } from "../../failover/pulls/repeated-ack.ts";
-import { lostDeliveryMillis, maxOrphanMillis } from "../../failover/timing.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import type { AckConfirmer, AckFailover } from "../failover-hooks.ts";
 import { type NextHandler, replyOf } from "../receive/next-handler.ts";
-import { AckNumbers, ackPrefix } from "./ack-subject.ts";
+import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
@@ -34,17 +30,13 @@ const otherVerbs = [
   { word: "+OK", verb: "ack", takesArgument: false },
 ] as const;
 
-export class AckHandler {
+export class AckHandler implements AckConfirmer {
   readonly #core: ConsumerCore;
-  #lost: LostDeliveries | null = null;
-  #recent: RecentAcks | null = null;
+  readonly #failover: AckFailover;
   readonly #requests: NextHandler;
   #onAcknowledged: ((sequence: number) => boolean) | undefined;
   #removalsLeft = 0;
   #samplePercent = 0;
-  #restoresUntil = 0;
-  /** When the consumer was created or last reset, or a later time if that is not known. */
-  #resetMillis: number;
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
   #delayMillis: number | null = null;
@@ -52,10 +44,10 @@ export class AckHandler {
   #replies: Uint8Array[] = [];
 
   /** `requests` handles the pull requests that arrive in a +NXT acknowledgement. */
-  constructor(core: ConsumerCore, requests: NextHandler) {
+  constructor(core: ConsumerCore, requests: NextHandler, failover: AckFailover) {
     this.#core = core;
     this.#requests = requests;
-    this.#resetMillis = core.now;
+    this.#failover = failover;
   }
 
   /** `frequency` is a percentage such as "30%" or "30". */
@@ -82,49 +74,19 @@ export class AckHandler {
     if (count === 0) {
       return false;
     }
-    const recent = this.#recentFor(message);
-    const now = recent === null ? 0 : core.now;
+    this.#failover.onRanges(message);
     message.take(count - 1);
     const ranges = rows.acknowledged;
     for (let range = 0; range < ranges.count; range++) {
-      recent?.add(now, ranges.first(range), ranges.length(range));
       core.acknowledgeRange(ranges.first(range), ranges.length(range));
     }
     return true;
   }
 
-  /** Returns null if the consumer has no other replica, or if another server would repeat the acknowledgement. */
-  #recentFor(message: PassingMessage): RecentAcks | null {
-    const { stateStore, deps } = this.#core;
-    if (
-      stateStore.lease === undefined ||
-      deps.stream.accountClient.sourceOf?.(message) === "route"
-    ) {
-      return null;
-    }
-    this.#recent ??= new RecentAcks(stateStore.lease);
-    return this.#recent;
-  }
-
-  /** Call this when the leadership has ended. A handover has committed everything. */
-  passOnRecent(): void {
-    const core = this.#core;
-    const { stream, name, reporter } = core.deps;
-    const notices = this.#recent?.notices(ackPrefix(core.ackNames), core.now);
-    if (notices && !reporter?.hasHandedOver) {
-      stream.pullCluster?.passOnNotices(streamNameOf(core), name, maxOrphanMillis, notices);
-    }
-  }
-
   /** Follows the `+ACK` or `+TERM` in `numbers` once it is applied. */
   #finish(message: PassingMessage, isTerm: boolean): void {
-    const { streamSequence, consumerSequence } = numbers;
-    const recent = this.#recentFor(message);
-    this.#replyLater(message);
-    recent?.add(this.#core.now, streamSequence, 1, consumerSequence, isTerm);
-    if (message.hasReply) {
-      recent?.unconfirmed.set(this.#replies.at(-1) ?? noBytes, streamSequence);
-    }
+    const reply = this.#replyLater(message);
+    this.#failover.onApplied(message, numbers, isTerm, reply);
   }
 
   /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */
@@ -133,8 +95,7 @@ export class AckHandler {
     try {
       if (
         !numbers.read(bytes, subjectStart + prefixLength, subjectStart + subjectLength) ||
-        (message.headerLength > 0 &&
-          isRepeatedFromBefore(message, this.#core.now - this.#resetMillis))
+        this.#failover.isOutdated(message)
       ) {
         return null;
       }
@@ -158,9 +119,10 @@ export class AckHandler {
       case null:
         break;
       case "ack":
-        if (this.#isOfLostDelivery) {
-          this.#keepForLostDelivery(message);
-        } else if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
+        if (this.#failover.keepIfEarly(message, numbers, this)) {
+          break;
+        }
+        if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
           this.#finish(message, false);
         }
         break;
@@ -184,48 +146,6 @@ export class AckHandler {
       default:
         this.#replyNow(message);
     }
-  }
-
-  /**
-   * A new leader calls this, because the last deliveries of its predecessor may not have been replicated. Soon after the consumer
-   * was created or reset, at `resetMillis`, an acknowledgement may be for its earlier state, so it proves nothing.
-   */
-  expectLostDeliveries(resetMillis: number): void {
-    const { now } = this.#core;
-    this.#resetMillis = resetMillis;
-    this.#lost = null;
-    this.#restoresUntil = now - resetMillis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
-  }
-
-  /** Set while acknowledgements wait for the consumer to reach their messages. */
-  get lostDeliveries(): LostDeliveries | null {
-    return this.#lost?.isEmpty === false ? this.#lost : null;
-  }
-
-  /** Whether `numbers` may be those of a first delivery that the previous leader did not replicate. */
-  get #isOfLostDelivery(): boolean {
-    const core = this.#core;
-    return (
-      numbers.streamSequence >= core.cursor.next &&
-      numbers.consumerSequence > core.ledger.deliveredConsumer &&
-      numbers.deliveries === 1 &&
-      core.now < this.#restoresUntil &&
-      core.order === null &&
-      core.config.ackPolicy === "explicit"
-    );
-  }
-
-  #keepForLostDelivery(message: PassingMessage): void {
-    const core = this.#core;
-    const { streamSequence, consumerSequence } = numbers;
-    const reply = message.hasReply ? replyOf(message) : null;
-    this.#lost ??= new LostDeliveries(core, this.#restoresUntil, (ack) => {
-      core.acknowledge(ack.streamSequence);
-      if (ack.reply !== null) {
-        this.#replies.push(ack.reply);
-      }
-    });
-    this.#lost.add({ subject: message.subject, streamSequence, consumerSequence, reply });
   }
 
   /** Returns whether the acknowledgement may be confirmed. */
@@ -329,7 +249,7 @@ export class AckHandler {
     const { sender, deps } = this.#core;
     const confirm = (): void => {
       for (const reply of replies) {
-        this.#recent?.unconfirmed.delete(reply);
+        this.#failover.onConfirmed(reply);
         sender.sendStatus(reply, noBytes);
       }
     };
@@ -407,7 +327,7 @@ export class AckHandler {
     const { streamSequence, consumerSequence, deliveries } = numbers;
     const reason = this.#argument;
     const isAnnounced =
-      isRepeated(message) && this.#core.ledger.pending.find(streamSequence) === -1;
+      this.#failover.isRepeated(message) && this.#core.ledger.pending.find(streamSequence) === -1;
     const shouldReply =
       this.#core.owner.deadLetters === null
         ? this.acknowledge(streamSequence, consumerSequence, false)
@@ -459,11 +379,19 @@ export class AckHandler {
     }
   }
 
-  #replyLater(message: PassingMessage): void {
-    if (message.hasReply) {
-      this.#replies.push(replyOf(message));
-      this.#core.owner.touch();
+  /** Returns the reply subject, if there is one. */
+  #replyLater(message: PassingMessage): Uint8Array | null {
+    if (!message.hasReply) {
+      return null;
     }
+    const reply = replyOf(message);
+    this.confirmLater(reply);
+    return reply;
+  }
+
+  confirmLater(reply: Uint8Array): void {
+    this.#replies.push(reply);
+    this.#core.owner.touch();
   }
 }
 

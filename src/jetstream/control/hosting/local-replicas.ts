@@ -436,7 +436,7 @@ export class LocalReplicas implements ReplicaHost {
       );
     } else {
       state.replicated.maintain();
-      const copy = state.local.leaderConsumers?.receivers;
+      const copy = state.local.leaderConsumers?.failover.copy;
       this.#registry.pulls.note(replica.id, state.replicated.stream, copy);
     }
   }

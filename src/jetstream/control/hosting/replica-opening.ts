@@ -214,7 +214,7 @@ function* recoverReplicated(
     if (saved !== null) {
       yield* local.replicated.recoverEntries(saved);
     }
-    registry.pulls.restore(id, local.local.leaderConsumers?.receivers);
+    registry.pulls.restore(id, local.local.leaderConsumers?.failover.copy);
     local.replicated.onStarted = (): void => registry.endHold(id);
     opened = { kind: "replicated", followed: null, ...local };
     if (isNew) {

@@ -13,11 +13,10 @@ import { noEntry, type OpenPull, unknownEntry } from "../../stream/receiver-stat
 import { type HoldingDeps, isAway } from "../hold/holding-deps.ts";
 import { endPull } from "../hold/refusals.ts";
 import { pullCopiedMillis, pullMemoryMillis } from "../timing.ts";
+import { endedMessage, lastDeliveryMessage } from "./leader-notices.ts";
 import {
-  endedMessage,
   expiryOf,
   isOfHub,
-  lastDeliveryMessage,
   type Owed,
   type ResumedPull,
   type ResumedTally,
@@ -37,6 +36,7 @@ const sweptPerPull = 4;
 const stepInboxes = 128;
 
 type Send = (subject: string, message: ResumeMessage) => void;
+/** A request, with its batch size and byte limit reduced to what the client still expects. */
 type Rest = SentPull & ResumedPull;
 
 interface Inbox {
@@ -96,6 +96,7 @@ export class ForwardedPulls {
     }
   }
 
+  /** `connection` is 0 if it is unknown. */
   #remember(pull: SentPull, isFar = false, connection = 0): void {
     const { reply, sinceMillis } = pull;
     const known = this.#inboxes.get(reply);
@@ -115,15 +116,23 @@ export class ForwardedPulls {
     inbox.isFar ||= isFar;
     if (connection !== 0 && inbox.connection !== 0 && connection !== inbox.connection) {
       // The client may have been on another server meanwhile.
-      Object.assign(inbox, { count: 0, sinceMillis });
+      inbox.count = 0;
+      inbox.sinceMillis = sinceMillis;
     }
-    inbox.connection = connection || inbox.connection;
+    if (connection !== 0) {
+      inbox.connection = connection;
+    }
     append(inbox, pull);
     this.#inboxes.delete(reply);
     this.#inboxes.set(reply, inbox);
     if (this.#inboxes.size > maxForwardedInboxes) {
       this.#forget(this.#inboxes.keys().next().value ?? "");
     }
+    this.#sweepSome();
+  }
+
+  /** A sweep begins when the number of reply subjects has doubled, and each new request advances it. */
+  #sweepSome(): void {
     if (this.#inboxes.size >= Math.min(this.#sweepAt, maxForwardedInboxes)) {
       this.#sweeping ??= this.#sweep();
     }
@@ -137,8 +146,10 @@ export class ForwardedPulls {
   addRefused(request: KeptMessage): void {
     const pull = readPull(request, this.#deps.clock.monotonicMillis());
     if (pull !== null && pull.wanted.heartbeatMillis > 0) {
-      const [oldest = ""] = this.#refused.size < maxForwardedInboxes ? [] : this.#refused.keys();
-      this.#refused.delete(oldest);
+      if (this.#refused.size >= maxForwardedInboxes) {
+        const [oldest = ""] = this.#refused.keys();
+        this.#refused.delete(oldest);
+      }
       this.#refused.set(pull.reply, pull);
     }
   }
@@ -173,6 +184,7 @@ export class ForwardedPulls {
     const { noticedMillis, delayMillis, replacedMillis } = failure;
     const now = this.#deps.clock.monotonicMillis();
     if (Math.min(inbox.sinceMillis, inbox.pulls[0]?.sinceMillis ?? 0) > replacedMillis) {
+      // All of these requests went to the present leader.
       return;
     }
     const { lastAck, deliveredMillis, messages, bytes } = inbox.tally;

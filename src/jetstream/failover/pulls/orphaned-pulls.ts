@@ -152,9 +152,9 @@ export class OrphanedPulls implements PullCluster {
     const now = this.#deps.clock.monotonicMillis();
     if (now >= untilMillis) {
       this.#orphans.get(idOf(stream))?.delete(orphans);
-      for (const { reply, batch, maxBytes, expiresAt } of entry === undefined ? pulls : []) {
-        const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
-        client?.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
+      // An entry server has resumed its own requests, so they need no status.
+      if (client !== null && entry === undefined) {
+        endWithStatus(client, pulls, now);
       }
     } else if (!mustWait && client?.hasListener(subject) && !this.#isAtEntry(client, orphans)) {
       this.#orphans.get(idOf(stream))?.delete(orphans);
@@ -164,10 +164,19 @@ export class OrphanedPulls implements PullCluster {
 
   /** Whether the subscriber may still be at the entry server, which resumes the requests itself. A gateway hides its server. */
   #isAtEntry({ fabric, account }: InternalClient, { entry, pulls }: Orphans): boolean {
-    const subscribers = entry === undefined ? [] : fabric.match(account, pulls[0]?.reply ?? "");
+    if (entry === undefined) {
+      return false;
+    }
+    const subscribers = fabric.match(account, pulls[0]?.reply ?? "");
     const peers = subscribers.map(({ slot }) => this.#deps.meshPeerOf(slot));
-    const mayBeThere = peers.length === 0 || peers.includes(unknownEntry);
-    return entry !== undefined && (mayBeThere || peers.includes(entry));
+    return peers.length === 0 || peers.includes(unknownEntry) || peers.includes(entry);
+  }
+}
+
+function endWithStatus(client: InternalClient, pulls: readonly OpenPull[], now: number): void {
+  for (const { reply, batch, maxBytes, expiresAt } of pulls) {
+    const line = now < expiresAt ? "409 Leadership Change" : "408 Request Timeout";
+    client.publish(reply, "", { headers: endOfRequest(line, batch, maxBytes) });
   }
 }
 

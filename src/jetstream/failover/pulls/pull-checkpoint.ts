@@ -24,7 +24,7 @@ interface Part {
   readonly states: Uint8Array;
 }
 
-interface ReplicaPulls {
+interface LongPulls {
   readonly stream: StreamName;
   readonly pulls: readonly OpenPull[];
 }
@@ -36,8 +36,8 @@ export class PullCheckpoint {
   readonly #file: ReplacedFile;
   #found: Map<string, Part[]> = new Map();
   /** The replicas with requests: in the file, and in the current round. Null if the file must be written again. */
-  #written: Map<ReplicaId, ReplicaPulls> | null = new Map();
-  #noted: Map<ReplicaId, ReplicaPulls> = new Map();
+  #written: Map<ReplicaId, LongPulls> | null = new Map();
+  #noted: Map<ReplicaId, LongPulls> = new Map();
   #parts: readonly Part[] = [];
   #writing: Promise<void> | null = null;
   #skippedRounds = 0;

@@ -1,5 +1,5 @@
-// Encodes the messages with which another server resumes an open pull request at a new leader, and reports the last delivery that it has
-// passed on, or what has become of a request. A leader of an earlier release takes the first for an ordinary request, and ignores the others.
+// Encodes the messages with which a server resumes or repeats an open pull request at a new leader. They are pull requests with headers,
+// so a leader of an earlier release takes them for ordinary ones.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { holdHashOf } from "../../../base/holds.ts";
@@ -9,12 +9,9 @@ import { headerValue, withHeader } from "../../../protocol/headers.ts";
 import { PullRequestReader, type PullSpec } from "../../consumer/receive/pull-spec.ts";
 import {
   anyTerm,
-  type ContinuedReply,
-  type LastDelivery,
   noEntry,
   type OpenPull,
   type PullOrigin,
-  type UnsentDelivery,
   unknownOrigin,
 } from "../../stream/receiver-state.ts";
 import { maxNoWaitMillis } from "../timing.ts";
@@ -22,21 +19,16 @@ import { maxNoWaitMillis } from "../timing.ts";
 const resumeHeader = "Midge-Resumed-Pull";
 const hubHeader = "Midge-Hub-Pull";
 const repeatedHeader = "Midge-Repeated-Pull";
-const deliveryHeader = "Midge-Last-Delivery";
-const endedHeader = "Midge-Ended-Pull";
-const continuedHeader = "Midge-Continued-Pull";
-const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
-const unsentHeader = "Midge-Unsent-Deliveries";
-const unsentItem = /(\d{1,16}):(\d{1,10})/g;
-const unsentPerMessage = 128;
 const idleHeader = "Midge-Idle-Inbox";
-const termHeader = "Midge-Leader-Term";
+export const termHeader = "Midge-Leader-Term";
 const originHeader = "Midge-Pull-Origin";
+/** `<entry server, or - for none> <uncounted messages> <uncounted bytes> <ordinal> <age in ms>` */
 const originValue = /^([-?0-9A-Z]{1,64})((?: \d{1,16}){4})$/;
 const tallyHeader = "Midge-Pull-Tally";
+/** `<entry server> <here|moved> <count> <age in ms>`, and then the messages and bytes that are owed, reported and spare. */
 const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
+/** `<source> <first|next> <ms until the expiry>` */
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
-const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 
 /** A server neither resumes nor repeats a pull request with a larger body, which limits the memory for each. */
 const maxRememberedPullBytes = 4096;
@@ -68,8 +60,11 @@ export function readPull(
 
 /** The client of an old `no_wait` request no longer expects messages, but may still wait for a status. */
 export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number {
+  if (wanted.expiresMillis !== 0) {
+    return sinceMillis + wanted.expiresMillis;
+  }
   const isStale = wanted.noWait && now >= sinceMillis + maxNoWaitMillis;
-  return sinceMillis + (wanted.expiresMillis || (isStale ? 0 : Number.POSITIVE_INFINITY));
+  return isStale ? sinceMillis : Number.POSITIVE_INFINITY;
 }
 
 /** For a request that was lost on a link. Unless that has closed, `silentServer` is the name of its peer. */
@@ -159,7 +154,7 @@ export function resumeMessage(
   source: Resumption["source"],
   isFirst: boolean,
   now: number,
-  { term, isIdle, origin, tally }: ResumeOptions,
+  options: ResumeOptions,
 ): ResumeMessage {
   const isEndless = expiresAt === Number.POSITIVE_INFINITY;
   const leftMillis = Math.max(0, Math.floor(expiresAt - now));
@@ -178,18 +173,29 @@ export function resumeMessage(
     id: priority?.id,
     priority: priority?.priority,
   });
-  const lines = [
-    term !== undefined && `${termHeader}: ${term}\r\n`,
-    isIdle && `${idleHeader}: true\r\n`,
-    tally && `${tallyHeader}: ${tallyText(tally, now)}\r\n`,
-    origin && `${originHeader}: ${originText(origin, now)}\r\n`,
-  ];
   const value = `${source} ${isFirst ? "first" : "next"} ${isEndless ? "never" : leftMillis}`;
   return {
     reply,
-    headers: headerOf(resumeHeader, value, lines.filter(Boolean).join("")),
+    headers: headerOf(resumeHeader, value, optionLines(options, now)),
     body: utf8Bytes(priority === null ? String(batch) : body),
   };
+}
+
+function optionLines({ term, isIdle, origin, tally }: ResumeOptions, now: number): string {
+  let lines = "";
+  if (term !== undefined) {
+    lines += `${termHeader}: ${term}\r\n`;
+  }
+  if (isIdle) {
+    lines += `${idleHeader}: true\r\n`;
+  }
+  if (tally) {
+    lines += `${tallyHeader}: ${tallyText(tally, now)}\r\n`;
+  }
+  if (origin) {
+    lines += `${originHeader}: ${originText(origin, now)}\r\n`;
+  }
+  return lines;
 }
 
 export function resumptionOf(headers: Uint8Array, now: number): Resumption | null {
@@ -265,91 +271,9 @@ function numbersOf(text = ""): readonly number[] {
   return text.split(" ").slice(1).map(Number);
 }
 
-function termOf(headers: Uint8Array): number {
+export function termOf(headers: Uint8Array): number {
   const value = headerValue(headers, termHeader) ?? "";
   return /^\d{1,15}$/.test(value) ? Number(value) : anyTerm;
-}
-
-/** `ack` is the end of the delivery's acknowledgement subject. */
-export function lastDeliveryMessage(ack: string, ageMillis: number): ResumeMessage {
-  const value = [...ack.split(".").slice(-4, -2), Math.ceil(ageMillis)].join(" ");
-  return { reply: "", headers: headerOf(deliveryHeader, value), body: new Uint8Array(0) };
-}
-
-export function lastDeliveryOf(
-  headers: Uint8Array,
-  consumer: string,
-  now: number,
-): LastDelivery | null {
-  const found = deliveryValue.exec(headerValue(headers, deliveryHeader) ?? "");
-  const [, streamSequence = 0, consumerSequence = 0, ageMillis = 0] = found?.map(Number) ?? [];
-  return (
-    found && {
-      kind: "delivery",
-      consumer,
-      streamSequence,
-      consumerSequence,
-      deliveredAt: now - ageMillis,
-    }
-  );
-}
-
-/** An entry server reports that it has sent the final status of an imported request. */
-export function endedMessage(reply: string): ResumeMessage {
-  return { reply: "", headers: headerOf(endedHeader, reply), body: new Uint8Array(0) };
-}
-
-export function endedReplyOf(headers: Uint8Array): string | null {
-  return headerValue(headers, endedHeader);
-}
-
-/** The leader of this term has recorded these deliveries, and stepped down before it could send them. */
-export function unsentMessages(
-  term: number,
-  unsent: readonly UnsentDelivery[],
-): readonly ResumeMessage[] {
-  return Array.from({ length: Math.ceil(unsent.length / unsentPerMessage) }, (_, at) => {
-    const items = unsent
-      .slice(at * unsentPerMessage, (at + 1) * unsentPerMessage)
-      .map(({ sequence, deliveries }) => `${sequence}:${deliveries}`);
-    const headers = headerOf(unsentHeader, items.join(" "), `${termHeader}: ${term}\r\n`);
-    return { reply: "", headers, body: new Uint8Array(0) };
-  });
-}
-
-/** Returns none unless they are from the leader of this term. */
-export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDelivery[] {
-  const value = termOf(headers) === term ? (headerValue(headers, unsentHeader) ?? "") : "";
-  return [...value.matchAll(unsentItem).take(unsentPerMessage)].map(([, sequence, deliveries]) => ({
-    sequence: Number(sequence),
-    deliveries: Number(deliveries),
-  }));
-}
-
-/** Only for a peer without the feature `continuedReplies`. */
-export function continuedMessage(
-  { reply, untilMillis }: ContinuedReply,
-  now: number,
-): ResumeMessage {
-  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
-  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
-}
-
-export function continuedReplyOf(
-  headers: Uint8Array,
-  consumer: string,
-  now: number,
-): ContinuedReply | null {
-  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
-  return reply === undefined
-    ? null
-    : {
-        kind: "continued",
-        consumer,
-        reply,
-        outdatedTerm: anyTerm,
-        untilMillis: now + Number(left),
-      };
 }
 
 /** A larger number may be rounded to more than 64 bits, which makes the request invalid. */
@@ -357,6 +281,6 @@ function exact(value = 0): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-function headerOf(name: string, value: string, moreLines = ""): Uint8Array {
+export function headerOf(name: string, value: string, moreLines = ""): Uint8Array {
   return utf8Bytes(`NATS/1.0\r\n${name}: ${value}\r\n${moreLines}\r\n`);
 }

@@ -5,9 +5,11 @@ import { atOnce } from "../../../../src/base/gradual.ts";
 import { type JobQueue, shares } from "../../../../src/base/scheduler.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
+import type { ConsumerDeps } from "../../../../src/jetstream/consumer/consumer-deps.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import { noConsumerStore } from "../../../../src/jetstream/consumer/state/consumer-store.ts";
+import { consumerFailover } from "../../../../src/jetstream/failover/pulls/consumer-failover.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { FakeAccountClient } from "../../../support/jetstream/fake-account-client.ts";
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
@@ -29,7 +31,7 @@ class Small {
 
   constructor(changes: Partial<ConsumerConfig> = {}) {
     const { time } = this;
-    this.consumer = new Consumer({
+    const deps: ConsumerDeps = {
       stream: this.stream,
       config: { ...config, ...changes },
       name: "C",
@@ -51,7 +53,8 @@ class Small {
         apiLevel: 4,
       },
       events: { advise: () => undefined, onInactive: () => undefined, onFailed: () => undefined },
-    });
+    };
+    this.consumer = new Consumer(deps, consumerFailover);
     atOnce(this.consumer.recover());
     this.consumer.start();
     this.consumer.whenDurable(() => undefined);

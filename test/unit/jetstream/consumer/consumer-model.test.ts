@@ -8,9 +8,11 @@ import { nanosPerMilli } from "../../../../src/base/time-units.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { withConsumerDefaults } from "../../../../src/jetstream/consumer/config/consumer-defaults.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
+import type { ConsumerDeps } from "../../../../src/jetstream/consumer/consumer-deps.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import { SharedWindows } from "../../../../src/jetstream/consumer/receive/shared-window.ts";
 import type { StateClock } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
+import { consumerFailover } from "../../../../src/jetstream/failover/pulls/consumer-failover.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { readEntry } from "../../../../src/jetstream/replica/log/entry-reader.ts";
@@ -271,7 +273,7 @@ class Life {
 
   #start(): Consumer {
     const time = this.#time;
-    const consumer = new Consumer({
+    const deps: ConsumerDeps = {
       stream: this.#stream,
       config: configBy(this.#rules),
       name: "C",
@@ -293,7 +295,8 @@ class Life {
         apiLevel: 4,
       },
       events: { advise: () => undefined, onInactive: () => undefined, onFailed: () => undefined },
-    });
+    };
+    const consumer = new Consumer(deps, consumerFailover);
     atOnce(consumer.recover());
     consumer.start();
     consumer.whenDurable(() => undefined);

@@ -10,9 +10,10 @@ import { repeatedAck } from "../repeated-ack.ts";
 
 /** The acknowledgements of one consumer that a former leader sends to its successor. The messages of earlier ones are delivered again. */
 const maxRecentAcks = 8192;
-/** The time, the first stream sequence, the number of sequences, the consumer sequence, and the index of the body. */
+/** The time, the first stream sequence, the number of sequences, the consumer sequence, and 1 for a `+TERM`. */
 const recordLength = 5;
-const bodies = [utf8Bytes("+ACK"), utf8Bytes("+TERM")] as const;
+const ackBody: Uint8Array = utf8Bytes("+ACK");
+const termBody: Uint8Array = utf8Bytes("+TERM");
 
 export class RecentAcks {
   /** The stream sequences by the reply subjects that wait for a confirmation. */
@@ -41,31 +42,39 @@ export class RecentAcks {
   /** `prefix` begins the consumer's acknowledgement subjects. Returns null if there is nothing to send. */
   notices(prefix: string, stoppedMillis: number): LeaderNotices | null {
     const records = this.#older.concat(this.#newer);
-    const isUseful = (at: number): boolean =>
-      at >= 0 && stoppedMillis - (records[at] ?? 0) < recentAckMillis;
-    const last = records.length - recordLength;
-    const encode: LeaderNotices = (now) => {
-      const replies = new Map(
-        this.unconfirmed
-          .entries()
-          .map(([to, sequence]) => [sequence, byteTextAt(to, 0, to.length)]),
-      );
-      const acks: LeaderNotice[] = [];
-      for (let at = last; isUseful(at) && acks.length < maxRecentAcks; at -= recordLength) {
-        const [millis = 0, first = 0, count = 0, consumerSequence, kind] = records.slice(
-          at,
-          at + recordLength,
-        );
-        const body = bodies[kind === 1 ? 1 : 0];
-        for (let sequence = first + count - 1; sequence >= first; sequence--) {
-          const subject = `${prefix}1.${sequence}.${consumerSequence}.0.0`;
-          acks.push(
-            repeatedAck({ subject, reply: replies.get(sequence) ?? "", body }, now - millis),
-          );
-        }
+    const lastMillis = records.at(-recordLength);
+    if (lastMillis === undefined || stoppedMillis - lastMillis >= recentAckMillis) {
+      return null;
+    }
+    return (now) => this.#encode(records, prefix, stoppedMillis, now);
+  }
+
+  /** Returns the newest acknowledgements, in their original order. */
+  #encode(
+    records: readonly number[],
+    prefix: string,
+    stoppedMillis: number,
+    now: number,
+  ): readonly LeaderNotice[] {
+    const replies: Map<number, string> = new Map();
+    for (const [to, sequence] of this.unconfirmed) {
+      replies.set(sequence, byteTextAt(to, 0, to.length));
+    }
+    const acks: LeaderNotice[] = [];
+    for (let at = records.length - recordLength; at >= 0; at -= recordLength) {
+      const record = records.slice(at, at + recordLength);
+      const [millis = 0, first = 0, count = 0, consumerSequence, kind] = record;
+      if (stoppedMillis - millis >= recentAckMillis || acks.length >= maxRecentAcks) {
+        break;
       }
-      return acks.reverse();
-    };
-    return isUseful(last) ? encode : null;
+      const body = kind === 1 ? termBody : ackBody;
+      for (let sequence = first + count - 1; sequence >= first; sequence--) {
+        // The delivery count, the timestamp and the pending count are not recorded.
+        const subject = `${prefix}1.${sequence}.${consumerSequence}.0.0`;
+        const reply = replies.get(sequence) ?? "";
+        acks.push(repeatedAck({ subject, reply, body }, now - millis));
+      }
+    }
+    return acks.reverse();
   }
 }

@@ -7,12 +7,18 @@ import type { Inheritance, OpenPull, ReceiverState } from "../../../stream/recei
 import { minCheckpointedPullMillis, minPullSettleMillis } from "../../timing.ts";
 import { type CopyPart, type CopyRequest, encodeReport, type Report } from "./receiver-report.ts";
 
+/**
+ * A copy is "incomplete" until a listing of the whole state begins, and again after a missed report. It is "final" after the last report
+ * of a handover, and otherwise "complete", which means that it lacks only what the leader has not reported yet.
+ */
+type Quality = "incomplete" | "complete" | "final";
+
 export class ReceiverCopy {
   /** By report id, in the order of the leader's queues. */
   readonly #states: Map<number, ReceiverState> = new Map();
   #term = 0;
   #serial = 0;
-  #quality: "incomplete" | "complete" | "final" = "incomplete";
+  #quality: Quality = "incomplete";
   /** False for the copy of another replica, to which late reports cannot be applied. */
   #hasReportIds = true;
   /** The result of `longPulls`, and the highest report id that it has seen. Ids grow within a term. */
@@ -34,7 +40,11 @@ export class ReceiverCopy {
       this.#states.clear();
     }
     const isComplete = isFirst || (isNext && this.#quality !== "incomplete");
-    this.#quality = isComplete ? (isFinal ? "final" : "complete") : "incomplete";
+    if (isComplete) {
+      this.#quality = isFinal ? "final" : "complete";
+    } else {
+      this.#quality = "incomplete";
+    }
     this.#isReviewDue = true;
     this.#term = term;
     this.#serial = serial;
@@ -88,6 +98,7 @@ export class ReceiverCopy {
   /** Adds states from before a crash. The first report replaces them. */
   restore(states: readonly ReceiverState[]): void {
     for (const state of states) {
+      // Report ids are positive, so these keys cannot collide with them.
       this.#states.set(-this.#states.size, state);
     }
     this.#isReviewDue = true;
@@ -101,7 +112,8 @@ export class ReceiverCopy {
     if (!this.#isReviewDue) {
       return this.#longPulls;
     }
-    const [before, seenId] = [this.#longPulls, this.#seenId];
+    const before = this.#longPulls;
+    const seenId = this.#seenId;
     const pulls: OpenPull[] = [];
     this.#seenId = 0;
     for (const [id, state] of this.#states) {
@@ -146,6 +158,7 @@ export class ReceiverCopy {
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.isExactIn(term);
     const settleMillis = isExact ? 0 : minPullSettleMillis + 2 * paths.maxAwaitedDelayMillis;
+    // A leader that has failed may return with newer requests for a continued reply subject, so only its predecessors stay outdated.
     const all = this.#states
       .values()
       .map((state) =>

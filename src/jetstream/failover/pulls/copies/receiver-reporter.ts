@@ -39,6 +39,7 @@ export interface ReceiverReporterDeps {
   readonly all: () => Iterator<Reportable>;
 }
 
+/** A report of the whole state, which may take several messages. */
 interface Listing {
   readonly items: Iterator<Reportable>;
   readonly hasBegun: boolean;
@@ -52,7 +53,9 @@ export class ReceiverReporter implements Reporter {
   readonly #deps: ReceiverReporterDeps;
   /** With `WriteOrder.flushes` at their last change. The followers must not count a delivery that a crash could keep in its outbox. */
   readonly #urgent: Map<Reportable, number> = new Map();
+  /** The new items that `reportBefore` wants reported in this turn. */
   readonly #arrived: Reportable[] = [];
+  /** The changed items that wait for the next call of `maintain`. */
   readonly #later: Set<Reportable> = new Set();
   readonly #queuedBytes: Map<ReplicaId, number> = new Map();
   /** The followers that may have missed a report. */
@@ -243,12 +246,18 @@ export class ReceiverReporter implements Reporter {
   }
 
   #changeOf(item: Reportable): ReportedChange | null {
-    const { hasState } = item;
-    const id = item.reportId || (hasState ? ++this.#lastId : 0);
-    item.reportId = hasState ? id : 0;
     this.#urgent.delete(item);
     this.#later.delete(item);
-    return id === 0 ? null : { id, state: hasState ? item.state : null };
+    if (item.hasState) {
+      if (item.reportId === 0) {
+        item.reportId = ++this.#lastId;
+      }
+      return { id: item.reportId, state: item.state };
+    }
+    // The followers need to know of its end only if they have a copy.
+    const id = item.reportId;
+    item.reportId = 0;
+    return id === 0 ? null : { id, state: null };
   }
 
   /** A request stays in order with the log and the transfer of the leadership. A response does not delay them. */

@@ -1,8 +1,7 @@
-// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once. It also
-// tells that leader which deliveries were never sent.
+// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once.
 
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
-import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import {
   type ContinuedReply,
   mayBeReplaced,
@@ -10,25 +9,8 @@ import {
   type OpenPull,
   unknownEntry,
 } from "../../../stream/receiver-state.ts";
-import type { StreamName } from "../../../stream/stream-name.ts";
-import { maxContinuedWaitMillis, maxOrphanMillis } from "../../timing.ts";
-import { continuedMessage, unsentMessages } from "../resumed-pull.ts";
-
-export function streamNameOf({ deps: { settings, stream } }: ConsumerCore): StreamName {
-  return { domain: settings.domain, account: stream.account, name: stream.name };
-}
-
-/** Call this before the deferred deliveries are discarded. The next leader may commit their records, and would wait for the ack wait. */
-export function passOnUnsent(core: ConsumerCore): void {
-  const { name, stream, reporter } = core.deps;
-  const unsent = core.sender.deferred?.all ?? [];
-  if (reporter !== undefined && unsent.length > 0) {
-    const { term } = reporter;
-    stream.pullCluster?.passOnNotices(streamNameOf(core), name, maxOrphanMillis, () =>
-      unsentMessages(term, unsent),
-    );
-  }
-}
+import { maxContinuedWaitMillis } from "../../timing.ts";
+import { continuedMessage } from "../leader-notices.ts";
 
 export class DepartingPulls {
   readonly #core: ConsumerCore;
@@ -52,7 +34,7 @@ export class DepartingPulls {
   passOn(continued: readonly ContinuedReply[]): void {
     const { deps } = this.#core;
     const { pullCluster } = deps.stream;
-    const stream = streamNameOf(this.#core);
+    const stream = this.#core.streamName;
     const term = deps.reporter?.term;
     pullCluster?.passOn(stream, this.#orphaned, { term });
     pullCluster?.passOn(stream, this.#late, { isLate: true });
@@ -71,33 +53,33 @@ export class DepartingPulls {
     }
   }
 
+  /** Returns null if the request is left to other servers. */
   #listFor(request: PullRequest): OpenPull[] | null {
     const { deps, now } = this.#core;
     const { reporter, fence } = deps;
+    const isReported = request.reportId !== 0;
     if (reporter?.hasHandedOver) {
-      return request.reportId === 0 ? this.#late : this.#handedOver;
+      return isReported ? this.#handedOver : this.#late;
     }
     // Entry servers resume nothing after a planned change.
     if (reporter === undefined || fence?.isSuspended || !mayBeReplaced(reporter)) {
       return this.#orphaned;
     }
-    const {
-      pausedSince,
-      isForwarded,
-      origin: { entry },
-    } = request;
-    if (pausedSince !== reporter.pausedSince()) {
+    // This leader was frozen, and a successor has served the requests that entry servers have resumed.
+    const isForwarded = request.backup === "entryServer";
+    const arrivedBeforePause = request.pausedSince !== reporter.pausedSince();
+    if (arrivedBeforePause) {
       // The successor has sent the status of an expired request.
       return isForwarded && now >= request.expiresAt ? null : this.#orphaned;
     }
     if (!isForwarded) {
-      return request.reportId === 0 && !request.isInherited ? this.#late : this.#orphaned;
+      return isReported || request.isInherited ? this.#orphaned : this.#late;
     }
+    // The request is sent on only if its client leaves the entry server, which must be known in order to check that.
+    const { entry } = request.origin;
     if (entry === noEntry || entry === unknownEntry || request.isInherited) {
       return null;
     }
-    const pulls = this.#forwarded.get(entry) ?? [];
-    this.#forwarded.set(entry, pulls);
-    return pulls;
+    return this.#forwarded.getOrInsert(entry, []);
   }
 }

@@ -1,21 +1,26 @@
-// Finds the open pull requests of a reply subject, and records how much of them each request's entry server does not count. A tally
-// lacks the requests that a client sent before it reconnected, or while its own server was the leader.
+// Indexes a leader's pull requests by reply subject, and gives each its origin: its entry server, and how much the client expects beyond
+// that server's tally. If a client still expects 6 messages when it moves to another server and requests 10 more, that server counts 10
+// and 6 are uncounted. After a failure, tally-correction.ts adds them again.
 
-import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
-import { ownEntry, type PullRequest } from "../../../consumer/receive/pull-queue.ts";
-import { noEntry, type PullOrigin, unknownEntry } from "../../../stream/receiver-state.ts";
+import type { Clock } from "../../../../ports/clock.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
+import {
+  noEntry,
+  ownEntry,
+  type PullOrigin,
+  type Reporter,
+  unknownEntry,
+} from "../../../stream/receiver-state.ts";
 import type { Owed } from "../resumed-pull.ts";
+import { atLeast, atMost, nothing, owedTo } from "./owed.ts";
 
 /** A new request is compared with this many earlier ones of its reply subject. An entry server remembers no more. */
 const maxComparedPulls = 512;
 const minSweptPulls = 4;
 
-/** The messages and bytes that the client still expects for these requests. */
-export function owedTo(requests: readonly PullRequest[]): Owed {
-  return {
-    messages: requests.reduce((sum, { expected }) => sum + expected, 0),
-    bytes: requests.reduce((sum, { expectedBytes }) => sum + expectedBytes, 0),
-  };
+export interface InboxRequestsDeps {
+  readonly clock: Pick<Clock, "monotonicMillis">;
+  readonly reporter?: Pick<Reporter, "changed"> | undefined;
 }
 
 /** Whether this entry server's tally is taken to count the request. */
@@ -23,115 +28,104 @@ export function mayHaveEnteredAt(entry: string, { origin }: PullRequest): boolea
   return origin.entry === entry || origin.entry === unknownEntry;
 }
 
+export function uncountedOf({ uncounted, uncountedBytes }: PullOrigin): Owed {
+  return { messages: uncounted, bytes: uncountedBytes };
+}
+
+/**
+ * The requests of one reply subject form a chain through `PullRequest.older`. A request is *live* while its client expects messages for it.
+ * The others are unlinked when the chain is next read, so that ending a request costs nothing here.
+ */
 export class InboxRequests {
-  readonly #core: ConsumerCore;
-  /** The newest request of each reply subject, which links to the older ones. Ended requests stay until the next sweep. */
-  readonly #newest: Map<string, PullRequest> = new Map();
+  readonly #deps: InboxRequestsDeps;
+  /** The start of each reply subject's chain, which need not be live. */
+  readonly #lastAdded: Map<string, PullRequest> = new Map();
+  /** The requests that the last sweep has left, and those added since. */
   #size = 0;
   #sweepAt = minSweptPulls;
 
-  constructor(core: ConsumerCore) {
-    this.#core = core;
+  constructor(deps: InboxRequestsDeps) {
+    this.#deps = deps;
   }
 
   /** Oldest first. */
   openOf(reply: string): readonly PullRequest[] {
-    const open: PullRequest[] = [];
-    for (let one = live(this.#newest.get(reply)); one !== null; one = olderOf(one)) {
-      if (one.isOpen) {
-        open.push(one);
-      }
-    }
-    // A copy lists the requests in the order of the queue.
+    const open = liveChainOf(this.#lastAdded.get(reply)).filter(({ isOpen }) => isOpen);
+    // Copies were added in the order of the previous leader's queue, which is not that of their arrival.
     return open.reverse().sort((one, other) => one.origin.ordinal - other.origin.ordinal);
   }
 
-  /** Adds a request that a client has sent, or that its entry server has resumed. See `PullOrigin.entry`. */
+  /** Adds a request that a client has sent or its entry server has resumed, and computes its origin. See `PullOrigin.entry`. */
   add(request: PullRequest, entry: string): void {
-    const newest = this.#newest.get(request.reply);
-    const previous = live(newest);
-    if (newest === undefined || previous === null) {
-      this.adopt(request, {
-        entry,
-        uncounted: 0,
-        uncountedBytes: 0,
-        ordinal: 1,
-        sinceAt: this.#core.now,
-      });
+    const lastAdded = this.#lastAdded.get(request.reply);
+    const previous = firstLive(lastAdded);
+    if (lastAdded === undefined || previous === null) {
+      const sinceAt = this.#deps.clock.monotonicMillis();
+      this.adopt(request, { entry, uncounted: 0, uncountedBytes: 0, ordinal: 1, sinceAt });
       return;
     }
-    const { ordinal, sinceAt } = ((newest.isCopy && this.openOf(request.reply).at(-1)) || newest)
-      .origin;
-    const { messages, bytes } = this.#uncountedBy(entry, previous);
+    let uncounted = nothing;
+    if (mayLackEarlierRequests(entry, previous)) {
+      const earlier = liveChainOf(previous, maxComparedPulls);
+      this.#markOthersAsMixed(entry, earlier);
+      uncounted = uncountedBy(entry, earlier);
+    }
+    const newest = this.#newestOrigin(lastAdded);
     this.adopt(request, {
       entry,
-      uncounted: messages,
-      uncountedBytes: bytes,
-      ordinal: ordinal + 1,
-      sinceAt,
+      uncounted: uncounted.messages,
+      uncountedBytes: uncounted.bytes,
+      ordinal: newest.ordinal + 1,
+      sinceAt: newest.sinceAt,
     });
-    request.isMixed = messages > 0;
+    if (uncounted.messages > 0) {
+      request.becomeMixed();
+    }
     // The next leader needs a copy even of a short request, because the earlier ones will not show what it adds to.
-    this.#core.deps.reporter?.changed(request, true);
+    this.#deps.reporter?.changed(request, true);
   }
 
   /** Adds a request whose origin is known. */
   adopt(request: PullRequest, origin: PullOrigin): void {
     request.origin = origin;
-    const older = live(this.#newest.get(request.reply));
-    request.older = older;
-    request.isSurplus = older !== null && (older.isCarriedOver || older.isSurplus);
-    this.#newest.set(request.reply, request);
-    if (++this.#size >= this.#sweepAt) {
+    const older = firstLive(this.#lastAdded.get(request.reply));
+    if (older !== null) {
+      request.follow(older);
+    }
+    this.#lastAdded.set(request.reply, request);
+    this.#size++;
+    if (this.#size >= this.#sweepAt) {
       this.#sweep();
     }
   }
 
-  /** The tally subtracts every delivery, but stops at zero. What it lacks is therefore never more than the earlier requests are owed. */
-  #uncountedBy(entry: string, previous: PullRequest): Owed {
-    const isCounted = (request: PullRequest): boolean => mayHaveEnteredAt(entry, request);
-    if (entry === unknownEntry || (isCounted(previous) && previous.origin.uncounted === 0)) {
-      return { messages: 0, bytes: 0 };
+  /** The request that was added last is the newest, unless it is a copy. */
+  #newestOrigin(lastAdded: PullRequest): PullOrigin {
+    if (!lastAdded.isCopy) {
+      return lastAdded.origin;
     }
-    const earlier: PullRequest[] = [];
-    for (
-      let one: PullRequest | null = previous;
-      one !== null && earlier.length < maxComparedPulls;
-      one = olderOf(one)
-    ) {
-      earlier.push(one);
-    }
-    const others = earlier.filter((one) => !isCounted(one));
-    for (const other of others.filter(({ isMixed }) => !isMixed)) {
-      other.isMixed = true;
-      this.#core.deps.reporter?.changed(other, true);
-    }
-    if (entry === noEntry || entry === ownEntry) {
-      return { messages: 0, bytes: 0 };
-    }
-    const owed = owedTo(earlier);
-    const [last] = earlier
-      .filter(isCounted)
-      .sort((one, other) => other.origin.ordinal - one.origin.ordinal);
-    // A tally without messages also forgets its bytes.
-    if (last === undefined || last.origin.uncounted >= owed.messages) {
-      return owed;
-    }
-    const least = owedTo(others);
-    return {
-      messages: Math.max(least.messages, last.origin.uncounted),
-      bytes: Math.max(least.bytes, Math.min(owed.bytes, last.origin.uncountedBytes)),
-    };
+    return (this.openOf(lastAdded.reply).at(-1) ?? lastAdded).origin;
   }
 
+  /** The client has left the other entry servers, whose tallies now miss deliveries. The followers need exact copies of their requests. */
+  #markOthersAsMixed(entry: string, earlier: readonly PullRequest[]): void {
+    for (const request of earlier) {
+      if (!mayHaveEnteredAt(entry, request) && request.inboxOrigins === "single") {
+        request.becomeMixed();
+        this.#deps.reporter?.changed(request, true);
+      }
+    }
+  }
+
+  /** Drops the requests that are no longer live. It runs when the size has doubled, so its cost per request is constant. */
   #sweep(): void {
     this.#size = 0;
-    for (const [reply, newest] of this.#newest) {
-      if (live(newest) === null) {
-        this.#newest.delete(reply);
+    for (const [reply, lastAdded] of this.#lastAdded) {
+      if (firstLive(lastAdded) === null) {
+        this.#lastAdded.delete(reply);
         continue;
       }
-      for (let one: PullRequest | null = newest; one !== null; one = olderOf(one)) {
+      for (let one: PullRequest | null = lastAdded; one !== null; one = nextLive(one)) {
         this.#size++;
       }
     }
@@ -139,8 +133,50 @@ export class InboxRequests {
   }
 }
 
-/** The request, or the next older one for which a client still expects something. */
-function live(request: PullRequest | null = null): PullRequest | null {
+/** False in the ordinary case of a client that stays on one server, and behind a gateway, where the leader cannot tell. */
+function mayLackEarlierRequests(entry: string, previous: PullRequest): boolean {
+  const continuesExactTally = mayHaveEnteredAt(entry, previous) && previous.origin.uncounted === 0;
+  return entry !== unknownEntry && !continuesExactTally;
+}
+
+/** How much the client expects for the earlier requests beyond this entry server's tally. */
+function uncountedBy(entry: string, earlier: readonly PullRequest[]): Owed {
+  if (entry === noEntry || entry === ownEntry) {
+    // No server keeps a tally of the new request.
+    return nothing;
+  }
+  const owed = owedTo(earlier);
+  const [newestCounted] = earlier
+    .filter((request) => mayHaveEnteredAt(entry, request))
+    .sort((one, other) => other.origin.ordinal - one.origin.ordinal);
+  if (newestCounted === undefined) {
+    // The tally begins with the new request.
+    return owed;
+  }
+  const before = uncountedOf(newestCounted.origin);
+  if (before.messages >= owed.messages) {
+    // The tally has subtracted every delivery and stopped at zero, where it also forgets its bytes.
+    return owed;
+  }
+  // A delivery reduces the tally and what the client expects alike, so the difference stays. Requests through other servers can raise it.
+  const ofOthers = owedTo(earlier.filter((request) => !mayHaveEnteredAt(entry, request)));
+  return atLeast(atMost(before, owed), ofOthers);
+}
+
+/** The live requests from this one on, last added first. */
+function liveChainOf(
+  start: PullRequest | undefined,
+  maxLength = Number.POSITIVE_INFINITY,
+): readonly PullRequest[] {
+  const chain: PullRequest[] = [];
+  for (let one = firstLive(start); one !== null && chain.length < maxLength; one = nextLive(one)) {
+    chain.push(one);
+  }
+  return chain;
+}
+
+/** The request itself if it is live, and otherwise the next older one that is. */
+function firstLive(request: PullRequest | null = null): PullRequest | null {
   let one = request;
   while (one !== null && !one.hasState) {
     one = one.older;
@@ -148,8 +184,8 @@ function live(request: PullRequest | null = null): PullRequest | null {
   return one;
 }
 
-/** Also unlinks the requests in between, which have ended. */
-function olderOf(request: PullRequest): PullRequest | null {
-  request.older = live(request.older);
+/** Returns the next older live request, and unlinks those in between. */
+function nextLive(request: PullRequest): PullRequest | null {
+  request.older = firstLive(request.older);
   return request.older;
 }

@@ -5,7 +5,7 @@ import { assert } from "../../../../base/assert.ts";
 import { backoffMillis } from "../../../../base/backoff.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import { OneShotTimer } from "../../../consumer/one-shot-timer.ts";
-import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import {
   maxOrphanMillis,
   maxParkedPollMillis,
@@ -15,6 +15,11 @@ import {
 
 /** An "answered" request has got a status at its return address. */
 export type ParkOutcome = "reachable" | "answered" | "abandoned";
+
+export interface ParkListener {
+  /** The request is no longer parked. The listener must queue or close it. */
+  onUnparked(request: PullRequest, outcome: ParkOutcome): void;
+}
 
 interface Parked {
   readonly requests: PullRequest[];
@@ -27,13 +32,13 @@ export class ParkedPulls {
   /** When a request last had a subscriber behind a quiet link. That keeps its consumer active. */
   subscribedAt: number = Number.NEGATIVE_INFINITY;
   readonly #core: ConsumerCore;
-  readonly #onEnded: (request: PullRequest, outcome: ParkOutcome) => void;
+  readonly #listener: ParkListener;
   readonly #timer: OneShotTimer;
   readonly #byReply: Map<string, Parked> = new Map();
 
-  constructor(core: ConsumerCore, onEnded: (request: PullRequest, outcome: ParkOutcome) => void) {
+  constructor(core: ConsumerCore, listener: ParkListener) {
     this.#core = core;
-    this.#onEnded = onEnded;
+    this.#listener = listener;
     this.#timer = new OneShotTimer(core.deps);
   }
 
@@ -45,7 +50,7 @@ export class ParkedPulls {
     const wakeAt = this.#core.now + waitMillis;
     const abandonAt = wakeAt + maxReconnectMillis;
     const parked = this.#byReply.get(request.reply) ?? { requests: [], wakeAt, abandonAt };
-    request.isCarriedOver = true;
+    request.enter("parked");
     parked.requests.push(request);
     this.#byReply.set(request.reply, parked);
     this.size++;
@@ -71,10 +76,10 @@ export class ParkedPulls {
   remove(request: PullRequest): void {
     const requests = this.#byReply.get(request.reply)?.requests ?? [];
     const at = requests.lastIndexOf(request);
-    if (at !== -1) {
-      requests.splice(at, 1);
-      this.size--;
-    }
+    assert(at !== -1, "a parked pull request is listed under its reply subject");
+    request.leave("parked");
+    requests.splice(at, 1);
+    this.size--;
     if (requests.length === 0) {
       this.#byReply.delete(request.reply);
     }
@@ -84,7 +89,14 @@ export class ParkedPulls {
     const requests = this.#byReply.get(reply)?.requests ?? [];
     this.#byReply.delete(reply);
     this.size -= requests.length;
+    for (const request of requests) {
+      request.leave("parked");
+    }
     return requests;
+  }
+
+  takeAll(): readonly PullRequest[] {
+    return [...this.#byReply.keys()].flatMap((reply) => this.take(reply));
   }
 
   #poll(attempt: number): void {
@@ -92,7 +104,7 @@ export class ParkedPulls {
       const outcome = this.#settle(reply, parked);
       if (outcome !== null) {
         for (const request of this.take(reply)) {
-          this.#onEnded(request, outcome);
+          this.#listener.onUnparked(request, outcome);
         }
       }
     }

@@ -1,17 +1,17 @@
-// Continues a consumer's pull requests on a new leader. It merges the copies that it has from the previous leader with the requests that
-// other servers resume, so that each is served once.
+// Continues a consumer's pull requests on a new leader. Up to three servers send their view of the same request, in any order, and this
+// file merges them by reply subject so that the request is served once.
 
+import { unreachable } from "../../../../base/assert.ts";
 import { byteTextBytes } from "../../../../base/byte-text.ts";
 import { hasReturnAddress } from "../../../../broker/imports/return-address.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
-import { ownEntry, PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import type { WaitingPulls } from "../../../consumer/failover-hooks.ts";
+import { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import {
-  anyTerm,
-  type ContinuedReply,
   noEntry,
   type OpenPull,
+  ownEntry,
   type PullOrigin,
-  type Reportable,
   unknownEntry,
   unknownOrigin,
 } from "../../../stream/receiver-state.ts";
@@ -21,235 +21,226 @@ import {
   maxOrphanMillis,
   resumeBurstMillis,
 } from "../../timing.ts";
-import type { Resumption } from "../resumed-pull.ts";
+import type { ResumedTally, Resumption } from "../resumed-pull.ts";
+import { ContinuedReplies } from "./continued-replies.ts";
 import type { InboxRequests } from "./inbox-requests.ts";
 import type { ParkedPulls } from "./parked-pulls.ts";
 import { applyTally } from "./tally-correction.ts";
 
-/** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */
-const maxContinuedPerWaiting = 2;
-
-interface Continued extends Reportable {
-  hasState: boolean;
-  state: ContinuedReply;
-  /** The requests that waited in a link to the former leader were repeated to this one. */
-  isRepeated?: boolean;
+export interface PullTakeoverDeps {
+  readonly core: ConsumerCore;
+  readonly receiver: Pick<WaitingPulls, "enqueue" | "dequeue" | "close">;
+  /** These two are created on first use, because a leader may take over very many idle consumers. */
+  readonly parked: () => ParkedPulls;
+  readonly inboxes: () => InboxRequests;
+  /** How long a copy is parked so that a better view can replace it. It is 0 after a handover, whose copies are exact. */
+  readonly settleMillis: number;
 }
 
-export interface TakeoverTarget {
-  readonly parked: ParkedPulls;
-  readonly inboxes: InboxRequests;
-  enqueue(request: PullRequest): void;
-  /** Removes the request from the queue or from the parked ones. */
-  dequeue(request: PullRequest): void;
-  /** Ends the request without a status. */
-  close(request: PullRequest): void;
-}
-
+/**
+ * The views of a request, best first:
+ *
+ * | Source                      | Knows                        | Replaces                  | Is served            |
+ * |-----------------------------|------------------------------|---------------------------|----------------------|
+ * | The entry server, "entry"   | What the client has received | What its tally counts     | At once              |
+ * | The former leader, "leader" | What it has sent             | The parked requests       | After `settleMillis` |
+ * | This replica, `inherit`     | The last report              | Nothing                   | After `settleMillis` |
+ *
+ * A "late" request was never reported or tallied, so it replaces nothing and is served at once.
+ *
+ * For a request from another server, call `isOutdated`, `replaceOlder` and `resume` in that order.
+ */
 export class PullTakeover {
-  readonly #core: ConsumerCore;
-  readonly #target: TakeoverTarget;
-  readonly #settleMillis: number;
-  /** The reply subjects whose requests have continued on this leader, or on an earlier one. Oldest first. */
-  readonly #continued: Map<string, Continued> = new Map();
+  readonly continued: ContinuedReplies;
+  readonly #deps: PullTakeoverDeps;
 
-  constructor(core: ConsumerCore, target: TakeoverTarget, settleMillis: number) {
-    this.#core = core;
-    this.#target = target;
-    this.#settleMillis = settleMillis;
+  constructor(deps: PullTakeoverDeps) {
+    this.#deps = deps;
+    this.continued = new ContinuedReplies(deps.core);
   }
 
+  /** Continues a request from this replica's copy. One that has just expired is continued too, so that its client gets a status. */
   inherit(pull: OpenPull): void {
-    const { now } = this.#core;
-    if (now < pull.expiresAt + maxLateStatusMillis) {
-      const wanted = { ...pull, expiresMillis: 0 };
-      const request = new PullRequest(
-        pull.consumer,
-        byteTextBytes(pull.reply),
-        pull.reply,
-        wanted,
-        now,
-      );
-      request.expiresAt = pull.expiresAt;
-      request.heartbeatAt = pull.heartbeatAt;
-      request.delivered = pull.delivered;
-      this.#adopt(request, pull.origin);
-      const isFar =
-        this.#settleMillis > 0 &&
-        this.#core.accountClient.locateInbox?.(pull.reply).includes("gateway");
-      this.#add(request, this.#settleMillis + (isFar ? farPullSettleMillis : 0));
-    }
-  }
-
-  /** Removes the requests that a resumed one replaces. Returns false if that one is outdated itself. */
-  prepare(request: PullRequest, resumption: Resumption): boolean {
-    const { source, isFirst, leftMillis, term } = resumption;
-    const { reply } = request;
-    request.expiresAt = Math.min(request.expiresAt, this.#core.now + leftMillis);
-    if (source === "entry") {
-      this.#correct(request, resumption);
-    } else if (source === "leader") {
-      const isResumed = this.#target.parked
-        .find(reply)
-        ?.some((one) => one.isInherited && !one.isCopy);
-      if (isResumed || term <= (this.#continued.get(reply)?.state.outdatedTerm ?? -1)) {
-        return false;
-      }
-      for (const copy of isFirst ? this.#target.parked.take(reply) : []) {
-        request.pinId ||= copy.pinId;
-        this.#target.close(copy);
-      }
-    } else if (resumption.isRepeated) {
-      this.#remember(this.#stateOf(reply, 0, 0)).isRepeated = true;
-    } else {
-      return !this.#continued.get(reply)?.isRepeated;
-    }
-    return true;
-  }
-
-  /** Replaces the requests that an entry server has counted, apart from what its tally lacks. */
-  #correct(request: PullRequest, { isFirst, isIdle, tally }: Resumption): void {
-    // Without a tally, each request of an idle inbox replaces its own share.
-    if (!isFirst && (tally !== null || !isIdle)) {
+    const { core, settleMillis } = this.#deps;
+    const { now } = core;
+    if (now >= pull.expiresAt + maxLateStatusMillis) {
       return;
     }
-    const open = this.#target.inboxes
-      .openOf(request.reply)
-      .filter(({ isCopy }) => isFirst || isCopy);
-    const { kept, replaced } = applyTally(
-      open,
-      request,
-      tally && { ...tally, entry: this.#entryOf(tally.entry) },
-      isIdle,
-      this.#settleMillis,
-    );
-    for (const copy of [...kept, ...replaced]) {
-      // The entry server does not know that the request was pinned.
-      request.pinId ||= copy.pinId;
-    }
-    for (const copy of replaced) {
-      this.#target.close(copy);
-    }
-    for (const copy of kept) {
-      copy.isCopy = true;
-      copy.isForwarded = false;
-      this.#target.dequeue(copy);
-      this.#add(copy, Math.max(this.#settleMillis, resumeBurstMillis));
-    }
+    const request = requestFrom(pull, now);
+    this.#addCopy(request, pull.origin);
+    const isFar =
+      settleMillis > 0 && core.accountClient.locateInbox?.(pull.reply).includes("gateway");
+    this.#place(request, settleMillis + (isFar ? farPullSettleMillis : 0));
   }
 
-  #entryOf(entry: string): string {
-    return entry === this.#core.deps.stream.pullCluster?.serverId ? ownEntry : entry;
-  }
-
-  resume(request: PullRequest, { source, origin, tally }: Resumption): void {
-    if (source === "entry") {
-      const entry = tally?.hasMoved ? noEntry : this.#entryOf(tally?.entry ?? unknownEntry);
-      this.#target.inboxes.add(request, entry);
-      if (tally?.hasMoved && tally.sinceAt < request.origin.sinceAt) {
-        // After the next failure, this shows that the tally of the client's new server is incomplete.
-        request.origin = { ...request.origin, sinceAt: tally.sinceAt };
+  /** Whether this leader has a better view of the request, or has already begun to serve it. */
+  isOutdated(reply: string, { source, term, isRepeated }: Resumption): boolean {
+    switch (source) {
+      case "entry":
+        return false;
+      case "leader": {
+        const parked = this.#deps.parked().find(reply) ?? [];
+        return (
+          parked.some(({ history }) => history === "resumed") ||
+          this.continued.isOutdated(reply, term)
+        );
       }
+      case "late":
+        // The former leader has passed on the original of a request that its sender has repeated.
+        return !isRepeated && this.continued.wasRepeated(reply);
+      default:
+        return unreachable(source);
+    }
+  }
+
+  /** Removes the worse views of the request. */
+  replaceOlder(request: PullRequest, resumption: Resumption): void {
+    const { source, isFirst, isRepeated } = resumption;
+    if (source === "entry") {
+      this.#replaceTallied(request, resumption);
+    } else if (source === "leader" && isFirst) {
+      this.#replaceParked(request);
+    } else if (source === "late" && isRepeated) {
+      this.continued.addRepeated(request.reply);
+    }
+  }
+
+  /** Whether `resume` would park the request instead of queueing it. */
+  wouldPark(reply: string, { source }: Resumption): boolean {
+    return source === "leader" || !this.#deps.parked().isReachable(reply);
+  }
+
+  /** Queues or parks a request that the consumer has admitted. */
+  resume(request: PullRequest, { source, origin, tally, leftMillis }: Resumption): void {
+    // The body may state a later expiry, because a valid request must last for two heartbeats.
+    request.expiresAt = Math.min(request.expiresAt, this.#deps.core.now + leftMillis);
+    if (source === "entry") {
+      this.#addResumed(request, tally);
     } else {
-      this.#adopt(request, origin ?? unknownOrigin);
+      this.#addCopy(request, origin ?? unknownOrigin);
     }
-    this.#add(request, source === "leader" ? Math.max(this.#settleMillis, resumeBurstMillis) : 0);
+    this.#place(request, source === "leader" ? this.#correctionMillis : 0);
   }
 
-  #adopt(request: PullRequest, origin: PullOrigin): void {
-    request.isCopy = true;
-    this.#target.inboxes.adopt(request, { ...origin, entry: this.#entryOf(origin.entry) });
+  /** This leader has begun to serve the reply subject. Its successors need to know that only after a failure. */
+  onContinued(reply: string): void {
+    this.continued.add(reply, this.#deps.settleMillis > 0 ? maxOrphanMillis : 0);
   }
 
-  /** The client did not return in time. It may be connected to a former leader that is still cut off. */
-  onAbandoned({ reply }: PullRequest): void {
-    this.#forget(reply);
-  }
-
-  onContinued({ reply }: PullRequest): void {
-    this.#remember(this.#stateOf(reply, anyTerm, this.#settleMillis > 0 ? maxOrphanMillis : 0));
-  }
-
-  #stateOf(reply: string, outdatedTerm: number, millis: number): ContinuedReply {
-    const { deps, now } = this.#core;
-    return {
-      kind: "continued",
-      consumer: deps.name,
-      reply,
-      outdatedTerm,
-      untilMillis: now + millis,
-    };
-  }
-
-  inheritContinued(state: ContinuedReply): void {
-    if (this.#core.now < state.untilMillis) {
-      this.#remember(state);
-    }
-  }
-
-  get reportables(): Iterable<Reportable> {
-    return this.#continued.values();
-  }
-
-  /** The reply subjects for which a successor that knows no terms may ignore all former leaders. */
-  get continued(): readonly ContinuedReply[] {
-    const { now } = this.#core;
-    return Array.from(this.#continued.values(), ({ state }) => state).filter(
-      ({ outdatedTerm, untilMillis }) => outdatedTerm === anyTerm && now < untilMillis,
-    );
-  }
-
-  clear(): void {
-    for (const reply of this.#continued.keys()) {
-      this.#forget(reply);
-    }
-  }
-
+  /** A stopping entry server has sent the final status of a request that came through a service import. */
   onEndedByEntry(reply: string): void {
     // Such a subject belongs to one request, which must not get a second status.
     if (hasReturnAddress(reply)) {
-      for (const request of this.#target.inboxes.openOf(reply)) {
-        this.#target.close(request);
+      for (const request of this.#deps.inboxes().openOf(reply)) {
+        this.#deps.receiver.close(request);
       }
     }
   }
 
-  #remember(state: ContinuedReply): Continued {
-    const { config, deps, now } = this.#core;
-    const item = this.#continued.get(state.reply) ?? { reportId: 0, hasState: false, state };
-    const outdatedTerm = Math.max(item.state.outdatedTerm, state.outdatedTerm);
-    const untilMillis = Math.max(item.state.untilMillis, state.untilMillis);
-    item.state = { ...state, outdatedTerm, untilMillis };
-    item.hasState = now < untilMillis;
-    deps.reporter?.changed(item, true);
-    this.#continued.delete(state.reply);
-    this.#continued.set(state.reply, item);
-    if (this.#continued.size > maxContinuedPerWaiting * config.maxWaiting) {
-      const [oldest = ""] = this.#continued.keys();
-      this.#forget(oldest);
-    }
-    return item;
-  }
-
-  #forget(reply: string): void {
-    const item = this.#continued.get(reply);
-    if (item !== undefined) {
-      this.#continued.delete(reply);
-      item.hasState = false;
-      this.#core.deps.reporter?.changed(item, true);
+  #replaceParked(request: PullRequest): void {
+    const parked = this.#deps.parked().take(request.reply);
+    takeOverPin(request, parked);
+    for (const copy of parked) {
+      this.#deps.receiver.close(copy);
     }
   }
 
-  #add(request: PullRequest, waitMillis: number): void {
-    const { deps } = this.#core;
-    request.isInherited = true;
-    request.isCarriedOver = true;
-    deps.reporter?.changed(request, true);
-    if (waitMillis === 0 && this.#target.parked.isReachable(request.reply)) {
-      this.onContinued(request);
-      this.#target.enqueue(request);
+  /** Replaces the requests that an entry server has counted, apart from what its tally lacks. */
+  #replaceTallied(request: PullRequest, resumption: Resumption): void {
+    const { receiver, settleMillis } = this.#deps;
+    const { tally, isIdle } = resumption;
+    const { kept, replaced } = applyTally(this.#replaceableBy(request.reply, resumption), request, {
+      tally: tally && { ...tally, entry: this.#localNameOf(tally.entry) },
+      isIdle,
+      settleMillis,
+    });
+    takeOverPin(request, [...kept, ...replaced]);
+    for (const copy of replaced) {
+      receiver.close(copy);
+    }
+    for (const copy of kept) {
+      receiver.dequeue(copy);
+      copy.becomeCopy();
+      this.#place(copy, this.#correctionMillis);
+    }
+  }
+
+  /** A tally describes all resumed requests of its reply subject, so the first of them makes the whole correction. */
+  #replaceableBy(reply: string, { isFirst, isIdle, tally }: Resumption): readonly PullRequest[] {
+    const inboxes = this.#deps.inboxes();
+    if (isFirst) {
+      return inboxes.openOf(reply);
+    }
+    // Without a tally, each request of an idle inbox replaces its own share of the copies.
+    if (tally === null && isIdle) {
+      return inboxes.openOf(reply).filter(({ isCopy }) => isCopy);
+    }
+    return [];
+  }
+
+  #addResumed(request: PullRequest, tally: ResumedTally | null): void {
+    const inboxes = this.#deps.inboxes();
+    request.becomeResumed();
+    if (tally === null) {
+      inboxes.add(request, unknownEntry);
+    } else if (tally.hasMoved) {
+      // The entry server drops this tally. After the next failure, the early start shows that the tally of the client's new server is incomplete.
+      inboxes.add(request, noEntry);
+      request.origin = {
+        ...request.origin,
+        sinceAt: Math.min(request.origin.sinceAt, tally.sinceAt),
+      };
     } else {
-      this.#target.parked.add(request, waitMillis);
+      inboxes.add(request, this.#localNameOf(tally.entry));
     }
+  }
+
+  #addCopy(request: PullRequest, origin: PullOrigin): void {
+    request.becomeCopy();
+    this.#deps.inboxes().adopt(request, { ...origin, entry: this.#localNameOf(origin.entry) });
+  }
+
+  /** Queues the request, or parks it for `waitMillis` and then until its client is reachable. */
+  #place(request: PullRequest, waitMillis: number): void {
+    const { core, receiver, parked } = this.#deps;
+    core.deps.reporter?.changed(request, true);
+    if (waitMillis === 0 && parked().isReachable(request.reply)) {
+      this.onContinued(request.reply);
+      receiver.enqueue(request);
+    } else {
+      parked().add(request, waitMillis);
+    }
+  }
+
+  /** Even after a handover, a copy waits for the other requests that the same server is sending. */
+  get #correctionMillis(): number {
+    return Math.max(this.#deps.settleMillis, resumeBurstMillis);
+  }
+
+  /** This leader may have been the request's entry server itself. */
+  #localNameOf(entry: string): string {
+    return entry === this.#deps.core.deps.stream.pullCluster?.serverId ? ownEntry : entry;
+  }
+}
+
+function requestFrom(pull: OpenPull, now: number): PullRequest {
+  const { consumer, reply } = pull;
+  const request = new PullRequest(
+    consumer,
+    byteTextBytes(reply),
+    reply,
+    { ...pull, expiresMillis: 0 },
+    now,
+  );
+  request.expiresAt = pull.expiresAt;
+  request.heartbeatAt = pull.heartbeatAt;
+  request.delivered = pull.delivered;
+  return request;
+}
+
+/** The sender of a resumed request may not know that a leader has pinned it. */
+function takeOverPin(request: PullRequest, older: readonly PullRequest[]): void {
+  if (request.pinId === "") {
+    request.pinId = older.find(({ pinId }) => pinId !== "")?.pinId ?? "";
   }
 }

@@ -1,103 +1,142 @@
-// Decides which of a reply subject's open pull requests an entry server's resumed ones replace, and how much of them must stay because
-// its tally lacks it. In doubt a client gets too much, because it may wait forever for too little.
+// Corrects a new leader's copies of one reply subject's pull requests with a tally, which is the entry server's count of what the client
+// still expects. The resumed requests normally replace the copies. But a tally lacks the requests that took another way, and that much of
+// the copies must stay (docs/internals/handover.md#what-a-tally-lacks).
 
-import type { PullRequest } from "../../../consumer/receive/pull-queue.ts";
+import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import { noEntry, type PullOrigin, unknownEntry } from "../../../stream/receiver-state.ts";
 import { maxResumeDelayMillis } from "../../timing.ts";
 import type { Owed, ResumedTally } from "../resumed-pull.ts";
-import { mayHaveEnteredAt, owedTo } from "./inbox-requests.ts";
+import { mayHaveEnteredAt, uncountedOf } from "./inbox-requests.ts";
+import { atMost, minus, nothing, owedTo, plus } from "./owed.ts";
 
-const nothing: Owed = { messages: 0, bytes: 0 };
+export interface TallyEvidence {
+  /** Null from an older release, and for a service import. The resumed request then stands for the whole tally. */
+  readonly tally: ResumedTally | null;
+  /** The entry server saw no delivery shortly before the failure. */
+  readonly isIdle: boolean;
+  /** The time that entry servers have to resume their requests. */
+  readonly settleMillis: number;
+}
 
-/** The requests that the tally does not count are in neither list. */
+/** The requests that the tally does not count are in neither list, and stay unchanged. */
 export interface Correction {
   /** These have been reduced to what the tally lacks. */
   readonly kept: readonly PullRequest[];
+  /** The caller must close these. */
   readonly replaced: readonly PullRequest[];
 }
 
-/** `open` is oldest first, and `first` is the first resumed request. See `Resumption.isIdle`. */
+/**
+ * `open` lists the leader's requests of the reply subject, oldest first. `resumed` is the request that carried the tally, and may be
+ * reduced too. In doubt a client gets too much, because it may wait forever for too little.
+ */
 export function applyTally(
   open: readonly PullRequest[],
-  first: PullRequest,
-  tally: ResumedTally | null,
-  isIdle: boolean,
-  settleMillis: number,
+  resumed: PullRequest,
+  { tally, isIdle, settleMillis }: TallyEvidence,
 ): Correction {
-  const counted = open.filter((one) => isCounted(one, tally));
+  const counted = open.filter((request) => isCountedBy(tally, request));
   const newest = counted.at(-1)?.origin;
   if (newest === undefined) {
     return { kept: [], replaced: [] };
   }
   const copied = owedTo(counted);
-  const owed = tally?.owed ?? owedTo([first]);
-  if (tally?.hasMoved && tally.count === 1 && owed.messages === first.left) {
-    // The copy is that of the tally's only request, and either of them may lack deliveries.
-    first.left = Math.min(first.left, copied.messages);
-  }
+  const tallied = tally?.owed ?? owedTo([resumed]);
+
   let lacking = nothing;
   if (tally?.entry === unknownEntry) {
-    lacking = beganAfter(tally, newest, settleMillis) ? minus(copied, tally.reported) : nothing;
-  } else if (tally !== null && newest.uncounted > 0) {
-    // The earlier requests of other servers stay, and cover a part of that.
-    const covered = owedTo(
-      open.filter((one) => !isCounted(one, tally) && one.origin.ordinal < newest.ordinal),
-    );
-    const { messages, bytes } = tally.spare;
-    lacking = minus(
-      { messages: newest.uncounted + messages, bytes: newest.uncountedBytes + bytes },
-      covered,
-    );
+    lacking = lackingBehindGateway(tally, newest, copied, settleMillis);
+  } else if (tally !== null) {
+    lacking = lackingInCluster(tally, newest, open);
   }
-  // The copies of an idle inbox are exact, apart from the requests that they lack.
-  const ifIdle = isIdle && owed.bytes === 0 ? copied.messages - owed.messages : 0;
-  const count = shrink(
-    counted,
-    Math.min(copied.messages, Math.max(lacking.messages, ifIdle)),
-    Math.min(copied.bytes, lacking.bytes),
-  );
-  const kept = counted.slice(0, count);
+  // The copies of an idle inbox have missed no delivery, so the client expects at least what they request.
+  const minMessages = isIdle && tallied.bytes === 0 ? copied.messages - tallied.messages : 0;
+  lacking = { ...lacking, messages: Math.max(lacking.messages, minMessages) };
+
+  if (isOnlyRequestOfMovedClient(resumed, tally)) {
+    // The copy and the tally describe the same request, and either may have missed deliveries.
+    resumed.left = Math.min(resumed.left, copied.messages);
+  }
+  const kept = shrinkTo(atMost(lacking, copied), counted);
   for (const copy of kept) {
+    // The origin of the next request is computed from the newest one, which must therefore outlast its copy.
     copy.origin = newest;
   }
-  return { kept, replaced: counted.slice(count) };
+  return { kept, replaced: counted.slice(kept.length) };
 }
 
-function isCounted(request: PullRequest, tally: ResumedTally | null): boolean {
-  if (tally?.entry === unknownEntry) {
-    // A newer request of a client that has moved came from its new server.
-    return request.origin.entry !== noEntry && (request.isCopy || !tally.hasMoved);
+function isCountedBy(tally: ResumedTally | null, request: PullRequest): boolean {
+  if (tally === null) {
+    return true;
   }
-  return tally === null || mayHaveEnteredAt(tally.entry, request);
+  if (tally.entry !== unknownEntry) {
+    return mayHaveEnteredAt(tally.entry, request);
+  }
+  // A gateway hides the entry server, so any forwarded request may be from there. The exception is a new one of a client that has left it.
+  const isFromNewServer = tally.hasMoved && !request.isCopy;
+  return request.origin.entry !== noEntry && !isFromNewServer;
 }
 
-/** A gateway hides the entry server, but a tally that is younger than the copies cannot cover them all. */
-function beganAfter(tally: ResumedTally, newest: PullOrigin, settleMillis: number): boolean {
-  return (
-    newest.ordinal > tally.count ||
-    tally.sinceAt > newest.sinceAt + maxResumeDelayMillis + settleMillis
+/**
+ * The previous leader knew the entry server, and recorded in the newest origin how much its tally lacks. Earlier requests of other servers
+ * stay anyway, and cover a part of that: if 6 messages are uncounted and such a request still wants 4, then 2 are lacking.
+ */
+function lackingInCluster(
+  tally: ResumedTally,
+  newest: PullOrigin,
+  open: readonly PullRequest[],
+): Owed {
+  if (newest.uncounted <= 0) {
+    return nothing;
+  }
+  const earlierOfOthers = open.filter(
+    (request) => !isCountedBy(tally, request) && request.origin.ordinal < newest.ordinal,
   );
+  const notResumed = plus(uncountedOf(newest), tally.spare);
+  return minus(notResumed, owedTo(earlierOfOthers));
 }
 
-function minus(one: Owed, other: Owed): Owed {
-  return { messages: one.messages - other.messages, bytes: one.bytes - other.bytes };
+/**
+ * The previous leader could not see whether the client changed servers behind the gateway. It has, if the tally has seen fewer requests
+ * than that leader or began later. The tally then replaces only its own requests that were old enough to have a copy.
+ */
+function lackingBehindGateway(
+  tally: ResumedTally,
+  newest: PullOrigin,
+  copied: Owed,
+  settleMillis: number,
+): Owed {
+  const hasMissedRequests = tally.count < newest.ordinal;
+  // The tally's start travels as an age, so it seems later by the time that the resumed request took to arrive.
+  const beganLater = tally.sinceAt > newest.sinceAt + maxResumeDelayMillis + settleMillis;
+  return hasMissedRequests || beganLater ? minus(copied, tally.reported) : nothing;
 }
 
-/** Limits the first requests to this amount, and returns their number. When one limit is used up, the last request gets the rest of the other. */
-function shrink(requests: readonly PullRequest[], maxMessages: number, maxBytes: number): number {
-  let [messages, bytes] = [maxMessages, maxBytes];
+function isOnlyRequestOfMovedClient(resumed: PullRequest, tally: ResumedTally | null): boolean {
+  return tally?.hasMoved === true && tally.count === 1 && tally.owed.messages === resumed.left;
+}
+
+/**
+ * Returns the oldest requests that add up to the amount, and resizes the last of them to fit. When either the messages or the bytes are
+ * used up, that request gets the whole rest of the other.
+ */
+function shrinkTo(amount: Owed, requests: readonly PullRequest[]): readonly PullRequest[] {
+  let { messages, bytes } = amount;
   if (messages <= 0 && bytes <= 0) {
-    return 0;
+    return [];
   }
-  for (const [at, request] of requests.entries()) {
+  const kept: PullRequest[] = [];
+  for (const request of requests) {
+    kept.push(request);
     const limitsBytes = request.bytesLeft > 0;
     if (messages <= request.left || (limitsBytes && bytes <= request.bytesLeft)) {
       request.left = Math.max(1, messages);
+      // A byte limit must stay above 0, which would mean no limit.
       request.bytesLeft = limitsBytes ? Math.max(1, bytes) : 0;
-      return at + 1;
+      break;
     }
     messages -= request.left;
     bytes -= request.bytesLeft;
   }
-  return requests.length;
+  return kept;
 }

@@ -6,7 +6,7 @@ import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import {
   unsentMessages,
   unsentOf,
-} from "../../../../../src/jetstream/failover/pulls/resumed-pull.ts";
+} from "../../../../../src/jetstream/failover/pulls/leader-notices.ts";
 import "../../../../support/property-seed.ts";
 
 test("unsent deliveries are read back, and only for the sender's term", () => {

@@ -1,0 +1,105 @@
+// Encodes the notices that entry servers and former leaders send to a consumer's new leader. They go to its pull subject without a reply
+// subject, so a leader of an earlier release ignores them.
+
+import { headerValue } from "../../../protocol/headers.ts";
+import {
+  anyTerm,
+  type ContinuedReply,
+  type LastDelivery,
+  type UnsentDelivery,
+} from "../../stream/receiver-state.ts";
+import { headerOf, type ResumeMessage, termHeader, termOf } from "./resumed-pull.ts";
+
+const deliveryHeader = "Midge-Last-Delivery";
+/** `<stream sequence> <consumer sequence> <age in ms>` */
+const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
+const endedHeader = "Midge-Ended-Pull";
+const continuedHeader = "Midge-Continued-Pull";
+/** `<ms for which it is remembered> <reply subject>` */
+const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const unsentHeader = "Midge-Unsent-Deliveries";
+/** `<stream sequence>:<delivery count>` */
+const unsentItem = /(\d{1,16}):(\d{1,10})/g;
+const unsentPerMessage = 128;
+
+/** `ack` is the end of the delivery's acknowledgement subject. */
+export function lastDeliveryMessage(ack: string, ageMillis: number): ResumeMessage {
+  const value = [...ack.split(".").slice(-4, -2), Math.ceil(ageMillis)].join(" ");
+  return { reply: "", headers: headerOf(deliveryHeader, value), body: new Uint8Array(0) };
+}
+
+export function lastDeliveryOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): LastDelivery | null {
+  const found = deliveryValue.exec(headerValue(headers, deliveryHeader) ?? "");
+  const [, streamSequence = 0, consumerSequence = 0, ageMillis = 0] = found?.map(Number) ?? [];
+  return (
+    found && {
+      kind: "delivery",
+      consumer,
+      streamSequence,
+      consumerSequence,
+      deliveredAt: now - ageMillis,
+    }
+  );
+}
+
+/** An entry server reports that it has sent the final status of an imported request. */
+export function endedMessage(reply: string): ResumeMessage {
+  return { reply: "", headers: headerOf(endedHeader, reply), body: new Uint8Array(0) };
+}
+
+export function endedReplyOf(headers: Uint8Array): string | null {
+  return headerValue(headers, endedHeader);
+}
+
+/** The leader of this term has recorded these deliveries, and stepped down before it could send them. */
+export function unsentMessages(
+  term: number,
+  unsent: readonly UnsentDelivery[],
+): readonly ResumeMessage[] {
+  return Array.from({ length: Math.ceil(unsent.length / unsentPerMessage) }, (_, at) => {
+    const items = unsent
+      .slice(at * unsentPerMessage, (at + 1) * unsentPerMessage)
+      .map(({ sequence, deliveries }) => `${sequence}:${deliveries}`);
+    const headers = headerOf(unsentHeader, items.join(" "), `${termHeader}: ${term}\r\n`);
+    return { reply: "", headers, body: new Uint8Array(0) };
+  });
+}
+
+/** Returns none unless they are from the leader of this term. */
+export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDelivery[] {
+  const value = termOf(headers) === term ? (headerValue(headers, unsentHeader) ?? "") : "";
+  return [...value.matchAll(unsentItem).take(unsentPerMessage)].map(([, sequence, deliveries]) => ({
+    sequence: Number(sequence),
+    deliveries: Number(deliveries),
+  }));
+}
+
+/** Only for a peer without the feature `continuedReplies`. */
+export function continuedMessage(
+  { reply, untilMillis }: ContinuedReply,
+  now: number,
+): ResumeMessage {
+  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
+  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
+}
+
+export function continuedReplyOf(
+  headers: Uint8Array,
+  consumer: string,
+  now: number,
+): ContinuedReply | null {
+  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
+  return reply === undefined
+    ? null
+    : {
+        kind: "continued",
+        consumer,
+        reply,
+        outdatedTerm: anyTerm,
+        untilMillis: now + Number(left),
+      };
+}
