@@ -132,7 +132,11 @@ export class VarintReader {
 
   /** Returns `likely`, and creates no string, if that is the text. */
   text(likely = ""): string {
-    const start = this.skip(this.size());
+    const size = this.size();
+    if (size === 0) {
+      return "";
+    }
+    const start = this.skip(size);
     const length = this.#at - start;
     const isSame = isByteTextAt(likely, this.#bytes, start, length);
     return isSame ? likely : byteTextAt(this.#bytes, start, length);

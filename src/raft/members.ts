@@ -103,11 +103,14 @@ function majorityIndex(
   let agreed = 0;
   for (const id of ids) {
     const index = indexOf(id);
+    if (index <= agreed) {
+      continue;
+    }
     let count = 0;
     for (const other of ids) {
       count += indexOf(other) >= index ? 1 : 0;
     }
-    agreed = count >= needed ? Math.max(agreed, index) : agreed;
+    agreed = count >= needed ? index : agreed;
   }
   return agreed;
 }

@@ -436,20 +436,37 @@ function readGroupItem(kind: number, reader: VarintReader, bytes: Uint8Array): G
 function readHeartbeat(reader: VarintReader): Heartbeat {
   const incarnation = reader.number();
   const notLeading: NotLeading[] = [];
-  for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
+  let report = "";
+  let level = 0;
+  let wallMillis = 0;
+  const rows = reader.number();
+  for (let row = 0; row < rows && !reader.isBroken; row++) {
     const group = reader.text();
-    notLeading.push({ group, from: reader.text() as MemberId, term: reader.number() });
+    const from = reader.text();
+    const term = reader.number();
+    const isOwn = group === "" && notLeading.length === 0;
+    if (isOwn && row === 0) {
+      report = from;
+      level = term;
+    } else if (isOwn && row === 1) {
+      wallMillis = term;
+    } else {
+      notLeading.push({ group, from: from as MemberId, term });
+    }
   }
-  const report = notLeading[0]?.group === "" ? notLeading[0].from : "";
-  const fitness =
-    report === "" ? [] : report.split(",", maxFitnessNumbers).map((text) => Number(text) >>> 0);
-  const takeOwn = (): number => (notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0);
   return {
     kind: "heartbeat",
     incarnation,
-    level: takeOwn(),
-    wallMillis: takeOwn(),
-    fitness,
+    level,
+    wallMillis,
+    fitness: fitnessOf(report),
     notLeading,
   };
+}
+
+function fitnessOf(report: string): readonly number[] {
+  if (report.includes(",")) {
+    return report.split(",", maxFitnessNumbers).map((text) => Number(text) >>> 0);
+  }
+  return report === "" ? [] : [Number(report) >>> 0];
 }

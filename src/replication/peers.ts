@@ -2,7 +2,6 @@
 
 import { FreezeDetector, missedElection, missedHeartbeats } from "../base/freeze-detector.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
-import { bigNanosPerMilli } from "../base/time-units.ts";
 import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import type { ServerFitness } from "./fitness.ts";
 import type { Heartbeat, NotLeading } from "./frame.ts";
@@ -45,7 +44,7 @@ export interface Silence {
 
 export interface PeersOwner {
   readonly monotonicMillis: number;
-  readonly wallNanos: bigint;
+  readonly wallMillis: number;
   readonly fitness: ServerFitness;
   /** The group may post more data to a peer. */
   onDrained(group: string): void;
@@ -216,7 +215,7 @@ export class Peers {
   }
 
   get #wallMillis(): number {
-    return Math.max(0, Number(this.#owner.wallNanos / bigNanosPerMilli));
+    return Math.max(0, Math.floor(this.#owner.wallMillis));
   }
 
   postHeartbeat(id: PeerId): void {

@@ -358,6 +358,10 @@ export class Replicator {
     return this.#options.storage.random;
   }
 
+  get wallMillis(): number {
+    return this.#options.storage.clock.wallMillis();
+  }
+
   get wallNanos(): bigint {
     return this.#options.storage.clock.wallNanos();
   }
@@ -588,7 +592,9 @@ export class Replicator {
       group.tick();
     }
     this.#snapshots.tick();
-    this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
+    if (this.#demand.untrimmed.size > 0) {
+      this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
+    }
     if (this.#ticks % trimTicks === 0) {
       this.#reviewReceiving();
       this.#compaction.trim(this.#ticks);

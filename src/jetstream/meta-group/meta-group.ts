@@ -246,14 +246,12 @@ export class MetaGroup {
       group.readIndex.retry();
       this.currency.advance();
     }
-    if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
+    const isJoining = this.#bootstrap.group === "" || this.#leaderTicks < currentTicks;
+    if (isJoining && group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#bootstrap.settled(group.name, this.isOfOthers);
-      if (this.#leaderTicks < currentTicks) {
-        // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
-        const hasAll =
-          group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
-        this.#leaderTicks += hasAll ? 1 : 0;
-      }
+      // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
+      const hasAll = group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
+      this.#leaderTicks += hasAll ? 1 : 0;
     }
     this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
     if (this.#ticks % repeatTicks === 0) {
@@ -543,7 +541,7 @@ export class MetaGroup {
 
   /** Whether this server leads a group of one and has no replicated stream, so that no other server depends on the group. */
   get #isAlone(): boolean {
-    return this.#isOnlyMember && this.isLeading;
+    return this.isLeading && this.#isOnlyMember;
   }
 
   get #isOnlyMember(): boolean {
