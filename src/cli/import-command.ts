@@ -5,8 +5,9 @@ import { ServerError } from "../base/server-error.ts";
 import { trimEnd } from "../base/trim.ts";
 import { configure } from "../config/load.ts";
 import { defaultJetStreamOptions } from "../config/options/options.ts";
-import { acceptClusterPlan, declareServerLost } from "../server/import-directory.ts";
+import { acceptClusterPlan } from "../server/import-directory.ts";
 import {
+  declareServerLost,
   describeStream,
   describeTotals,
   type ImportListener,

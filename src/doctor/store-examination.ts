@@ -5,19 +5,18 @@ import { plural } from "../base/plural.ts";
 import { DiskError, failureOf } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { openStore } from "../jetstream/assets/stream-host.ts";
-import { decodeConsumerDescription } from "../jetstream/consumer/config/consumer-config-json.ts";
-import { natsServerStoreProblem } from "../jetstream/store/file/nats-server-store.ts";
-import type { MessageStore } from "../jetstream/store/message-store.ts";
-import { MessageView } from "../jetstream/store/message-view.ts";
-import type { RemoteObject } from "../jetstream/store/store-tier.ts";
-import type { FoundConsumer, FoundStream, Stores } from "../jetstream/store/stores.ts";
-import { SubjectFilter } from "../jetstream/store/subject-filter.ts";
-import { attemptRead } from "../jetstream/store/unreadable.ts";
-import type { StreamConfig } from "../jetstream/stream/config/stream-config.ts";
-import { decodeStreamDescription } from "../jetstream/stream/config/stream-config-json.ts";
-import { tierConfigOf } from "../jetstream/stream/config/tier-config.ts";
-import { backlogOf } from "../jetstream/tier/upload/upload-plan.ts";
+import { natsServerStoreProblem } from "../jetstream/public/engine.ts";
+import { type MessageStore, type StreamConfig, tierConfigOf } from "../jetstream/public/status.ts";
+import {
+  backlogOf,
+  decodeConsumerDescription,
+  decodeStreamDescription,
+  type FoundConsumer,
+  type FoundStream,
+  findDamage,
+  openStore,
+} from "../jetstream/public/store-inspection.ts";
+import type { Stores } from "../jetstream/public/stores.ts";
 import { type Diagnostic, formatRanges } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
 import type { AdjustableLog } from "../ports/log.ts";
@@ -155,9 +154,7 @@ async function* examineMessages(
     yield unreadable(subject, failure?.message ?? "");
     return;
   }
-  const unread = isThorough ? attemptRead(() => readAll(store)) : [];
-  const damaged = unread === "unavailable" ? [] : unread;
-  const lost = [...new Set([...(store.lost?.sequences ?? []), ...damaged])].sort((a, b) => a - b);
+  const { lost, hasReadErrors, unindexed } = findDamage(store, isThorough);
   if (lost.length > 0) {
     yield {
       severity: "error",
@@ -166,7 +163,6 @@ async function* examineMessages(
       advice: restoreAdvice,
     };
   }
-  const unindexed = store.failure === null && unread === "unavailable" ? countUnindexed(store) : 0;
   if (unindexed > 0) {
     yield {
       severity: "error",
@@ -174,19 +170,13 @@ async function* examineMessages(
       problem: `the local index of ${plural(unindexed, "object")} is missing or damaged, so its messages were not examined`,
       advice: "start the server with access to the bucket, and it downloads the index again",
     };
-  } else if (store.failure !== null || unread === "unavailable") {
+  } else if (store.failure !== null || hasReadErrors) {
     yield unreadable(subject, store.failure ?? "the disk returned read errors");
   }
   if (store.failure === null && tierConfigOf(config) !== null) {
     yield* examineTier(store, subject);
   }
   await store.close();
-}
-
-function countUnindexed({ tier }: MessageStore): number {
-  const isUnreadable = (object: RemoteObject): boolean =>
-    attemptRead(() => tier?.indexOf(object)) === "unavailable";
-  return tier?.objects.filter(isUnreadable).length ?? 0;
 }
 
 /** Uses only the local files, so it cannot find damage in the bucket. */
@@ -220,24 +210,6 @@ function unreadable(subject: string, reason: string): Diagnostic {
     problem: `its messages cannot be read: ${reason}`,
     advice: "copy the directory while it is still readable, and check the disk (dmesg, smartctl)",
   };
-}
-
-/** Returns the sequences that are in the index but cannot be read. Of remote messages, only the local metadata is read. */
-function readAll(store: MessageStore): readonly number[] {
-  const view = new MessageView();
-  const missing: number[] = [];
-  let next = store.state.firstSequence;
-  const skipTo = (end: number): void => {
-    for (next = store.nextPresent(next); next < end; next = store.nextPresent(next + 1)) {
-      missing.push(next);
-    }
-  };
-  while (store.describeNext(SubjectFilter.all, next, view)) {
-    skipTo(view.sequence);
-    next = view.sequence + 1;
-  }
-  skipTo(store.state.lastSequence + 1);
-  return missing;
 }
 
 async function* examineConsumer(

@@ -3,12 +3,27 @@
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
-import type { AccountUsageLimits } from "./api/api-context.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
 import { DiskHeadroom, type DiskSpace } from "./disk-headroom.ts";
 import { RemoteBudget, RemoteTotals } from "./remote-usage.ts";
 import type { Storage } from "./stream/config/stream-config.ts";
 import type { StorageBudget } from "./stream/stream-deps.ts";
+
+/** -1 means no limit. */
+export interface AccountUsageLimits {
+  readonly maxMemory: number;
+  readonly maxStorage: number;
+  readonly maxStreams: number;
+  readonly maxConsumers: number;
+  readonly maxAckPending: number;
+  readonly memoryMaxStreamBytes: number;
+  readonly storageMaxStreamBytes: number;
+  readonly maxBytesRequired: boolean;
+  /** The limit on the objects of tiered streams. Omitted means no limit. */
+  readonly maxRemoteBytes?: number;
+  /** Limits by tier: "R1" for streams with one replica, and so on. If set, the limits above are 0. */
+  readonly tiers?: Readonly<Record<string, AccountUsageLimits>>;
+}
 
 /** The minimum interval between log lines about exceeded server limits. */
 const alertEveryMillis = 10_000;

@@ -19,9 +19,9 @@ import type {
   ApiConsumer,
   ApiContext,
   ApiStream,
-} from "../jetstream/api/api-context.ts";
-import type { AssetFailure } from "../jetstream/assets/account-deps.ts";
-import type { Stores } from "../jetstream/store/stores.ts";
+  AssetFailure,
+} from "../jetstream/public/status.ts";
+import type { Stores } from "../jetstream/public/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";

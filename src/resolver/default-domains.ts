@@ -2,7 +2,7 @@
 // domain.
 
 import type { AccountOptions, MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/api/domain-subjects.ts";
+import { domainNames } from "../jetstream/public/api-routing.ts";
 
 const globalAccount = "$G";
 

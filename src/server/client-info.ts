@@ -3,7 +3,7 @@
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
 import { addressOf, isAnyAddress, isReachable, splitAddress } from "../formats/address.ts";
-import { apiLevel } from "../jetstream/engine-settings.ts";
+import { apiLevel } from "../jetstream/public/settings.ts";
 import type { Cluster, ConnectUrls } from "../links/cluster.ts";
 import { emptyServerInfo, type ServerInfo } from "../protocol/server-info.ts";
 import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";

@@ -4,12 +4,16 @@
 import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";
 import { ClientSession } from "../broker/session/client-session.ts";
-import { domainQueue } from "../jetstream/api/domain-subjects.ts";
-import type { HoldingDeps, Sender } from "../jetstream/failover/hold/holding-deps.ts";
-import { Holding } from "../jetstream/failover/holding.ts";
-import { watchLinkedPulls } from "../jetstream/failover/pulls/unconfirmed-pulls.ts";
-import { noEntry, unknownEntry } from "../jetstream/stream/receiver-state.ts";
-import type { StreamName } from "../jetstream/stream/stream-name.ts";
+import { domainQueue } from "../jetstream/public/api-routing.ts";
+import {
+  Holding,
+  type HoldingDeps,
+  noEntry,
+  type Sender,
+  type StreamName,
+  unknownEntry,
+  watchLinkedPulls,
+} from "../jetstream/public/failover.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";

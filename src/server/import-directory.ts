@@ -3,17 +3,9 @@
 
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
-import { nameHash } from "../config/account-hashes.ts";
 import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
-import { decode } from "../jetstream/codec.ts";
-import type { ImportFiles } from "../jetstream/nats-import/cluster-import.ts";
-import {
-  describePeer,
-  emptyInventory,
-  inventoryCodec,
-} from "../jetstream/nats-import/inventory.ts";
-import type { Fingerprint } from "../jetstream/nats-import/store-fingerprint.ts";
+import type { Fingerprint, ImportFiles } from "../jetstream/public/nats-import.ts";
 import type { Host } from "../ports/host.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import { readWhole, replaceFileNow } from "../storage/file/atomic-file.ts";
@@ -89,26 +81,9 @@ export function acceptClusterPlan(host: Host, parent: string): void {
   );
 }
 
-/** Makes the import stop waiting for a server, given by its name or peer ID. Returns a description of it. Throws ServerError. */
-export function declareServerLost(
-  host: Host,
-  options: JetStreamOptions,
-  parent: string,
-  server: string,
-): string {
-  const directory = pendingIn(host, parent);
-  const content = clusterImportFiles(host, options, parent).read("inventory");
-  const { peers, assignments } = (content && decode(inventoryCodec, content)) ?? emptyInventory;
-  const names = new Map([[nameHash(host.crypto, server), server]]);
-  const peer = peers.find((one) => one === server || names.has(one));
-  if (peer === undefined) {
-    throw new ServerError(
-      "import",
-      `the cluster had no server "${server}": its peer IDs are ${peers.join(", ")}`,
-    );
-  }
+/** Makes the import stop waiting for a peer. `directory` is the result of `pendingIn`. */
+export function markPeerLost(host: Host, directory: string, peer: string): void {
   replaceFileNow(openClusterStorage(host), directory, lostPrefix + peer, new Uint8Array(0));
-  return describePeer(peer, names, assignments);
 }
 
 /** The names that the servers of a cluster may have, according to one server's configuration. */
@@ -121,7 +96,8 @@ export function serverNameHints({ serverName, cluster, gateway }: Options): read
   return [...new Set([serverName ?? "", ...hosts])];
 }
 
-function pendingIn(host: Host, parent: string): string {
+/** Returns the directory of a cluster's unfinished import. Throws ServerError if there is none. */
+export function pendingIn(host: Host, parent: string): string {
   const directory = `${parent}/${clusterName}`;
   if (!isPlanPending(host, directory)) {
     throw new ServerError("import", `"${parent}" has no unfinished import of a cluster`);

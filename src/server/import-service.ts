@@ -7,7 +7,7 @@ import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts"
 import type { Options } from "../config/options/options.ts";
 import { addressOf } from "../formats/address.ts";
 import { goDuration } from "../formats/go-time.ts";
-import { isNatsServerStore } from "../jetstream/store/file/nats-server-store.ts";
+import { isNatsServerStore } from "../jetstream/public/engine.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { readLinkInfo } from "../protocol/server-info.ts";

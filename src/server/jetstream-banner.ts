@@ -3,7 +3,7 @@
 import type { Options } from "../config/options/options.ts";
 import { bucketUrlOf } from "../config/options/tiered-storage-options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
-import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
+import { apiLevel, type EngineSettings } from "../jetstream/public/settings.ts";
 import type { Log } from "../ports/log.ts";
 
 export function logSettings(

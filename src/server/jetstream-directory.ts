@@ -3,8 +3,7 @@
 
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import type { Options } from "../config/options/options.ts";
-import type { DiskSpace } from "../jetstream/disk-headroom.ts";
-import { natsServerStoreProblem } from "../jetstream/store/file/nats-server-store.ts";
+import { type DiskSpace, natsServerStoreProblem } from "../jetstream/public/engine.ts";
 import type { Host } from "../ports/host.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";

@@ -2,7 +2,7 @@
 
 import { failureOf } from "../base/server-error.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { reservationError } from "../jetstream/resources.ts";
+import { reservationError } from "../jetstream/public/settings.ts";
 import {
   accountLimitsOf,
   defaultMaxStore,

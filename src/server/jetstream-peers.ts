@@ -1,7 +1,7 @@
 // Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
 
 import { hostAndPort } from "../formats/address.ts";
-import { RelayedReplies } from "../jetstream/api/relayed-replies.ts";
+import { RelayedReplies } from "../jetstream/public/api-routing.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import { requiresHub } from "../links/leafnode/hub-extension.ts";

@@ -13,22 +13,29 @@ import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { bucketUrlOf } from "../config/options/tiered-storage-options.ts";
 import { goDuration } from "../formats/go-time.ts";
-import type { KeptStream } from "../jetstream/assets/kept-streams.ts";
-import { type AccountClient, nullAccountClient } from "../jetstream/client/account-client.ts";
-import type { ClusteredEngineDeps } from "../jetstream/control/cluster-deps.ts";
-import type { Engine } from "../jetstream/engine.ts";
-import type { EngineSettings } from "../jetstream/engine-settings.ts";
-import type { Holding } from "../jetstream/failover/holding.ts";
 import {
+  type AccountClient,
+  type ClusteredEngineDeps,
+  type Engine,
   framesPrefix,
+  hasSpaceAfter,
+  type KeptStream,
   messagesPrefix,
+  nullAccountClient,
+  SpaceWatch,
   SystemTransport,
-} from "../jetstream/meta-group/system-transport.ts";
-import type { ClusterImport } from "../jetstream/nats-import/cluster-import.ts";
-import { hasSpaceAfter } from "../jetstream/store/file/space-probe.ts";
-import { SpaceWatch } from "../jetstream/store/file/space-watch.ts";
-import type { Stores } from "../jetstream/store/stores.ts";
-import type { TieredStorage } from "../jetstream/tier/tiered-storage.ts";
+  type TieredStorage,
+} from "../jetstream/public/engine.ts";
+import type { Holding } from "../jetstream/public/failover.ts";
+import type { ClusterImport } from "../jetstream/public/nats-import.ts";
+import {
+  loadClusterImport,
+  loadEngine,
+  loadTieredStorage,
+  loadUnjoinedStore,
+} from "../jetstream/public/on-demand.ts";
+import type { EngineSettings } from "../jetstream/public/settings.ts";
+import type { Stores } from "../jetstream/public/stores.ts";
 import type { Disk } from "../ports/disk.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
@@ -40,14 +47,7 @@ import { logSettings } from "./jetstream-banner.ts";
 import { isHeld, JetStreamError, StoreDirectory } from "./jetstream-directory.ts";
 import { engineSettingsOf, maxStoreOf, systemAccountProblem } from "./jetstream-settings.ts";
 import { tenantsOf } from "./jetstream-tenants.ts";
-import {
-  loadClusterImport,
-  loadEngine,
-  loadImportDirectory,
-  loadStores,
-  loadTieredStorage,
-  loadUnjoinedStore,
-} from "./on-demand.ts";
+import { loadImportDirectory, loadStores } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 
 const slowUploadMillis = 2000;

@@ -10,9 +10,11 @@ import type {
   JetStreamOptions,
   Options,
 } from "../config/options/options.ts";
-import type { AccountUsageLimits } from "../jetstream/api/api-context.ts";
-import type { EngineSettings } from "../jetstream/engine-settings.ts";
-import { defaultStreamSettings } from "../jetstream/stream/stream-deps.ts";
+import {
+  type AccountUsageLimits,
+  defaultStreamSettings,
+  type EngineSettings,
+} from "../jetstream/public/settings.ts";
 import { allowsExtension } from "../links/leafnode/hub-extension.ts";
 import type { Host } from "../ports/host.ts";
 

@@ -3,12 +3,14 @@
 import { utf8Bytes } from "../base/bytes.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
-import type { NatsHashOf } from "../jetstream/backup/message-block.ts";
-import { openFileStores } from "../jetstream/store/file/file-stores.ts";
-import type { Pages } from "../jetstream/store/memory/block-slabs.ts";
-import { MemoryStores } from "../jetstream/store/memory/memory-stores.ts";
-import type { Stores } from "../jetstream/store/stores.ts";
-import type { TieredStorage } from "../jetstream/tier/tiered-storage.ts";
+import type { TieredStorage } from "../jetstream/public/engine.ts";
+import {
+  MemoryStores,
+  type NatsHashOf,
+  openFileStores,
+  type Pages,
+  type Stores,
+} from "../jetstream/public/stores.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../storage/crypto/key-file.ts";

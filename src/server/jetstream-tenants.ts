@@ -2,8 +2,8 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { Options } from "../config/options/options.ts";
-import type { Tenant } from "../jetstream/assets/account-deps.ts";
-import { noAccountLimits } from "../jetstream/resources.ts";
+import type { Tenant } from "../jetstream/public/engine.ts";
+import { noAccountLimits } from "../jetstream/public/settings.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { accountLimitsOf } from "./jetstream-settings.ts";
 import type { ServerParts } from "./service.ts";

@@ -3,7 +3,7 @@
 
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
-import { relayedRequests } from "../jetstream/api/api-subjects.ts";
+import { relayedRequests } from "../jetstream/public/api-routing.ts";
 import { Cluster } from "../links/cluster.ts";
 import { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";

@@ -21,28 +21,12 @@ export function loadStoreImport(): typeof import("./store-import.ts") {
   return require("./store-import.ts");
 }
 
-export function loadEngine(): typeof import("../jetstream/engine.ts") {
-  return require("../jetstream/engine.ts");
-}
-
 export function loadStores(): typeof import("./jetstream-stores.ts") {
   return require("./jetstream-stores.ts");
 }
 
-export function loadTieredStorage(): typeof import("../jetstream/tier/tiered-storage.ts") {
-  return require("../jetstream/tier/tiered-storage.ts");
-}
-
 export function loadImportDirectory(): typeof import("./import-directory.ts") {
   return require("./import-directory.ts");
-}
-
-export function loadClusterImport(): typeof import("../jetstream/nats-import/cluster-import.ts") {
-  return require("../jetstream/nats-import/cluster-import.ts");
-}
-
-export function loadUnjoinedStore(): typeof import("../jetstream/meta-group/unjoined-store.ts") {
-  return require("../jetstream/meta-group/unjoined-store.ts");
 }
 
 export function loadGatewayMesh(): typeof import("../links/gateway/gateway-mesh.ts") {
@@ -63,12 +47,4 @@ export function loadMonitorPages(): typeof import("../monitor/page-source.ts") {
 
 export function loadLocalDiagnosis(): typeof import("../monitor/diagnosis/local-diagnosis.ts") {
   return require("../monitor/diagnosis/local-diagnosis.ts");
-}
-
-export function loadEntryInspection(): typeof import("../jetstream/permissions/entry-inspection.ts") {
-  return require("../jetstream/permissions/entry-inspection.ts");
-}
-
-export function loadRedirectedRequests(): typeof import("../jetstream/permissions/redirected-requests.ts") {
-  return require("../jetstream/permissions/redirected-requests.ts");
 }

@@ -4,9 +4,9 @@
 import type { Destination } from "../accounts/destinations.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { RedirectGuard } from "../broker/imports/redirect-guard.ts";
-import type { InspectionDeps } from "../jetstream/permissions/entry-inspection.ts";
+import type { InspectionDeps } from "../jetstream/public/engine.ts";
+import { loadEntryInspection, loadRedirectedRequests } from "../jetstream/public/on-demand.ts";
 import type { Log } from "../ports/log.ts";
-import { loadEntryInspection, loadRedirectedRequests } from "./on-demand.ts";
 
 export function installPublishChecks(
   broker: Broker,

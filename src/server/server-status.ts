@@ -20,8 +20,8 @@ import type { RateLimiterStatus } from "../broker/rate/rate-limiter.ts";
 import { reportedFeatureFlags } from "../config/options/feature-flags.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/api/domain-subjects.ts";
-import { apiLevel } from "../jetstream/engine-settings.ts";
+import { domainNames } from "../jetstream/public/api-routing.ts";
+import { apiLevel } from "../jetstream/public/settings.ts";
 import type { GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { Gateways } from "../links/gateways.ts";
 import type { MissingLink } from "../links/missing-links.ts";
@@ -59,8 +59,13 @@ import type {
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
-import type { InterestStatistics, SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
-import { type LinkKind, linkKind } from "../wasm/fabric.ts";
+import {
+  type InterestStatistics,
+  type LinkKind,
+  linkKind,
+  type SlotIndex,
+  type SubscriptionDetail,
+} from "../wasm/fabric.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";

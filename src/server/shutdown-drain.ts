@@ -5,7 +5,7 @@ import type { OpenConnection } from "../broker/connection/connection-registry.ts
 import { Departures } from "../broker/leaving/departures.ts";
 import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
 import { hasMeshFeature } from "../formats/peer-features.ts";
-import { maxStopHoldMillis } from "../jetstream/failover/timing.ts";
+import { maxStopHoldMillis } from "../jetstream/public/settings.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";

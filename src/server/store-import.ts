@@ -6,24 +6,32 @@ import { failureOf, ServerError } from "../base/server-error.ts";
 import { nameHash } from "../config/account-hashes.ts";
 import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
-import { encode } from "../jetstream/codec.ts";
-import type { ImportProblem } from "../jetstream/nats-import/import-problem.ts";
-import { describePeer, inventoryCodec, namesByPeer } from "../jetstream/nats-import/inventory.ts";
-import { NatsCluster } from "../jetstream/nats-import/nats-cluster.ts";
-import { NatsStore, reportOn } from "../jetstream/nats-import/nats-store.ts";
-import { changesBetween, fingerprintOf } from "../jetstream/nats-import/store-fingerprint.ts";
+import { isNatsServerStore } from "../jetstream/public/engine.ts";
 import {
+  changesBetween,
+  decode,
+  describePeer,
+  emptyInventory,
+  encode,
+  fingerprintOf,
+  type ImportProblem,
+  inventoryCodec,
+  NatsCluster,
+  NatsStore,
+  namesByPeer,
   readStreams,
+  reportOn,
   type StoreReadingDeps,
   type StoreSurvey,
   type StreamSummary,
+  type StreamWriterDeps,
   survey,
-} from "../jetstream/nats-import/store-reading.ts";
-import type { StreamWriterDeps } from "../jetstream/nats-import/stream-writer.ts";
-import { isNatsServerStore } from "../jetstream/store/file/nats-server-store.ts";
+} from "../jetstream/public/nats-import.ts";
 import type { Host } from "../ports/host.ts";
 import {
   clusterImportFiles,
+  markPeerLost,
+  pendingIn,
   readFingerprint,
   serverNameHints,
   writeFingerprint,
@@ -378,4 +386,26 @@ export class StoreImport {
       ? `not enough free space: ${this.#space(found)}`
       : null;
   }
+}
+
+/** Makes the import stop waiting for a server, given by its name or peer ID. Returns a description of it. Throws ServerError. */
+export function declareServerLost(
+  host: Host,
+  options: JetStreamOptions,
+  parent: string,
+  server: string,
+): string {
+  const directory = pendingIn(host, parent);
+  const content = clusterImportFiles(host, options, parent).read("inventory");
+  const { peers, assignments } = (content && decode(inventoryCodec, content)) ?? emptyInventory;
+  const names = new Map([[nameHash(host.crypto, server), server]]);
+  const peer = peers.find((one) => one === server || names.has(one));
+  if (peer === undefined) {
+    throw new ServerError(
+      "import",
+      `the cluster had no server "${server}": its peer IDs are ${peers.join(", ")}`,
+    );
+  }
+  markPeerLost(host, directory, peer);
+  return describePeer(peer, names, assignments);
 }

@@ -10,7 +10,7 @@ import type { ConnectionRecord } from "../broker/connection/connection-record.ts
 import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goQuote } from "../formats/go-quote.ts";
-import { relayedRequests } from "../jetstream/api/api-subjects.ts";
+import { relayedRequests } from "../jetstream/public/api-routing.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import { AccountCounts } from "../system/account-counts.ts";

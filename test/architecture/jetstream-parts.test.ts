@@ -1,4 +1,5 @@
-// Checks src/jetstream/ against the table in jetstream-parts.ts: the import direction among its parts, and their public files.
+// Checks src/jetstream/ against the table in jetstream-parts.ts: the import direction among its parts, their public files, and
+// the surface that other modules import.
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -37,7 +38,7 @@ function partOf(path: string): Part | undefined {
 }
 
 function isAssembly(path: string): boolean {
-  return assemblyFiles.includes(path);
+  return assemblyFiles.includes(path) || path.startsWith("public/");
 }
 
 function violationOf({ from, to }: Import): string | null {
@@ -141,5 +142,15 @@ function documentedRows(title: string): readonly (readonly string[])[] {
 test("ARCHITECTURE.md shows the same parts in the same order", () => {
   expect(documentedRows("Part").map((cells) => cells.slice(0, 2))).toEqual(
     parts.map(({ name, mayImport }) => [`\`${name}/\``, mayImport.join(", ") || "nothing"]),
+  );
+});
+
+test("other modules import only the files of public/, and ARCHITECTURE.md lists them", () => {
+  const surface = ownFiles.filter((path) => path.startsWith("public/"));
+  const outer = imports.filter(({ from }) => !from.startsWith(prefix));
+  expect(outer.filter(({ to }) => !to.startsWith(`${prefix}public/`))).toEqual([]);
+  expect(surface.filter((path) => !outer.some(({ to }) => to === prefix + path))).toEqual([]);
+  expect(new Set(documentedRows("Public file").map(([name]) => name))).toEqual(
+    new Set(surface.map((path) => `\`${path}\``)),
   );
 });

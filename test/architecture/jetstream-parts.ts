@@ -61,7 +61,7 @@ export const parts: readonly Part[] = [
   {
     name: "store/memory",
     mayImport: ["store", "store/index"],
-    publicFiles: [],
+    publicFiles: ["block-slabs.ts", "memory-stores.ts"],
   },
   {
     name: "tier/format",
@@ -106,7 +106,7 @@ export const parts: readonly Part[] = [
   {
     name: "store/file",
     mayImport: ["store", "store/index", "tier", "tier/local", "tier/archive"],
-    publicFiles: [],
+    publicFiles: ["file-stores.ts", "nats-server-store.ts", "space-probe.ts", "space-watch.ts"],
   },
   {
     name: "stream",
@@ -172,7 +172,7 @@ export const parts: readonly Part[] = [
       "tier/archive",
       "stream",
     ],
-    publicFiles: ["final-uploads.ts", "upload-plan.ts"],
+    publicFiles: ["copy-watch.ts", "final-uploads.ts", "upload-plan.ts"],
     hooks: {
       "stream-tiering.ts": ["stream"],
       "tier-status.ts": ["stream"],
@@ -270,6 +270,7 @@ export const parts: readonly Part[] = [
     name: "failover",
     mayImport: ["client", "store", "stream", "consumer", "replica/log"],
     publicFiles: [
+      "hold/holding-deps.ts",
       "holding.ts",
       "leader-pause.ts",
       "publishes/carried-batches.ts",
@@ -279,6 +280,7 @@ export const parts: readonly Part[] = [
       "pulls/replica-pulls.ts",
       "pulls/resumed-pull.ts",
       "pulls/saved-pulls.ts",
+      "pulls/unconfirmed-pulls.ts",
     ],
     hooks: {
       "publish-path.ts": ["stream"],
@@ -303,6 +305,7 @@ export const parts: readonly Part[] = [
       "server-loads.ts",
       "stored-replicas.ts",
       "system-transport.ts",
+      "unjoined-store.ts",
     ],
   },
   {
@@ -338,11 +341,15 @@ export const parts: readonly Part[] = [
       "api-call.ts",
       "api-context.ts",
       "api-router.ts",
+      "api-subjects.ts",
       "api-watch.ts",
       "bucket-restore.ts",
       "cluster-admin.ts",
       "cluster-status.ts",
+      "consumer-info.ts",
+      "domain-subjects.ts",
       "internal-request.ts",
+      "relayed-replies.ts",
       "request-dispatch.ts",
       "server-support.ts",
       "stream-info.ts",
@@ -354,7 +361,7 @@ export const parts: readonly Part[] = [
   {
     name: "permissions",
     mayImport: ["stream", "consumer", "api"],
-    publicFiles: [],
+    publicFiles: ["entry-inspection.ts", "redirected-requests.ts"],
   },
   {
     name: "assets",
@@ -404,7 +411,16 @@ export const parts: readonly Part[] = [
   {
     name: "nats-import",
     mayImport: ["store", "stream", "consumer", "replica", "meta-group", "backup", "api", "assets"],
-    publicFiles: [],
+    publicFiles: [
+      "cluster-import.ts",
+      "import-problem.ts",
+      "inventory.ts",
+      "nats-cluster.ts",
+      "nats-store.ts",
+      "store-fingerprint.ts",
+      "store-reading.ts",
+      "stream-writer.ts",
+    ],
   },
 ];
 
@@ -416,4 +432,4 @@ export const assemblyFiles: readonly string[] = [
 ];
 
 /** Every part may import the other top-level files. They may import only these parts, whose settings and status they describe. */
-export const sharedFilesMayImport: readonly string[] = ["stream", "consumer", "api"];
+export const sharedFilesMayImport: readonly string[] = ["stream", "consumer"];

@@ -4,7 +4,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { Ring } from "../../base/ring.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
-import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
+import type { ApiConsumer, ApiStream } from "../../jetstream/public/status.ts";
 import type { JetStreamView, ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
 import type { HistoryBody } from "../history.ts";

@@ -5,13 +5,16 @@ import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
-import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
-import type { AssignedStream } from "../../jetstream/api/cluster-status.ts";
-import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
-import { streamInfoJson, timeOf } from "../../jetstream/api/stream-info.ts";
-import { busyKeyJson, withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
-import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
-import { tierStatusJson } from "../../jetstream/tier/upload/tier-status.ts";
+import type { ApiConsumer, ApiStream, AssignedStream } from "../../jetstream/public/status.ts";
+import {
+  busyKeyJson,
+  consumerInfoJson,
+  streamConfigJson,
+  streamInfoJson,
+  tierStatusJson,
+  timeOf,
+  withoutOrderingKeys,
+} from "../../jetstream/public/status-json.ts";
 import type { JetStreamView } from "../../monitor/server-view.ts";
 import { type AssetHistory, consumerTotals } from "./asset-history.ts";
 

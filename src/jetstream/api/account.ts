@@ -3,9 +3,9 @@
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { standaloneTier, zeroLimits } from "../resources.ts";
+import { type AccountUsageLimits, standaloneTier, zeroLimits } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";
-import type { AccountUsage, AccountUsageLimits } from "./api-context.ts";
+import type { AccountUsage } from "./api-context.ts";
 import { accountMigrationJson } from "./migration-requests.ts";
 import { pathSeparators } from "./streams.ts";
 

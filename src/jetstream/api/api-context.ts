@@ -25,6 +25,7 @@ import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { BusyKey } from "../consumer/order/order-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
+import type { AccountUsageLimits } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { SourceStatus } from "../stream/source/source-reader.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -194,22 +195,6 @@ export interface ApiConsumer extends ConsumerDescription {
    * sequence that delivery starts from; on failure it receives the reason.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void;
-}
-
-/** -1 means no limit. */
-export interface AccountUsageLimits {
-  readonly maxMemory: number;
-  readonly maxStorage: number;
-  readonly maxStreams: number;
-  readonly maxConsumers: number;
-  readonly maxAckPending: number;
-  readonly memoryMaxStreamBytes: number;
-  readonly storageMaxStreamBytes: number;
-  readonly maxBytesRequired: boolean;
-  /** The limit on the objects of tiered streams. Omitted means no limit. */
-  readonly maxRemoteBytes?: number;
-  /** Limits by tier: "R1" for streams with one replica, and so on. If set, the limits above are 0. */
-  readonly tiers?: Readonly<Record<string, AccountUsageLimits>>;
 }
 
 export interface AccountBytes {

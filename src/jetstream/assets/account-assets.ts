@@ -8,7 +8,6 @@ import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
 import {
   type AccountBytes,
   type AccountUsage,
-  type AccountUsageLimits,
   type ApiAccount,
   ApiCounts,
   type OnApiDone,
@@ -20,7 +19,7 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
 import { unmetRequirement } from "../guarantees.ts";
-import { AccountResources, zeroLimits } from "../resources.ts";
+import { AccountResources, type AccountUsageLimits, zeroLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import { disablesTier, disablingRefusal } from "../stream/config/tier-config.ts";
 import {

@@ -6,7 +6,6 @@ import type { RecentRejections } from "../../base/recent-rejections.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import { inUtc } from "../../formats/json-kinds.ts";
 import type {
-  AccountUsageLimits,
   ApiConsumer,
   ConsumerAction,
   ConsumerChanges,
@@ -53,7 +52,7 @@ import type { CopiedPending } from "../consumer/state/removals.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { consumerFailover } from "../failover/pulls/consumer-failover.ts";
 import { removedFromConsumer } from "../guarantees.ts";
-import { type AccountResources, zeroLimits } from "../resources.ts";
+import { type AccountResources, type AccountUsageLimits, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
 import type { ReceiverState, Reportable } from "../stream/receiver-state.ts";

@@ -1,12 +1,12 @@
 // Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and the server's limits.
 
 import type { JobQueue } from "../../base/scheduler.ts";
-import type { AccountUsageLimits, ApiAccount } from "../api/api-context.ts";
+import type { ApiAccount } from "../api/api-context.ts";
 import type { NatsHashOf } from "../backup/message-block.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { SharedWindows } from "../consumer/receive/shared-window.ts";
 import type { EngineSettings } from "../engine-settings.ts";
-import type { ServerResources } from "../resources.ts";
+import type { AccountUsageLimits, ServerResources } from "../resources.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Assignments } from "../stream/read/read-gate.ts";

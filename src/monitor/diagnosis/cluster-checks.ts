@@ -2,8 +2,7 @@
 
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goTime } from "../../formats/go-time.ts";
-import type { LostQuorum } from "../../jetstream/api/cluster-status.ts";
-import type { AsideData } from "../../jetstream/meta-group/diverged-data.ts";
+import type { AsideData, LostQuorum } from "../../jetstream/public/status.ts";
 import type { DuplicatePeer } from "../../links/peer-identities.ts";
 import type { RosterEntry } from "./cluster-roster.ts";
 import type { Finding } from "./diagnostic.ts";

@@ -3,7 +3,7 @@
 import { plural } from "../../base/plural.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import type { BusyKey, KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
+import type { BusyKey, KeyOrderStatus } from "../../jetstream/public/status.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 

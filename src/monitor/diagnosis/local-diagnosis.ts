@@ -7,9 +7,13 @@ import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
-import type { ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
-import type { ClusterStatus, ReplicationProgress } from "../../jetstream/api/cluster-status.ts";
-import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
+import type {
+  ApiConsumer,
+  ApiStream,
+  ClusterStatus,
+  ReplicationProgress,
+  SourceStatus,
+} from "../../jetstream/public/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import { gradualHealthz, type HealthBody, missedHub, plainHealthz } from "../pages/healthz.ts";

@@ -5,8 +5,11 @@ import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import type { RejectionCause, RejectionSeries } from "../../base/recent-rejections.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
-import type { ApiAccount, StreamCatalog } from "../../jetstream/api/api-context.ts";
-import { tierConfigOf } from "../../jetstream/stream/config/tier-config.ts";
+import {
+  type ApiAccount,
+  type StreamCatalog,
+  tierConfigOf,
+} from "../../jetstream/public/status.ts";
 import { type CheckName, type Finding, nearLimit } from "./diagnostic.ts";
 
 /** A mistyped password is not a problem of the server. A misconfigured client retries, and soon reaches this count. */

@@ -3,7 +3,7 @@
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import type { LostQuorum } from "../../jetstream/api/cluster-status.ts";
+import type { LostQuorum } from "../../jetstream/public/status.ts";
 import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 
 const silentSeconds = 30;

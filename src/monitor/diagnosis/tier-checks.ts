@@ -4,13 +4,15 @@ import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import type { MessageStore } from "../../jetstream/store/message-store.ts";
-import type { DeletionStatus } from "../../jetstream/store/pending-deletions.ts";
-import { remoteOnlyCount } from "../../jetstream/store/store-tier.ts";
-import type { StreamConfig } from "../../jetstream/stream/config/stream-config.ts";
-import { ignoredTierReason } from "../../jetstream/stream/config/tier-config.ts";
-import { otherCopyAdvice } from "../../jetstream/tier/upload/copy-watch.ts";
-import type { TierStatus } from "../../jetstream/tier/upload/tier-status.ts";
+import {
+  type DeletionStatus,
+  ignoredTierReason,
+  type MessageStore,
+  otherCopyAdvice,
+  remoteOnlyCount,
+  type StreamConfig,
+  type TierStatus,
+} from "../../jetstream/public/status.ts";
 import type { Finding } from "./diagnostic.ts";
 import { about, type StreamName } from "./stream-checks.ts";
 

@@ -3,13 +3,18 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
-import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
-import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
-import type { ConsumerPosition, ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
-import type { KeyOrderStatus } from "../../jetstream/consumer/order/order-status.ts";
-import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
-import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
-import type { SourceStatus } from "../../jetstream/stream/source/source-reader.ts";
+import type {
+  ApiAccount,
+  ApiConsumer,
+  ApiStream,
+  ConsumerPosition,
+  ConsumerStatus,
+  IntegrityCounts,
+  KeyOrderStatus,
+  ScrubStatus,
+  SourceStatus,
+} from "../../jetstream/public/status.ts";
+import { firstSequenceOf } from "../../jetstream/public/status-json.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
 import { reportedConsumerCount, reportedConsumers } from "../pages/jsz.ts";
 import type { JetStreamView } from "../server-view.ts";

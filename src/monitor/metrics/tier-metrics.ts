@@ -1,7 +1,7 @@
 // Defines the metrics of tiered streams.
 
 import { millisPerSecond } from "../../base/time-units.ts";
-import type { TierStatus } from "../../jetstream/tier/upload/tier-status.ts";
+import type { TierStatus } from "../../jetstream/public/status.ts";
 import type { Columns } from "./exposition.ts";
 
 export const tierColumns: Columns<TierStatus> = {

@@ -4,9 +4,11 @@ import { globalAccountName } from "../../accounts/account-registry.ts";
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
-import type { ApiStream } from "../../jetstream/api/api-context.ts";
-import type { AssetFailure } from "../../jetstream/assets/account-deps.ts";
-import { remoteOnlyCount } from "../../jetstream/store/store-tier.ts";
+import {
+  type ApiStream,
+  type AssetFailure,
+  remoteOnlyCount,
+} from "../../jetstream/public/status.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
 
 const ok = 200;

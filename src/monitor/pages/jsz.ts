@@ -7,11 +7,16 @@ import { exactInteger } from "../../formats/exact-json.ts";
 import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { GradualList, GradualValue } from "../../formats/gradual-json.ts";
-import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
-import { consumerInfoJson, replicasOf } from "../../jetstream/api/consumer-info.ts";
-import { listedConfigJson, sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
-import { withoutOrderingKeys } from "../../jetstream/consumer/order/order-status.ts";
-import { tierStatusJson } from "../../jetstream/tier/upload/tier-status.ts";
+import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/public/status.ts";
+import {
+  consumerInfoJson,
+  listedConfigJson,
+  replicasOf,
+  sourceStatusJson,
+  stateJson,
+  tierStatusJson,
+  withoutOrderingKeys,
+} from "../../jetstream/public/status-json.ts";
 import {
   type JetStreamStats,
   jetStreamConfigBody,

@@ -7,7 +7,7 @@ import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
-import { MessageMetadata } from "../../../src/jetstream/stream/read/message-metadata.ts";
+import { MessageMetadata } from "../../../src/jetstream/stream/message-metadata.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 import { newMessage } from "../message-store/message-store-contract.ts";
 import { describeFabrics } from "./fabric-implementations.ts";

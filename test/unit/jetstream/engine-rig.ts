@@ -6,11 +6,7 @@ import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
 import { compressionModule } from "../../../src/host/wasm-modules.ts";
-import type {
-  AccountUsageLimits,
-  ApiConsumer,
-  ConsumerAction,
-} from "../../../src/jetstream/api/api-context.ts";
+import type { ApiConsumer, ConsumerAction } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
 import type { AccountAssets } from "../../../src/jetstream/assets/account-assets.ts";
 import type { Tenant } from "../../../src/jetstream/assets/account-deps.ts";
@@ -18,7 +14,7 @@ import type { AccountStream } from "../../../src/jetstream/assets/account-stream
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";
-import { noAccountLimits } from "../../../src/jetstream/resources.ts";
+import { type AccountUsageLimits, noAccountLimits } from "../../../src/jetstream/resources.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";

@@ -8,7 +8,7 @@ import type { RandomNumbers } from "../../../subjects/transform.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { isReservedDestination } from "../../reserved-destination.ts";
 import type { RepublishConfig } from "../config/stream-config.ts";
-import { MessageMetadata } from "../read/message-metadata.ts";
+import { MessageMetadata } from "../message-metadata.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import type { AckQueue } from "./publish-ack.ts";
 

@@ -5,9 +5,9 @@ import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../../store/read-waits.ts";
+import { MessageMetadata } from "../message-metadata.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { MessageMetadata } from "./message-metadata.ts";
 
 type Body = Pick<MessageView, "bytes" | "bodyStart" | "bodyLength">;
 

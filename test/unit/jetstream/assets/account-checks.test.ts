@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import type { AccountUsageLimits } from "../../../../src/jetstream/api/api-context.ts";
 import { validateCreate, validateUpdate } from "../../../../src/jetstream/assets/account-checks.ts";
 import { ConfigIndex } from "../../../../src/jetstream/assets/config-index.ts";
 import {
   AccountResources,
+  type AccountUsageLimits,
   noAccountLimits,
   ServerResources,
 } from "../../../../src/jetstream/resources.ts";

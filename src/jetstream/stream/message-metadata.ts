@@ -1,11 +1,11 @@
 // Builds header blocks with a stored message's stream, subject, sequence and timestamp, for direct gets (ADR-31) and republishing
 // (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { microsPerSecond } from "../../../base/time-units.ts";
-import { digitsOf, writeDigits } from "../../../formats/digits.ts";
-import { goTime } from "../../../formats/go-time.ts";
-import { copyLinesBut } from "../header-lines.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { microsPerSecond } from "../../base/time-units.ts";
+import { digitsOf, writeDigits } from "../../formats/digits.ts";
+import { goTime } from "../../formats/go-time.ts";
+import { copyLinesBut } from "./header-lines.ts";
 
 const firstCapacity = 512;
 const noBytes: Uint8Array = new Uint8Array(0);

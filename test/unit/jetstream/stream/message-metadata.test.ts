@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { goTime } from "../../../../../src/formats/go-time.ts";
+import { goTime } from "../../../../src/formats/go-time.ts";
 import {
   MessageMetadata,
   type MetadataPurpose,
-} from "../../../../../src/jetstream/stream/read/message-metadata.ts";
+} from "../../../../src/jetstream/stream/message-metadata.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
