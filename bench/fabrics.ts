@@ -2,14 +2,8 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import {
-  type AccountIndex,
-  type Fabric,
-  noPermissions,
-  outcome,
-  type SlotIndex,
-  type SlotOptions,
-} from "../src/wasm/fabric.ts";
+import { type Fabric, outcome, type SlotOptions } from "../src/wasm/fabric.ts";
+import { type AccountIndex, noPermissions, type SlotIndex } from "../src/wasm/fabric-handles.ts";
 import { WasmFabric } from "../src/wasm/wasm-fabric.ts";
 import { PlainFabric } from "../test/reference/plain-fabric.ts";
 

@@ -1,6 +1,7 @@
 // Measures the time to send a message to another server and to receive one, the two halves of a delivery across a cluster.
 
-import { type LinkKind, linkKind, type SlotIndex } from "../src/wasm/fabric.ts";
+import type { SlotIndex } from "../src/wasm/fabric-handles.ts";
+import { type LinkKind, linkKind } from "../src/wasm/fabric-links.ts";
 import { Bed, type Chunk, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";
 

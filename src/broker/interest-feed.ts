@@ -2,13 +2,9 @@
 // watchers cost nothing. The fabric tracks the interest and, when called from here, advertises it to links itself.
 
 import { type Scheduler, TimeSlice } from "../base/scheduler.ts";
-import type {
-  AccountIndex,
-  AccountShare,
-  Fabric,
-  InterestChange,
-  SlotIndex,
-} from "../wasm/fabric.ts";
+import type { Fabric, InterestChange } from "../wasm/fabric.ts";
+import type { AccountIndex, SlotIndex } from "../wasm/fabric-handles.ts";
+import type { AccountShare } from "../wasm/fabric-links.ts";
 
 /** The maximum number of changes reported in one turn. The rest follow in the next. */
 const maxChangesPerTurn = 4096;

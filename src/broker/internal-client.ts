@@ -12,17 +12,15 @@ import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import { serviceReplyPrefix, standbyGroup } from "../subjects/reserved.ts";
+import { type Fabric, type InternalSource, interestSource } from "../wasm/fabric.ts";
 import {
   type AccountIndex,
-  type Fabric,
-  type InternalSource,
-  interestSource,
-  linkKind,
   noSlot,
   type SlotIndex,
   type SubscriptionDetail,
   type SubscriptionRef,
-} from "../wasm/fabric.ts";
+} from "../wasm/fabric-handles.ts";
+import { linkKind } from "../wasm/fabric-links.ts";
 import type { WriteOrder } from "./connection/flush-list.ts";
 import {
   type InternalShadowsOf,

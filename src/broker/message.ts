@@ -4,13 +4,8 @@
 import { byteTextAt } from "../base/byte-text.ts";
 import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import type {
-  AccountIndex,
-  HandoffRows,
-  PublishOptions,
-  SlotIndex,
-  SubscriptionRef,
-} from "../wasm/fabric.ts";
+import type { HandoffRows, PublishOptions } from "../wasm/fabric.ts";
+import type { AccountIndex, SlotIndex, SubscriptionRef } from "../wasm/fabric-handles.ts";
 
 const noBytes = new Uint8Array(0);
 

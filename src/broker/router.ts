@@ -4,7 +4,8 @@
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
 import { pushAll } from "../base/lists.ts";
-import type { AccountIndex, Fabric } from "../wasm/fabric.ts";
+import type { Fabric } from "../wasm/fabric.ts";
+import type { AccountIndex } from "../wasm/fabric-handles.ts";
 import type { ConnectionSession } from "./connection/connection-session.ts";
 import { PassingMessage } from "./message.ts";
 import type { Backlog, Subscriber } from "./subscriber.ts";

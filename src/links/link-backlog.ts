@@ -7,7 +7,8 @@ import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { takeFinalWrites } from "../broker/connection/final-writes.ts";
 import { linkSlotOptions } from "../broker/connection/slot-options.ts";
-import type { LinkOptions, SlotIndex } from "../wasm/fabric.ts";
+import type { SlotIndex } from "../wasm/fabric-handles.ts";
+import type { LinkOptions } from "../wasm/fabric-links.ts";
 
 /** A link that moves keeps at most this much. Beyond it, the move ends, and messages are lost until the next link is connected. */
 const maxBacklogBytes = 64 * 1024 * 1024;

@@ -21,16 +21,10 @@ import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type LinkInfo, linkInfoLine, readLinkInfo } from "../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
-import {
-  type AccountIndex,
-  type LinkMessage,
-  opKind,
-  type PendingOp,
-  parseError,
-  type SlotCounters,
-  type SlotIndex,
-  type SlotOptions,
-} from "../wasm/fabric.ts";
+import type { SlotCounters, SlotOptions } from "../wasm/fabric.ts";
+import type { AccountIndex, SlotIndex } from "../wasm/fabric-handles.ts";
+import type { LinkMessage } from "../wasm/fabric-links.ts";
+import { opKind, type PendingOp, parseError } from "../wasm/fabric-ops.ts";
 import { AwaitedPongs, type OnPong } from "./awaited-pongs.ts";
 import type { LinkCompression } from "./compression/link-compression.ts";
 import { isHeartbeatTraffic } from "./heartbeat-traffic.ts";

@@ -7,7 +7,8 @@ import type { Permissions } from "../accounts/permissions.ts";
 import { assert } from "../base/assert.ts";
 import { readableText } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
-import { type Fabric, noSlot, type SlotIndex } from "../wasm/fabric.ts";
+import type { Fabric } from "../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 
 /**
  * The limit on buffered interest (byte text) for unknown accounts. A peer that exceeds it must resend its interest when an

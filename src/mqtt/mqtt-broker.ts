@@ -10,7 +10,7 @@ import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { reservedQueue } from "../subjects/reserved.ts";
 import { isValidLiteral } from "../subjects/subject.ts";
-import type { PendingOp } from "../wasm/fabric.ts";
+import type { PendingOp } from "../wasm/fabric-ops.ts";
 import { arrivedMessage, blockText } from "./message/message.ts";
 import { RowMessages } from "./message/row-messages.ts";
 import { internalPrefix } from "./message/topics.ts";

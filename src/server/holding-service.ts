@@ -20,7 +20,7 @@ import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll, LinkSession, maxRoundTripOf } from "../links/link-session.ts";
 import { MeshSession } from "../links/mesh-session.ts";
-import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 

@@ -8,7 +8,7 @@ import { requiresHub } from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { PeerId } from "../replication/replica-id.ts";
-import { noSlot, type SlotIndex } from "../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 import type { JetStreamPeers } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
 import type { Links } from "./link-services.ts";

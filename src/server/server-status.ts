@@ -59,13 +59,9 @@ import type {
   TrafficStats,
 } from "../system/server-stats.ts";
 import type { GatewayStatus } from "../system/system-view.ts";
-import {
-  type InterestStatistics,
-  type LinkKind,
-  linkKind,
-  type SlotIndex,
-  type SubscriptionDetail,
-} from "../wasm/fabric.ts";
+import type { InterestStatistics } from "../wasm/fabric.ts";
+import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
+import { type LinkKind, linkKind } from "../wasm/fabric-links.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";

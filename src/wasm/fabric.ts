@@ -5,25 +5,21 @@
 // per byte (base/byte-text.ts), which preserves bytes that are not valid UTF-8.
 
 import type { Answers } from "../base/answers.ts";
-import type { Brand } from "../base/brand.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import type { Gradual } from "../base/gradual.ts";
 import type { HoldRole, LoggedMessage, Tally } from "../base/holds.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
-
-/** A connection inside the fabric. 0 is never allocated: it means "from inside the server". */
-export type SlotIndex = Brand<number, "SlotIndex">;
-/** An account inside the fabric, numbered from 1. */
-export type AccountIndex = Brand<number, "AccountIndex">;
-/** A subscription, valid until it is removed. 0 is none. */
-export type SubscriptionRef = Brand<number, "SubscriptionRef">;
-/** A set of permissions, shared by slots. 0 is none: everything is allowed. */
-export type PermissionsRef = Brand<number, "PermissionsRef">;
-
-export const noSlot: SlotIndex = 0 as SlotIndex;
-export const noPermissions: PermissionsRef = 0 as PermissionsRef;
+import type {
+  AccountIndex,
+  PermissionsRef,
+  SlotIndex,
+  SubscriptionDetail,
+  SubscriptionRef,
+} from "./fabric-handles.ts";
+import type { LinkKind, Links } from "./fabric-links.ts";
+import type { PendingOp } from "./fabric-ops.ts";
 
 /** Why `ingest` or `resume` returned. Handoff rows may be pending after any outcome and must always be routed first. */
 export const outcome = {
@@ -41,101 +37,6 @@ export const outcome = {
   beforePublish: 5,
 } as const;
 export type Outcome = (typeof outcome)[keyof typeof outcome];
-
-/** The kinds of operation that the fabric passes to TypeScript for a decision. */
-export const opKind = {
-  none: 0,
-  /** CONNECT: body is the JSON. */
-  connect: 1,
-  /** A SUB on a slot with `decidesSubscriptions`; not yet applied. Sets subject, queue (may be empty) and sid. */
-  subscribe: 2,
-  /** A publish denied by the slot's permissions; nothing was delivered. Sets subject and reply. */
-  publishDenied: 3,
-  /** A publish whose reply subject may not be used (reserved prefix, or denied); nothing was delivered. */
-  replyDenied: 4,
-  /**
-   * A publish whose subject matches one of the account's mappings; continue with `publishMapped`. Sets subject and reply.
-   * From a leaf node or hub it also sets queue (groups separated by spaces), headers and body; nothing has been done yet, so
-   * continue with `links.publish`. Their requests with Nats-Request-Info also arrive this way, except in the system account.
-   */
-  mapped: 5,
-  /** A protocol error, described by `error`. The slot accepts no more input. Body is up to 64 bytes of the offending input. */
-  error: 6,
-  /** A PONG, reported only while the slot awaits one (`awaitPong`). */
-  pong: 7,
-  /** The first PING on a slot opened with `reportsFirstPing`. Its PONG is written on resume. */
-  firstPing: 8,
-  /**
-   * Any operation other than CONNECT, recognised by its first byte, while the slot is not `connected`. Resume parses it again.
-   */
-  early: 9,
-  /** A SUB with an invalid subject; not applied. Sets subject and sid. */
-  invalidSubject: 10,
-  /** A SUB that exceeds the slot's maxSubscriptions; not applied. */
-  tooManySubscriptions: 11,
-  /** INFO, +OK or -ERR from a client: body is the argument. */
-  ignored: 12,
-  /**
-   * An HPUB that may request tracing: after the ten bytes of the `NATS/1.0` line, its headers contain `Nats-Trace-Dest`
-   * (case-sensitive) or, if the account enables it, `traceparent` (any case). The whole payload has been read, but the message
-   * has not been counted, mapped, authorised or acknowledged, and it is dropped unless `publishTraced` continues it. Sets
-   * subject, reply, headers and body.
-   * A message from a link is continued with `links.publish`. It also sets queue (groups separated by spaces), and sid to the
-   * fields before the subject: cluster and account.
-   */
-  traced: 13,
-  /**
-   * A link protocol line other than a message; body is the whole line. The fabric applies interest lines itself, unless the slot
-   * is not `connected`, has `decidesSubscriptions`, denies the subject in subscribeDeny, or the account is unknown. A link's
-   * messages are reported as `early` before the slot is `connected`, and as publishDenied if its permissions deny the subject.
-   */
-  linkLine: 14,
-} as const;
-export type OpKind = (typeof opKind)[keyof typeof opKind];
-
-/** The values of `op.error` for opKind.error. */
-export const parseError = {
-  /** An unknown verb, bad separators, bad numbers or a missing CRLF: "Unknown Protocol Operation". */
-  unknownOperation: 1,
-  /** A control line above maxControlLine. */
-  controlLineTooLong: 2,
-  /** A payload above the slot's maxPayload. */
-  payloadTooLarge: 3,
-  /** An HPUB when the server or the client does not support headers. */
-  headersNotSupported: 4,
-  /** The header size exceeds the total size. As in nats-server, the contents of the header block are not validated. */
-  badHeaders: 5,
-  /** A wrong number of arguments or an unreadable size. nats-server closes the connection as it does for unknownOperation. */
-  badArguments: 6,
-  /** No memory left for this connection's bytes or interest. */
-  outOfMemory: 7,
-} as const;
-export type ParseError = (typeof parseError)[keyof typeof parseError];
-
-/** The operation that needs a decision. Ranges refer to `bytes` and are valid until the next `ingest` or `resume`. */
-export interface PendingOp {
-  readonly kind: OpKind;
-  readonly error: ParseError | 0;
-  readonly bytes: Uint8Array;
-  readonly subjectStart: number;
-  readonly subjectLength: number;
-  readonly replyStart: number;
-  readonly replyLength: number;
-  readonly queueStart: number;
-  readonly queueLength: number;
-  readonly sidStart: number;
-  readonly sidLength: number;
-  readonly headerLength: number;
-  /** For a publish: where its header block begins; the body follows it. For CONNECT and errors: the text. */
-  readonly bodyStart: number;
-  /** Length of header block and body together. */
-  readonly bodyLength: number;
-  /**
-   * Start of the header block. It differs from bodyStart only for an HPUB rejected as payloadTooLarge: body is then the offending
-   * input, and headerLength covers as much of the block as arrived with the control line.
-   */
-  readonly headerStart: number;
-}
 
 /** Messages for internal subscribers, in order. Ranges refer to `bytes` and are valid until `clearRows` or the next `ingest`. */
 export interface HandoffRows {
@@ -242,20 +143,6 @@ export interface SubscribeOptions {
   readonly receiver?: number;
 }
 
-export interface SubscriptionDetail {
-  readonly ref: SubscriptionRef;
-  readonly slot: SlotIndex;
-  readonly account: AccountIndex;
-  readonly subject: string;
-  readonly queue: string;
-  readonly sid: string;
-  readonly delivered: number;
-  /** 0 is no limit. */
-  readonly max: number;
-  /** A stream import's shadow subscription in the exporting account; removed with its primary. */
-  readonly isShadow: boolean;
-}
-
 /** Selects a page of at most `max` of a slot's own subscriptions, excluding shadows, for incremental listing. */
 export interface SubscriptionPage {
   /** The last subscription of the previous page, which may since have been removed; null for the first page. */
@@ -278,161 +165,6 @@ export interface TrafficCounters {
 
 export interface AccountCounters extends TrafficCounters {
   readonly subscriptions: number;
-}
-
-/** The role of the remote server. Clients and internal subscribers have kind 0. */
-export const linkKind = {
-  route: 1,
-  gateway: 2,
-  /** A leaf node whose hub we are. */
-  leaf: 3,
-  /** Our hub: we are its leaf node. */
-  hub: 4,
-} as const;
-export type LinkKind = (typeof linkKind)[keyof typeof linkKind];
-
-/** A remote queue group's weight is capped at this value, so that sums of weights stay small integers. */
-export const maxWeight: number = 1 << 20;
-
-/** A queue group with this prefix and a name after it always delivers to its oldest link, which keeps messages in order. */
-export const importGroupPrefix = "$IMPORT.";
-
-export interface LinkOptions {
-  readonly kind: LinkKind;
-  /**
-   * The cluster of a leaf node or hub, which always has one; messages from that cluster are not sent back to it. Otherwise "".
-   */
-  readonly cluster: string;
-  /** Whether protocol lines name the account. If not, the link belongs to a single account. */
-  readonly namesAccount: boolean;
-  /** A route that accepts lines naming the leaf node cluster where a message or interest originated. */
-  readonly takesOrigin: boolean;
-  /** A leaf node or hub that receives neither the interest nor the messages of other leaf nodes. */
-  readonly isIsolated?: boolean;
-  /**
-   * The six-character hash used to route replies across gateways: of the server id for a route, of the cluster name for a
-   * gateway.
-   */
-  readonly peer?: string;
-  /** The only connection to that server, so it also carries the accounts that have dedicated routes to other servers. */
-  readonly isOnly?: boolean;
-  /** The remote server emits its own events for traced messages. */
-  readonly takesTraces?: boolean;
-  /** A leaf node link whose frames from the hub carry the keys of held messages: see `leafHoldKey`. */
-  readonly takesHolds?: boolean;
-  /** A leaf node link that carries the keys of moving streams: see `moveHoldKey`. */
-  readonly takesMoves?: boolean;
-  /**
-   * For a leaf cluster's link to its hub: service imports and mappings are advertised as members of this queue group, so
-   * that the hub picks one server of the cluster to apply them. Without it, each server applies them for its own subscribers.
-   */
-  readonly importGroup?: string;
-  /** A route to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
-  readonly isNatsServer?: boolean;
-}
-
-/** Describes how a traced message is sent over links. */
-export interface LinkTrace {
-  /** Replaces the message's header block. It ends at the point where each link's own hop number is appended. */
-  readonly headers: Uint8Array;
-  /** The first link gets the number `hops` + 1. */
-  readonly hops: number;
-  /** Deliver only to links that support tracing and have interest in the message. */
-  readonly isOnly: boolean;
-}
-
-export interface LinkedDelivery {
-  /** The return value of `send`. */
-  readonly result: number;
-  /** The subscriptions that selected the links. The order in which links first appear here is the order of their hop numbers. */
-  readonly chosen: readonly SubscriptionDetail[];
-  /** The single link that received the message because it is a reply to a request from a gateway; otherwise noSlot. */
-  readonly passedTo: SlotIndex;
-}
-
-/** Accounts are spread over the pooled routes to a server by name. This route carries share `index` out of `of`. */
-export interface AccountShare {
-  readonly index: number;
-  readonly of: number;
-}
-
-/** Interest advertised by a link. Strings are byte text. */
-export interface LinkInterest {
-  readonly link: SlotIndex;
-  readonly account: AccountIndex;
-  readonly subject: string;
-  /** "" is none. */
-  readonly queue: string;
-  /** The number of remote members, from 1 to `maxWeight`. They share the group's messages with the local members. */
-  readonly weight: number;
-  /** For a route: the leaf node cluster that has the interest, or "" if the remote server itself has it. */
-  readonly cluster: string;
-}
-
-export interface LinkMessage {
-  readonly link: SlotIndex;
-  readonly account: AccountIndex;
-  readonly subject: string;
-  /** As on the wire. The part after the `@` of an acknowledgement subject is what clients see as the message's subject. */
-  readonly reply: string;
-  /** One member of each of these queue groups receives the message; other groups do not. */
-  readonly queues: readonly string[];
-  /** For a route: the leaf node cluster where the message originated, or "". */
-  readonly cluster: string;
-  /** A whole header block, or empty. */
-  readonly headers: Uint8Array;
-  readonly body: Uint8Array;
-  /** This server mapped a message from its hub: every queue group gets it, and with an import group so do the routes. */
-  readonly isMappedFromHub?: boolean;
-}
-
-/**
- * Routes, gateways and leaf nodes are special slots that carry the remote server's interest, and their messages may name an
- * account. The fabric enforces which links a message may be forwarded to, depending on where it came from.
- */
-export interface Links {
-  /**
-   * Turns a new slot into a link, or changes a link's options except its kind. No interest is advertised until `startAdvertising`
-   * (again).
-   */
-  open(slot: SlotIndex, options: LinkOptions): void;
-  /**
-   * Enables gateway reply routing. Reply subjects with only recent interest are prefixed with the six-character cluster and
-   * server hashes, so that replies find their way back before the other cluster has learned of the interest. `cluster` is the
-   * name used when introducing accounts to gateways.
-   */
-  nameGateway(clusterHash: string, serverHash: string, cluster: string): void;
-  /** Sets a gateway's round-trip time. If several clusters have members of a queue group, the nearest one gets the message. */
-  setDistance(slot: SlotIndex, microseconds: number): void;
-  /** Writes a gateway's messages of one account, or with null of all, on the link `to` instead. Undo it with `noSlot` when that link closes. */
-  divert(slot: SlotIndex, account: AccountIndex | null, to: SlotIndex): void;
-  /** Sets the account's name in link protocol lines. */
-  nameAccount(account: AccountIndex, name: string): void;
-  /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
-  setRemoteAccountName(account: AccountIndex, name: string): void;
-  /** Marks the account as having dedicated routes, so that its interest is not advertised on links shared by accounts. */
-  setDedicatedRoute(account: AccountIndex, isDedicated: boolean): void;
-  /**
-   * Starts advertising local interest on the link, for its account or for all accounts in its share. Changes are written by
-   * `takeInterestChange`, and existing interest by `advertiseMore`. The slot's options must already be set.
-   */
-  startAdvertising(slot: SlotIndex, share?: AccountShare): void;
-  /**
-   * Advertises the next batch of existing interest; false when done. Call it only right after `takeInterestChange` returned null.
-   */
-  advertiseMore(slot: SlotIndex): boolean;
-  /** Updates the interest advertised to a leaf node link after a subject became, or ceased to be, the source of a mapping. */
-  advertiseMapping(slot: SlotIndex, subject: string): void;
-  /** Applies an interest line that the fabric left to the session. Returns 0 if out of memory. */
-  subscribe(interest: LinkInterest): SubscriptionRef;
-  /** Removes the interest, if it exists. */
-  unsubscribe(interest: Omit<LinkInterest, "weight">): void;
-  /** The origin cluster of interest received from a link, or "". */
-  clusterOf(interest: SubscriptionRef): string;
-  /** Calls `send`, which must publish or forward one message, and reports the links that the message was sent to. */
-  follow(trace: LinkTrace, send: () => number): LinkedDelivery;
-  /** Returns the number of receivers and links reached. A message whose reply would be a JetStream request is not delivered. */
-  publish(message: LinkMessage): number;
 }
 
 /** The origin of a subscription, which determines the links it is advertised on. */
@@ -789,11 +521,6 @@ export interface OutboxMemory {
    * Outboxes may be used between the steps.
    */
   releaseIdle(release: OnPages): Gradual<void>;
-}
-
-/** The start of the INFO line that introduces an account to a gateway, up to the base64 account name. */
-export function accountIntroduction(cluster: string): string {
-  return `INFO {"gateway_cmd":2,"gateway":${JSON.stringify(cluster)},"gateway_cmd_payload":"`;
 }
 
 /** Thrown when the fabric's memory has no space for more connections or more bytes. */

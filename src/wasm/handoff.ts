@@ -1,15 +1,9 @@
 // Provides named accessors for the handoff rows and the pending operation that the WASM module leaves in memory for TypeScript.
 
 import { maxBatchMessages, SequenceRanges } from "../base/delivery-batch.ts";
-import type {
-  AccountIndex,
-  HandoffRows,
-  OpKind,
-  ParseError,
-  PendingOp,
-  SlotIndex,
-  SubscriptionRef,
-} from "./fabric.ts";
+import type { HandoffRows } from "./fabric.ts";
+import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric-handles.ts";
+import type { OpKind, ParseError, PendingOp } from "./fabric-ops.ts";
 import type { FabricExports } from "./module.ts";
 
 const rowWords = 16;

@@ -2,7 +2,8 @@
 // assembled.
 
 import { concatBytes } from "../base/bytes.ts";
-import { FabricFull, type Outcome, outcome, type SlotIndex } from "./fabric.ts";
+import { FabricFull, type Outcome, outcome } from "./fabric.ts";
+import type { SlotIndex } from "./fabric-handles.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
 /** The largest chunk passed to the module in one call (CHUNK_BYTES in assembly/memory/layout.ts). */

@@ -3,7 +3,8 @@
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
-import { noSlot, type PublishOptions, type SlotIndex } from "./fabric.ts";
+import type { PublishOptions } from "./fabric.ts";
+import { noSlot, type SlotIndex } from "./fabric-handles.ts";
 import type { FabricExports } from "./module.ts";
 import { lengthOf, type Stage } from "./staged-text.ts";
 

@@ -3,7 +3,7 @@
 import { assert } from "../base/assert.ts";
 import type { CopyBytes } from "../base/bytes.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
-import type { PendingOp } from "./fabric.ts";
+import type { PendingOp } from "./fabric-ops.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
 /** The address and length of a staged string. */

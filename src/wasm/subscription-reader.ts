@@ -2,15 +2,17 @@
 
 import { byteTextAt } from "../base/byte-text.ts";
 import type {
-  AccountIndex,
   InterestChange,
   InterestSource,
   InterestStatistics,
+  SubscriptionPage,
+} from "./fabric.ts";
+import type {
+  AccountIndex,
   SlotIndex,
   SubscriptionDetail,
-  SubscriptionPage,
   SubscriptionRef,
-} from "./fabric.ts";
+} from "./fabric-handles.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 

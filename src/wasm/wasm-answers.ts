@@ -4,7 +4,7 @@
 import type { AnswerFate, Answers, ReplyRows } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
 import { byteTextAt } from "../base/byte-text.ts";
-import type { AccountIndex } from "./fabric.ts";
+import type { AccountIndex } from "./fabric-handles.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 

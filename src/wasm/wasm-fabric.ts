@@ -10,7 +10,6 @@ import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import {
   type AccountCounters,
-  type AccountIndex,
   type Fabric,
   FabricFull,
   type HandoffRows,
@@ -19,29 +18,31 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
-  type LinkKind,
-  type Links,
   type MemoryStatistics,
   type MqttPackets,
-  noPermissions,
-  noSlot,
   type OnPages,
   type OutboxMemory,
   type Outcome,
   outcome,
-  type PendingOp,
-  type PermissionsRef,
   type PermissionsSpec,
   type PublishOptions,
   type SlotCounters,
-  type SlotIndex,
   type SlotOptions,
   type SubscribeOptions,
-  type SubscriptionDetail,
   type SubscriptionPage,
-  type SubscriptionRef,
   type TrafficCounters,
 } from "./fabric.ts";
+import {
+  type AccountIndex,
+  noPermissions,
+  noSlot,
+  type PermissionsRef,
+  type SlotIndex,
+  type SubscriptionDetail,
+  type SubscriptionRef,
+} from "./fabric-handles.ts";
+import type { LinkKind, Links } from "./fabric-links.ts";
+import type { PendingOp } from "./fabric-ops.ts";
 import { WasmOp, WasmRows } from "./handoff.ts";
 import { Ingress, maxChunkBytes } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";

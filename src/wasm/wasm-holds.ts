@@ -8,7 +8,8 @@ import {
   maxLoggedPayloadBytes,
   type Tally,
 } from "../base/holds.ts";
-import type { AccountIndex, Holds, PublishOptions, SubscriptionRef } from "./fabric.ts";
+import type { Holds, PublishOptions } from "./fabric.ts";
+import type { AccountIndex, SubscriptionRef } from "./fabric-handles.ts";
 import type { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";

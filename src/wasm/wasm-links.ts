@@ -1,8 +1,8 @@
 // Implements the Links interface over the WASM module: each method stages its strings and calls the module.
 
 import { byteTextAt } from "../base/byte-text.ts";
+import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric-handles.ts";
 import {
-  type AccountIndex,
   type AccountShare,
   accountIntroduction,
   type LinkedDelivery,
@@ -12,9 +12,7 @@ import {
   type Links,
   type LinkTrace,
   maxWeight,
-  type SlotIndex,
-  type SubscriptionRef,
-} from "./fabric.ts";
+} from "./fabric-links.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 import type { SubscriptionReader } from "./subscription-reader.ts";

@@ -14,7 +14,8 @@ import {
   writeChange,
   writeMessage,
 } from "../../src/storage/log/record.ts";
-import type { AccountIndex, Fabric } from "../../src/wasm/fabric.ts";
+import type { Fabric } from "../../src/wasm/fabric.ts";
+import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
 import { bytes } from "../contract/fabric/fabric-stage.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { body, headerBlock, literalSubject, validPattern } from "./delivery-vocabulary.ts";

@@ -1,7 +1,8 @@
 // Handles the publishes that a fabric passes to its caller during fuzzing. A hash of the operation decides whether each is
 // dropped or delivered.
 
-import type { Fabric, SlotIndex } from "../../src/wasm/fabric.ts";
+import type { Fabric } from "../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { bytes } from "../contract/fabric/fabric-stage.ts";
 
 const mappedTo = ["a", "b.c", "map.a", "_GR_.x", "nobody.there"] as const;

@@ -1,21 +1,16 @@
 // Generates and runs the fuzz steps for links, which open, subscribe, send messages and close. Their output is recorded
 // immediately.
 
+import { type Fabric, type Outcome, outcome, type PermissionsSpec } from "../../src/wasm/fabric.ts";
 import {
   type AccountIndex,
-  type Fabric,
-  importGroupPrefix,
-  type LinkKind,
-  linkKind,
   noPermissions,
-  type Outcome,
-  opKind,
-  outcome,
   type PermissionsRef,
-  type PermissionsSpec,
   type SlotIndex,
   type SubscriptionRef,
-} from "../../src/wasm/fabric.ts";
+} from "../../src/wasm/fabric-handles.ts";
+import { importGroupPrefix, type LinkKind, linkKind } from "../../src/wasm/fabric-links.ts";
+import { opKind } from "../../src/wasm/fabric-ops.ts";
 import { bytes, opText, text } from "../contract/fabric/fabric-stage.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { plainOptions } from "./delivery-options.ts";

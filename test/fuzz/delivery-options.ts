@@ -1,6 +1,6 @@
 // Defines the default options of connections in the delivery fuzzer.
 
-import { noPermissions, type PermissionsRef } from "../../src/wasm/fabric.ts";
+import { noPermissions, type PermissionsRef } from "../../src/wasm/fabric-handles.ts";
 
 /** Clients, links and receivers are spread over these. */
 export const accountCount = 3;

@@ -1,12 +1,12 @@
 // Implements the internal receivers of the delivery fuzzer. A receiver's number determines what it does with a row.
 
+import type { Fabric } from "../../src/wasm/fabric.ts";
 import {
   type AccountIndex,
-  type Fabric,
   noSlot,
   type SlotIndex,
   type SubscriptionRef,
-} from "../../src/wasm/fabric.ts";
+} from "../../src/wasm/fabric-handles.ts";
 import { bytes, text } from "../contract/fabric/fabric-stage.ts";
 import type { Transcript } from "./delivery-transcript.ts";
 

@@ -2,20 +2,21 @@
 // be compared line by line. Its handling of an operation depends only on the operation's contents.
 
 import {
-  type AccountIndex,
   type Fabric,
-  linkKind,
-  noPermissions,
-  noSlot,
   type Outcome,
-  opKind,
   outcome,
-  type PendingOp,
-  type PermissionsRef,
   type PermissionsSpec,
   type SlotOptions,
   type SubscribeOptions,
 } from "../../src/wasm/fabric.ts";
+import {
+  type AccountIndex,
+  noPermissions,
+  noSlot,
+  type PermissionsRef,
+} from "../../src/wasm/fabric-handles.ts";
+import { linkKind } from "../../src/wasm/fabric-links.ts";
+import { opKind, type PendingOp } from "../../src/wasm/fabric-ops.ts";
 import { bytes, opText, text } from "../contract/fabric/fabric-stage.ts";
 import { isSubscribable } from "../reference/plain-subject.ts";
 import { runBatch } from "./delivery-batches.ts";

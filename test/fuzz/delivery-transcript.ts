@@ -1,14 +1,13 @@
 // Holds the transcript of a fuzz run. Slots and accounts are recorded by name, because their numbers differ between
 // implementations.
 
+import type { Fabric, SlotOptions } from "../../src/wasm/fabric.ts";
 import {
   type AccountIndex,
-  type Fabric,
   noSlot,
   type SlotIndex,
-  type SlotOptions,
   type SubscriptionDetail,
-} from "../../src/wasm/fabric.ts";
+} from "../../src/wasm/fabric-handles.ts";
 import { accountCount } from "./delivery-options.ts";
 
 export const rowsWait = "waits for rows";

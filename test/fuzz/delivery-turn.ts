@@ -1,6 +1,7 @@
 // Collects what a broker reads from the fabric at the end of a turn: touched slots, overflowing slots and interest changes.
 
-import { type Fabric, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
+import type { Fabric } from "../../src/wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import type { Transcript } from "./delivery-transcript.ts";
 
 export function noteTurn(fabric: Fabric, transcript: Transcript): void {

@@ -1,7 +1,9 @@
 // Compares the MQTT fast path of the WASM fabric with its twin, on random runs of common, unusual and damaged packets.
 
 import { expect, test } from "bun:test";
-import { type Fabric, opKind, outcome, type PermissionsRef } from "../../src/wasm/fabric.ts";
+import { type Fabric, outcome } from "../../src/wasm/fabric.ts";
+import type { PermissionsRef } from "../../src/wasm/fabric-handles.ts";
+import { opKind } from "../../src/wasm/fabric-ops.ts";
 import {
   plainImplementation,
   wasmImplementationsFound,

@@ -1,14 +1,9 @@
 // Advertises subscription interest to links: the existing interest when a link connects, and changes afterwards.
 
 import { assert } from "../../src/base/assert.ts";
-import {
-  type AccountIndex,
-  type AccountShare,
-  interestSource,
-  type LinkOptions,
-  linkKind,
-  type SlotIndex,
-} from "../../src/wasm/fabric.ts";
+import { interestSource } from "../../src/wasm/fabric.ts";
+import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric-handles.ts";
+import { type AccountShare, type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
 import { isLeafShadow, type PlainSubscription } from "./plain-interest.ts";
 import type { Interest } from "./plain-interest-feed.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";

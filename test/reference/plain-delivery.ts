@@ -2,7 +2,7 @@
 // does no parsing and checks no publish permissions.
 
 import { holdRole } from "../../src/base/holds.ts";
-import type { SlotIndex } from "../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { displaySubjectOf, type PlainSubscription, primaryOf } from "./plain-interest.ts";
 import {
   fromHere,

@@ -9,7 +9,6 @@ import type { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
 import {
   type AccountCounters,
-  type AccountIndex,
   type Fabric,
   type HandoffRows,
   type Holds,
@@ -17,26 +16,28 @@ import {
   type InterestStatistics,
   type InternalSource,
   interestSource,
-  type LinkKind,
-  linkKind,
   type MemoryStatistics,
-  noSlot,
   type OutboxMemory,
   type Outcome,
   outcome,
-  type PendingOp,
-  type PermissionsRef,
   type PermissionsSpec,
   type PublishOptions,
   type SlotCounters,
-  type SlotIndex,
   type SlotOptions,
   type SubscribeOptions,
-  type SubscriptionDetail,
   type SubscriptionPage,
-  type SubscriptionRef,
   type TrafficCounters,
 } from "../../src/wasm/fabric.ts";
+import {
+  type AccountIndex,
+  noSlot,
+  type PermissionsRef,
+  type SlotIndex,
+  type SubscriptionDetail,
+  type SubscriptionRef,
+} from "../../src/wasm/fabric-handles.ts";
+import { type LinkKind, linkKind } from "../../src/wasm/fabric-links.ts";
+import type { PendingOp } from "../../src/wasm/fabric-ops.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";

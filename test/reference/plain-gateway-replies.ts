@@ -2,7 +2,8 @@
 // subjects that it receives.
 
 import { holdRole } from "../../src/base/holds.ts";
-import { type AccountIndex, linkKind, type SlotIndex } from "../../src/wasm/fabric.ts";
+import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric-handles.ts";
+import { linkKind } from "../../src/wasm/fabric-links.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 
 const latelyMillis = 2000;

@@ -1,7 +1,8 @@
 // Decides which gates take one message, and which subscriptions must then not receive it.
 
 import { holdRole, leafHoldKey, minLeafHoldKey, moveHoldKey } from "../../src/base/holds.ts";
-import { interestSource, type LinkOptions, linkKind } from "../../src/wasm/fabric.ts";
+import { interestSource } from "../../src/wasm/fabric.ts";
+import { type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
 import type { PlainSubscription } from "./plain-interest.ts";
 
 const prefix = "$HELD.";

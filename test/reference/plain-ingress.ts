@@ -2,18 +2,10 @@
 // caller handles the outcome and then resumes.
 
 import { reservedQueue } from "../../src/subjects/reserved.ts";
-import {
-  type AccountIndex,
-  interestSource,
-  type LinkOptions,
-  type Links,
-  type Outcome,
-  opKind,
-  outcome,
-  type ParseError,
-  type PendingOp,
-  parseError,
-} from "../../src/wasm/fabric.ts";
+import { interestSource, type Outcome, outcome } from "../../src/wasm/fabric.ts";
+import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
+import type { LinkOptions, Links } from "../../src/wasm/fabric-links.ts";
+import { opKind, type ParseError, type PendingOp, parseError } from "../../src/wasm/fabric-ops.ts";
 import { isOfLeaf } from "./plain-advertising.ts";
 import { deliver } from "./plain-delivery.ts";
 import { claimsRequester, mayAccept } from "./plain-link-answers.ts";

@@ -1,7 +1,8 @@
 // Tracks changes of subscription interest for links and watched accounts. Each combination of subject, queue group and source is
 // reported once, and only if its weight differs from the last report.
 
-import { type AccountIndex, type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
+import { type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
+import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
 
 /** Equals MAX_INTEREST_CHANGES in assembly/memory/layout.ts. */
 const maxChanges = 65_536;

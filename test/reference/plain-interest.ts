@@ -4,14 +4,16 @@
 import { assert } from "../../src/base/assert.ts";
 import type { HoldRole } from "../../src/base/holds.ts";
 import {
-  type AccountIndex,
   type InterestSource,
   interestSource,
-  type SlotIndex,
-  type SubscriptionDetail,
   type SubscriptionPage,
-  type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
+import type {
+  AccountIndex,
+  SlotIndex,
+  SubscriptionDetail,
+  SubscriptionRef,
+} from "../../src/wasm/fabric-handles.ts";
 import { type Interest, PlainInterestFeed } from "./plain-interest-feed.ts";
 import { captures, fillTemplate, matches } from "./plain-subject.ts";
 

@@ -1,7 +1,7 @@
 // Checks permissions for messages on leaf node links, including the responses that are allowed although the permission lists
 // would deny them.
 
-import { type LinkOptions, linkKind } from "../../src/wasm/fabric.ts";
+import { type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
 import { mayPeerPublish } from "./plain-advertising.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";

@@ -1,6 +1,7 @@
 // Parses the protocol of links into messages with their payloads. Other lines are returned unchanged.
 
-import { type LinkOptions, linkKind, type ParseError, parseError } from "../../src/wasm/fabric.ts";
+import { type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
+import { type ParseError, parseError } from "../../src/wasm/fabric-ops.ts";
 
 export interface RoutedMessage {
   readonly cluster: string;

@@ -3,11 +3,12 @@
 
 import { assert } from "../../src/base/assert.ts";
 import { isDirectGet } from "../../src/base/holds.ts";
+import { interestSource } from "../../src/wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import {
   type AccountShare,
   accountIntroduction,
   importGroupPrefix,
-  interestSource,
   type LinkedDelivery,
   type LinkInterest,
   type LinkMessage,
@@ -16,9 +17,7 @@ import {
   type LinkTrace,
   linkKind,
   maxWeight,
-  noSlot,
-  type SlotIndex,
-} from "../../src/wasm/fabric.ts";
+} from "../../src/wasm/fabric-links.ts";
 import { PlainAdvertising } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import { HeldMessage, heldKeysIn, isHoldName } from "./plain-held-message.ts";

@@ -3,13 +3,8 @@
 
 import { subjectOfTopic, topicOfSubject } from "../../src/mqtt/message/topics.ts";
 import { variableInteger, withLength } from "../../src/mqtt/packet/properties.ts";
-import {
-  type Fabric,
-  type MqttPackets,
-  type Outcome,
-  outcome,
-  type SlotIndex,
-} from "../../src/wasm/fabric.ts";
+import { type Fabric, type MqttPackets, type Outcome, outcome } from "../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { maxChunkBytes } from "../../src/wasm/ingress.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";

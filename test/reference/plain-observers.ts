@@ -1,7 +1,8 @@
 // Decides what an observer sees of a message that went on to other servers.
 
 import { holdRole, observed } from "../../src/base/holds.ts";
-import { linkKind, type SlotIndex } from "../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
+import { linkKind } from "../../src/wasm/fabric-links.ts";
 import type { PlainSubscription } from "./plain-interest.ts";
 import type { Message, PlainState } from "./plain-state.ts";
 

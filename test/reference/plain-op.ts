@@ -1,6 +1,6 @@
 // Lays out an operation that needs the caller's decision in one buffer, as the fabric's interface requires.
 
-import { type OpKind, opKind, type ParseError, type PendingOp } from "../../src/wasm/fabric.ts";
+import { type OpKind, opKind, type ParseError, type PendingOp } from "../../src/wasm/fabric-ops.ts";
 import { bytesOf } from "./plain-bytes.ts";
 
 export interface OpFields {

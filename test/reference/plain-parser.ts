@@ -1,7 +1,7 @@
 // Parses client input, a string with one character per byte, into control lines. It is stateless: each call receives all
 // unconsumed input, starting at the beginning of an operation.
 
-import { type ParseError, parseError } from "../../src/wasm/fabric.ts";
+import { type ParseError, parseError } from "../../src/wasm/fabric-ops.ts";
 
 /** These verbs must be followed by a space or a tab. */
 const verbsWithSpace = ["PUB", "HPUB", "SUB", "UNSUB", "-ERR"] as const;

@@ -1,6 +1,6 @@
 // Checks a client's publish before delivery, for reserved prefixes, permissions and mapped subjects.
 
-import type { AccountIndex } from "../../src/wasm/fabric.ts";
+import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 

@@ -2,12 +2,8 @@
 
 import { assert } from "../../src/base/assert.ts";
 import type { SequenceRanges } from "../../src/base/delivery-batch.ts";
-import type {
-  AccountIndex,
-  HandoffRows,
-  SlotIndex,
-  SubscriptionRef,
-} from "../../src/wasm/fabric.ts";
+import type { HandoffRows } from "../../src/wasm/fabric.ts";
+import type { AccountIndex, SlotIndex, SubscriptionRef } from "../../src/wasm/fabric-handles.ts";
 import { plainAcks, rangesOf } from "./plain-batches.ts";
 import { bytesOf } from "./plain-bytes.ts";
 

@@ -1,6 +1,7 @@
 // Decides which messages go to a standby group. It is the twin of assembly/delivery/standby.ts.
 
-import { linkKind, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../src/wasm/fabric-handles.ts";
+import { linkKind } from "../../src/wasm/fabric-links.ts";
 import type { PlainSubscription } from "./plain-interest.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 

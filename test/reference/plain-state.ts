@@ -1,15 +1,15 @@
 // Holds the state of the twin: accounts, slots and fabric-wide data. It makes no routing decisions.
 
 import { assert } from "../../src/base/assert.ts";
+import type { SlotOptions } from "../../src/wasm/fabric.ts";
 import {
   type AccountIndex,
-  type LinkOptions,
   noSlot,
   type PermissionsRef,
   type SlotIndex,
-  type SlotOptions,
   type SubscriptionRef,
-} from "../../src/wasm/fabric.ts";
+} from "../../src/wasm/fabric-handles.ts";
+import type { LinkOptions } from "../../src/wasm/fabric-links.ts";
 import { PlainGatewayReplies } from "./plain-gateway-replies.ts";
 import { PlainInterest, type PlainSubscription } from "./plain-interest.ts";
 import { PlainOutbox } from "./plain-outbox.ts";

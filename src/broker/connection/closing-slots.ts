@@ -2,7 +2,8 @@
 // delivered to the slot.
 
 import type { JobQueue } from "../../base/scheduler.ts";
-import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 export class ClosingSlots {
   readonly #fabric: Pick<Fabric, "closeSlot" | "silenceSlot">;

@@ -4,11 +4,11 @@
 import { ServerError } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import type { SlotIndex, SlotOptions } from "../../wasm/fabric.ts";
+import type { SlotOptions } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { ProtocolTrace, type TraceLimits } from "../session/protocol-trace.ts";
 import type { SessionFactory } from "../session/session.ts";
-import type { ConnectionDeps } from "./connection.ts";
-import { Connection } from "./connection.ts";
+import { Connection, type ConnectionDeps } from "./connection.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { ConnectionRegistry, OpenConnection } from "./connection-registry.ts";
 

@@ -2,7 +2,8 @@
 
 import type { Identity } from "../../auth/identity.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
-import type { SlotCounters, SubscriptionDetail } from "../../wasm/fabric.ts";
+import type { SlotCounters } from "../../wasm/fabric.ts";
+import type { SubscriptionDetail } from "../../wasm/fabric-handles.ts";
 import type { ThrottleStatus } from "../rate/throttle.ts";
 import type { Connection } from "./connection.ts";
 

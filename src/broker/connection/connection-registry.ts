@@ -3,7 +3,7 @@
 
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { assert } from "../../base/assert.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Client } from "../session/client.ts";
 import type { Session } from "../session/session.ts";
 import type { Connection } from "./connection.ts";

@@ -3,7 +3,9 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
-import type { Outcome, PendingOp, SlotIndex } from "../../wasm/fabric.ts";
+import type { Outcome } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
+import type { PendingOp } from "../../wasm/fabric-ops.ts";
 import type { Framing } from "../rate/framing.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */

@@ -14,7 +14,8 @@ import {
   errorLine,
   type Violation,
 } from "../../protocol/violation.ts";
-import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { type Outcome, outcome } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";

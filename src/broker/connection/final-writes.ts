@@ -3,7 +3,8 @@
 
 import type { Socket } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 /** The most that is copied for a blocked connection. If more is pending, all of it is discarded. */
 const maxFinalWriteBytes = 1024 * 1024;

@@ -2,7 +2,8 @@
 // the writes. Those with large backlogs share a write budget per turn.
 
 import type { Timers } from "../../ports/timers.ts";
-import { type Fabric, noSlot, type SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Router } from "../router.ts";
 
 /** A connection with at most this much pending is flushed regardless of the budget. */

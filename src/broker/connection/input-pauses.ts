@@ -6,7 +6,7 @@ import { FreezeDetector, missedInterest } from "../../base/freeze-detector.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 const watchMillis = 1000;
 /** A server that was frozen waits this long for its routes to confirm that it has read their buffered input. */

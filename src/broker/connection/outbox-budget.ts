@@ -2,7 +2,8 @@
 // publishers, and chooses the slow consumers that are disconnected when that is not enough.
 
 import type { MemoryBudget } from "../../base/memory-budget.ts";
-import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 /** However many receivers are blocked, each may have this backlog before it holds its publishers. */
 const minStallBytes: number = 32 * 1024;

@@ -2,7 +2,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
-import { noPermissions, type SlotOptions } from "../../wasm/fabric.ts";
+import type { SlotOptions } from "../../wasm/fabric.ts";
+import { noPermissions } from "../../wasm/fabric-handles.ts";
 import { type SlotLimits, slotLimitsOf } from "../admission/admission.ts";
 import type { PermissionSet } from "../session/permission-sets.ts";
 import type { SessionDeps } from "../session/session-deps.ts";

@@ -5,13 +5,13 @@ import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts"
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
 import { redirectedSubjects } from "../../accounts/inspected-subjects.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
 import type {
   AccountIndex,
-  Fabric,
   SlotIndex,
   SubscriptionDetail,
   SubscriptionRef,
-} from "../../wasm/fabric.ts";
+} from "../../wasm/fabric-handles.ts";
 import type { ImportRouting } from "./import-routing.ts";
 import type { InternalShadow } from "./internal-subscription.ts";
 import { type ServiceDeps, ServiceImports } from "./service-imports.ts";

@@ -2,7 +2,7 @@
 // AccountImports implements it.
 
 import type { Account } from "../../accounts/account.ts";
-import type { AccountIndex, SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";
+import type { AccountIndex, SlotIndex, SubscriptionRef } from "../../wasm/fabric-handles.ts";
 
 export interface ImportRouting {
   /** Whether `addShadows` must be called for every SUB in this account. */

@@ -3,7 +3,8 @@
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { holdRole } from "../../base/holds.ts";
-import type { AccountIndex, Fabric, InternalSource, SubscriptionRef } from "../../wasm/fabric.ts";
+import type { Fabric, InternalSource } from "../../wasm/fabric.ts";
+import type { AccountIndex, SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import type { PassingMessage } from "../message.ts";
 import type { Router } from "../router.ts";
 import type { Subscriber } from "../subscriber.ts";

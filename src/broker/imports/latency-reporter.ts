@@ -7,7 +7,7 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { newNuid } from "../../base/ids.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { noSlot, type SlotIndex } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { InternalDelivery } from "../internal-client.ts";
 import {
   type ClientInfo,

@@ -3,7 +3,8 @@
 // deliver messages that no client receives, on this server or any other.
 
 import type { Account } from "../../accounts/account.ts";
-import type { Fabric, SubscriptionRef } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import type { PendingResponse } from "./service-response.ts";
 
 const pullSubject = /^\$JS\.(?:[^.]+\.)?API\.CONSUMER\.MSG\.NEXT\./;

@@ -1,7 +1,7 @@
 // Declares the check of a message that a service import, or the mapping of a link's message, gives another subject.
 
 import type { Destination } from "../../accounts/destinations.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 export interface Redirect {
   readonly origin: SlotIndex;

@@ -8,7 +8,7 @@ import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 export const requestInfoHeader = "Nats-Request-Info";
 

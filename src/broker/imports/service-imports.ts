@@ -5,13 +5,8 @@ import type { Account } from "../../accounts/account.ts";
 import { defaultResponseThresholdMillis, type ServiceExport } from "../../accounts/exports.ts";
 import { compileSystemServiceImport, type ServiceImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
-import {
-  type Fabric,
-  interestSource,
-  noSlot,
-  type SlotIndex,
-  type SubscriptionRef,
-} from "../../wasm/fabric.ts";
+import { type Fabric, interestSource } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex, type SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { type LatencyDeps, LatencyReporter } from "./latency-reporter.ts";
 import { PullReplies } from "./pull-replies.ts";

@@ -9,7 +9,8 @@ import type { Host } from "../../ports/host.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
-import type { Fabric, InterestChange, SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric, InterestChange } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { InterestFeed } from "../interest-feed.ts";
 import type { Measurement } from "./latency-reporter.ts";
 

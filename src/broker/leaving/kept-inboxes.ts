@@ -9,12 +9,8 @@ import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { PendingTable } from "../../base/pending-table.ts";
 import type { Host } from "../../ports/host.ts";
 import { reservedQueue, standbyGroup, standbySubject } from "../../subjects/reserved.ts";
-import {
-  type AccountIndex,
-  type InterestChange,
-  noSlot,
-  type SubscriptionDetail,
-} from "../../wasm/fabric.ts";
+import type { InterestChange } from "../../wasm/fabric.ts";
+import { type AccountIndex, noSlot, type SubscriptionDetail } from "../../wasm/fabric-handles.ts";
 import type { Broker } from "../broker.ts";
 import type { OpenConnection } from "../connection/connection-registry.ts";
 import type { PassingMessage } from "../message.ts";

@@ -2,7 +2,8 @@
 // earns a few, and a client cannot forge such a delivery. A small reserve covers the rest: the pulls of an idle worker, and the
 // acknowledgements of messages that arrived on an earlier connection.
 
-import { type Fabric, noSlot, type SlotIndex } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import { partsOfPublish } from "./client-framing.ts";
 import type { Span } from "./input-backlog.ts";
 import { type LimitedClient, listenerOf } from "./limited-client.ts";

@@ -2,7 +2,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
-import type { Fabric, SlotIndex, SubscriptionDetail } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex, SubscriptionDetail } from "../../wasm/fabric-handles.ts";
 import type { Throttle } from "./throttle.ts";
 
 /** Longer subjects are not looked up, because the fabric has not checked their control line yet. */

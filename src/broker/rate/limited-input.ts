@@ -4,7 +4,8 @@
 import type { Account } from "../../accounts/account.ts";
 import { Timer } from "../../base/timer.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
-import { type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { type Outcome, outcome } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { freeChunk } from "../connection/chunk-memory.ts";
 import type { Decoder, MeteredDecoder, Metering } from "../connection/connection-session.ts";
 import { ClientFraming, partsOfPublish, publishesIn } from "./client-framing.ts";

@@ -9,13 +9,8 @@ import { parseJsonObject } from "../../formats/json-fields.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import {
-  type Fabric,
-  type InternalSource,
-  interestSource,
-  noSlot,
-  type SlotIndex,
-} from "../../wasm/fabric.ts";
+import { type Fabric, type InternalSource, interestSource } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { InternalClient } from "../internal-client.ts";
 import type { PassingMessage } from "../message.ts";
 import type { PublishParts } from "./client-framing.ts";

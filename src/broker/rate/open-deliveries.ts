@@ -7,7 +7,7 @@ import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { InternalClient } from "../internal-client.ts";
 import type { PublishParts } from "./client-framing.ts";
 import { DeliveryScanner } from "./delivery-scanner.ts";

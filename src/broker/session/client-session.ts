@@ -23,7 +23,8 @@ import {
 } from "../../protocol/connect-options.ts";
 import { revokedSubscriptionViolation, violation } from "../../protocol/violation.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
-import { opKind, type PendingOp, type SubscriptionDetail } from "../../wasm/fabric.ts";
+import type { SubscriptionDetail } from "../../wasm/fabric-handles.ts";
+import { opKind, type PendingOp } from "../../wasm/fabric-ops.ts";
 import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import { withOfferedCredentials } from "../connection/connection-origin.ts";

@@ -5,7 +5,8 @@ import { Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
-import type { Fabric, PermissionsRef, PermissionsSpec } from "../../wasm/fabric.ts";
+import type { Fabric, PermissionsSpec } from "../../wasm/fabric.ts";
+import type { PermissionsRef } from "../../wasm/fabric-handles.ts";
 
 export interface PermissionSet {
   readonly permissions: Permissions;

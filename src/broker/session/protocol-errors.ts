@@ -4,7 +4,7 @@ import { goQuoteBytes } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { redactedInput } from "../../protocol/redaction.ts";
 import { violation } from "../../protocol/violation.ts";
-import { type PendingOp, parseError } from "../../wasm/fabric.ts";
+import { type PendingOp, parseError } from "../../wasm/fabric-ops.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { SessionDeps } from "./session-deps.ts";
 

@@ -3,7 +3,7 @@
 
 import type { Identity } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { wallNanos } from "../connection/connection-record.ts";
 import type { ConnectionRegistry, OpenClient } from "../connection/connection-registry.ts";
 import type { Keepalive } from "../connection/keepalive.ts";

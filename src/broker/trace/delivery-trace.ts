@@ -5,14 +5,14 @@ import type { Account } from "../../accounts/account.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type { Random } from "../../ports/random.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
 import {
-  type Fabric,
-  type LinkedDelivery,
   noSlot,
   type SlotIndex,
   type SubscriptionDetail,
   type SubscriptionRef,
-} from "../../wasm/fabric.ts";
+} from "../../wasm/fabric-handles.ts";
+import type { LinkedDelivery } from "../../wasm/fabric-links.ts";
 import {
   type ImportTrace,
   ReplyForwarder,

@@ -14,7 +14,7 @@ import type { Crypto } from "../../ports/crypto.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
 import type { PeerIdentities } from "../peer-identities.ts";

@@ -8,13 +8,8 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
-import {
-  type AccountIndex,
-  type LinkOptions,
-  linkKind,
-  noSlot,
-  type SlotIndex,
-} from "../../wasm/fabric.ts";
+import { type AccountIndex, noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
+import { type LinkOptions, linkKind } from "../../wasm/fabric-links.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import type { LinkDeps, LinkTiming } from "../link-session.ts";
 import { type MeshManager, MeshSession } from "../mesh-session.ts";

@@ -4,7 +4,7 @@
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
-import type { AccountIndex } from "../../wasm/fabric.ts";
+import type { AccountIndex } from "../../wasm/fabric-handles.ts";
 import { Dialler, type DiallerDeps, type DialUrl, slowRetryMillis } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { GatewaySession } from "./gateway-session.ts";

@@ -22,17 +22,19 @@ import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { calloutSubjects, mqttRetainedPrefix } from "../../subjects/reserved.ts";
+import type { SlotOptions } from "../../wasm/fabric.ts";
+import {
+  noPermissions,
+  noSlot,
+  type PermissionsRef,
+  type SlotIndex,
+} from "../../wasm/fabric-handles.ts";
 import {
   importGroupPrefix,
   type LinkMessage,
   type LinkOptions,
   linkKind,
-  noPermissions,
-  noSlot,
-  type PermissionsRef,
-  type SlotIndex,
-  type SlotOptions,
-} from "../../wasm/fabric.ts";
+} from "../../wasm/fabric-links.ts";
 import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
 import {
   areShared,

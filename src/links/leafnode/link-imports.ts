@@ -9,7 +9,7 @@ import type { Broker } from "../../broker/broker.ts";
 import { type ImportKind, importKey } from "../../broker/imports/service-import-forwarder.ts";
 import { shadowsFor } from "../../broker/imports/stream-imports.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
-import type { SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";
+import type { SlotIndex, SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import { SharedImports } from "./shared-imports.ts";
 
 export interface ImportingLink {

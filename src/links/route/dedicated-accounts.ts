@@ -4,7 +4,8 @@
 import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import type { ClusterOptions } from "../../config/options/cluster-options.ts";
-import { type Fabric, noSlot } from "../../wasm/fabric.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import { noSlot } from "../../wasm/fabric-handles.ts";
 import type { RouteSession } from "./route-session.ts";
 
 export interface DedicatedAccountsDeps {

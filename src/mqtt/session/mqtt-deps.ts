@@ -6,7 +6,7 @@ import type { SessionDeps } from "../../broker/session/session-deps.ts";
 import type { MqttOptions } from "../../config/options/mqtt-options.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { defaultQueueLimits, type QueueLimits } from "../message/delivery-queue.ts";
 import type { RowMessages } from "../message/row-messages.ts";
 import type { FrameBuffer } from "../packet/frame-buffer.ts";

@@ -29,7 +29,7 @@ import type { ConnectionType } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
-import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import { opKind, type PendingOp } from "../../wasm/fabric-ops.ts";
 import { headerBlockOf } from "../message/message.ts";
 import {
   checkClientType,

@@ -4,7 +4,8 @@
 import { containedError } from "../../base/input-guard.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { MeteredDecoder } from "../../broker/connection/connection-session.ts";
-import { type Fabric, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
+import { type Fabric, type Outcome, outcome } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import {
   PacketError,
   packetType,

@@ -7,7 +7,7 @@ import type { Subscriber } from "../../broker/subscriber.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
-import type { SubscriptionRef } from "../../wasm/fabric.ts";
+import type { SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import type { Message } from "../message/message.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
 import { internalPrefix, isHiddenFrom, patternsOf } from "../message/topics.ts";

@@ -6,7 +6,7 @@ import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Host } from "../../ports/host.ts";
-import type { SlotIndex } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Message } from "../message/message.ts";
 import { isCopy, type RowMessages } from "../message/row-messages.ts";
 import { patternsOf } from "../message/topics.ts";

@@ -1,13 +1,13 @@
 // Tests the interest that is advertised to links: changes, and subscriptions that existed before the link.
 
 import { beforeEach, expect, test } from "bun:test";
+import { interestSource } from "../../../src/wasm/fabric.ts";
 import {
   type AccountShare,
-  interestSource,
   type LinkKind,
   type LinkOptions,
   linkKind,
-} from "../../../src/wasm/fabric.ts";
+} from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { type Client, Stage } from "./fabric-stage.ts";
 

@@ -2,7 +2,8 @@
 // PONG and holding input.
 
 import { expect, test } from "bun:test";
-import { opKind, outcome } from "../../../src/wasm/fabric.ts";
+import { outcome } from "../../../src/wasm/fabric.ts";
+import { opKind } from "../../../src/wasm/fabric-ops.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
-import { noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage, text } from "./fabric-stage.ts";
 

@@ -1,7 +1,7 @@
 // Tests which subscribers receive a message, and the exact bytes of their frames.
 
 import { expect, test } from "bun:test";
-import { noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

@@ -2,21 +2,21 @@
 // pending rows before it resumes a client.
 
 import {
-  type AccountIndex,
   type Fabric,
-  noPermissions,
-  noSlot,
-  opKind,
   outcome,
-  type PendingOp,
-  type PermissionsRef,
   type PermissionsSpec,
-  parseError,
-  type SlotIndex,
   type SlotOptions,
   type SubscribeOptions,
-  type SubscriptionRef,
 } from "../../../src/wasm/fabric.ts";
+import {
+  type AccountIndex,
+  noPermissions,
+  noSlot,
+  type PermissionsRef,
+  type SlotIndex,
+  type SubscriptionRef,
+} from "../../../src/wasm/fabric-handles.ts";
+import { opKind, type PendingOp, parseError } from "../../../src/wasm/fabric-ops.ts";
 
 export function bytes(of: string): Uint8Array {
   return new Uint8Array(Buffer.from(of, "latin1"));

@@ -1,7 +1,8 @@
 // Tests that replies across gateways reach the requester, even before its interest has propagated to the other cluster.
 
 import { beforeEach, expect, test } from "bun:test";
-import { type LinkKind, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
+import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

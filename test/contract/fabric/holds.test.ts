@@ -11,13 +11,9 @@ import {
   moveHoldKey,
   observed,
 } from "../../../src/base/holds.ts";
-import {
-  type InternalSource,
-  interestSource,
-  type LinkKind,
-  linkKind,
-  noSlot,
-} from "../../../src/wasm/fabric.ts";
+import { type InternalSource, interestSource } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
+import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

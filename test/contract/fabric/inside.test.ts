@@ -2,7 +2,11 @@
 
 import { expect, test } from "bun:test";
 import { natsHeaderNames } from "../../../src/jetstream/stream/publish/nats-headers.ts";
-import { type AccountIndex, noSlot, type SubscriptionDetail } from "../../../src/wasm/fabric.ts";
+import {
+  type AccountIndex,
+  noSlot,
+  type SubscriptionDetail,
+} from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

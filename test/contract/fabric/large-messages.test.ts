@@ -3,7 +3,9 @@
 
 import { expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
-import { type Fabric, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
+import type { Fabric } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
+import { linkKind } from "../../../src/wasm/fabric-links.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import { Dice } from "../../fuzz/delivery-dice.ts";
 import { describeFabrics } from "./fabric-implementations.ts";

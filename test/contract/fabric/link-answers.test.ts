@@ -2,7 +2,7 @@
 // time limits of `allow_responses`.
 
 import { beforeEach, expect, test } from "bun:test";
-import { type LinkKind, linkKind } from "../../../src/wasm/fabric.ts";
+import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { type Client, Stage } from "./fabric-stage.ts";
 

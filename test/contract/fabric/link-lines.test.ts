@@ -2,7 +2,7 @@
 // unchanged.
 
 import { beforeEach, expect, test } from "bun:test";
-import { type LinkKind, linkKind } from "../../../src/wasm/fabric.ts";
+import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { type Client, Stage } from "./fabric-stage.ts";
 

@@ -3,14 +3,14 @@
 import { beforeEach, expect, test } from "bun:test";
 import { standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";
 import { standbyGroup } from "../../../src/subjects/reserved.ts";
+import { interestSource } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import {
-  interestSource,
   type LinkKind,
   type LinkOptions,
   linkKind,
   maxWeight,
-  noSlot,
-} from "../../../src/wasm/fabric.ts";
+} from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

@@ -1,7 +1,8 @@
 // Tests how a slot hands its input over to a rate limit, and counts its consumer deliveries.
 
 import { expect, test } from "bun:test";
-import { noSlot, outcome } from "../../../src/wasm/fabric.ts";
+import { outcome } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

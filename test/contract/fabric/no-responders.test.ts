@@ -1,7 +1,7 @@
 // Tests the 503 status for a request without responders: its receiver, its subscription, and its exclusion from statistics.
 
 import { expect, test } from "bun:test";
-import { noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

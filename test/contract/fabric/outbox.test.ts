@@ -1,7 +1,7 @@
 // Tests outboxes: pending bytes, the list of touched slots, stalled publishers, slow consumers and the counters.
 
 import { expect, test } from "bun:test";
-import { noSlot, type SlotIndex } from "../../../src/wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";
 

@@ -1,7 +1,7 @@
 // Tests the fabric with large numbers of clients and subscriptions. No table may overflow silently, and operations must scale.
 
 import { expect, test } from "bun:test";
-import { noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, Stage } from "./fabric-stage.ts";

@@ -2,7 +2,8 @@
 // a link gets its own hop number.
 
 import { beforeEach, expect, test } from "bun:test";
-import { type LinkKind, type LinkOptions, linkKind, noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
+import { type LinkKind, type LinkOptions, linkKind } from "../../../src/wasm/fabric-links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 

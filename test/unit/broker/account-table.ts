@@ -7,13 +7,9 @@ import type { Publisher, Requester, Requesters } from "../../../src/broker/impor
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { Router } from "../../../src/broker/router.ts";
 import type { AccountOptions, Options } from "../../../src/config/options/options.ts";
-import {
-  type Fabric,
-  noPermissions,
-  opKind,
-  outcome,
-  type SlotIndex,
-} from "../../../src/wasm/fabric.ts";
+import { type Fabric, outcome } from "../../../src/wasm/fabric.ts";
+import { noPermissions, type SlotIndex } from "../../../src/wasm/fabric-handles.ts";
+import { opKind } from "../../../src/wasm/fabric-ops.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { seededRandom, withAccounts } from "../accounts/account-options.ts";
 

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";
-import { noSlot } from "../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../src/wasm/fabric-handles.ts";
 import { wasmImplementationsFound } from "../../contract/fabric/fabric-implementations.ts";
 import { bytes, type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { OtherServers } from "../../../src/system/other-servers.ts";
-import type { SlotIndex } from "../../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../../src/wasm/fabric-handles.ts";
 import { SystemRig } from "./system-rig.ts";
 
 const elsewhere = 7 as SlotIndex;

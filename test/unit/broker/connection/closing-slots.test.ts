@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { shares } from "../../../../src/base/scheduler.ts";
 import { ClosingSlots } from "../../../../src/broker/connection/closing-slots.ts";
-import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { Loop } from "../../base/loop.ts";
 
 /** Creates slots that each take the given number of steps to close. A step takes one millisecond. */

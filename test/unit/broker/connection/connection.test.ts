@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { shares } from "../../../../src/base/scheduler.ts";
 import { maxWriteBytesPerTurn } from "../../../../src/broker/connection/flush-list.ts";
 import { closedReason } from "../../../../src/protocol/closed-reason.ts";
-import type { AccountIndex } from "../../../../src/wasm/fabric.ts";
+import type { AccountIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
 function connected(rig: Rig, options: object = {}): FakeClient {

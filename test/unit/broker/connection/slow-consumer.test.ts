@@ -8,7 +8,7 @@ import {
   stuckGraceMillis,
 } from "../../../../src/broker/connection/slow-consumer.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
-import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
+import type { SlotIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
 /** Long enough for a receiver to count as stuck, regardless of when the probe runs. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { AccountOptions } from "../../../../src/config/options/options.ts";
-import { type AccountIndex, noSlot } from "../../../../src/wasm/fabric.ts";
+import { type AccountIndex, noSlot } from "../../../../src/wasm/fabric-handles.ts";
 import { describeFabrics } from "../../../contract/fabric/fabric-implementations.ts";
 import {
   account,

@@ -5,7 +5,7 @@ import {
   PendingResponses,
   ResponseQueue,
 } from "../../../../src/broker/imports/service-response.ts";
-import { noSlot } from "../../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../../src/wasm/fabric-handles.ts";
 import {
   describeFabrics,
   plainImplementation,

@@ -29,7 +29,7 @@ import {
 } from "../../../../src/jetstream/stream/stream-deps.ts";
 import type { StreamListener } from "../../../../src/jetstream/stream/stream-listener.ts";
 import { headerBlock, headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
-import { noSlot } from "../../../../src/wasm/fabric.ts";
+import { noSlot } from "../../../../src/wasm/fabric-handles.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { followed } from "../../../support/jetstream/replica-gate.ts";
