@@ -1,5 +1,5 @@
 // Responds to a direct get with a stored message. It completes the header block with the message's subject, sequence and timestamp,
-// as src/jetstream/stream/read/message-metadata.ts does for the other kinds of response.
+// as src/jetstream/stream/message-metadata.ts does for the other kinds of response.
 
 import { routeWithDisplaySubject } from "../delivery/internal";
 import { copyBytes } from "../memory/copy";

@@ -1,4 +1,4 @@
-// Defines the pending op, which TypeScript must decide on, and the parser's cursor. The numbers match src/wasm/fabric.ts.
+// Defines the pending op, which TypeScript must decide on, and the parser's cursor. The numbers match fabric.ts and fabric-ops.ts in src/wasm/.
 
 import { Slot } from "../connection/slot";
 

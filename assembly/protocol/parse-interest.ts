@@ -29,7 +29,7 @@ const LETTER_L: u8 = 108;
 const LETTER_S: u8 = 115;
 const PLUS: u8 = 43;
 const MINUS: u8 = 45;
-/** Matches `maxWeight` in src/wasm/fabric.ts. */
+/** Matches `maxWeight` in src/wasm/fabric-links.ts. */
 const MAX_WEIGHT: i64 = 0x100000;
 
 /** The start and end of each argument present in the line: cluster, account, subject, queue, weight. */
