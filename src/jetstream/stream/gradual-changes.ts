@@ -52,6 +52,15 @@ export class GradualChanges {
     });
   }
 
+  /** Returns whether the running step may propose another entry, which then counts as a step of its own. */
+  extendStep(): boolean {
+    const isAllowed = this.#unappliedSteps + 1 < maxUnappliedSteps;
+    if (isAllowed) {
+      this.#unappliedSteps++;
+    }
+    return isAllowed;
+  }
+
   /** Calls each step one last time. The caller has made sure that they all give up. */
   cancel(): void {
     for (const step of this.#changes.splice(0)) {

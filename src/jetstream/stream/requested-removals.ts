@@ -122,7 +122,8 @@ export function purgeRequested(
   }
   changes.add((resume) => {
     const isUnfinished =
-      target.isAlive && wide.step((entry, onCommitted) => target.propose(entry, onCommitted));
+      target.isAlive &&
+      wide.step((entry, onCommitted) => target.propose(entry, onCommitted), changes);
     if (!isUnfinished) {
       wide.cancel();
       const refusal = wide.isDone ? null : apiErrors.streamPurgeFailed("stream closed");
@@ -184,8 +185,8 @@ class WidePurge {
   }
 
   /** Searches for the next messages, or proposes their removal. Returns whether there is more to do. */
-  step(propose: Propose): boolean {
-    const steps = this.#steps ?? this.#plan(propose);
+  step(propose: Propose, changes: GradualChanges): boolean {
+    const steps = this.#steps ?? this.#plan(propose, changes);
     this.#steps = steps;
     this.#isCold = false;
     const isOver = attemptRead(() => steps.next().done === true);
@@ -231,7 +232,7 @@ class WidePurge {
     }
   }
 
-  *#plan(propose: Propose): Gradual<void> {
+  *#plan(propose: Propose, changes: GradualChanges): Gradual<void> {
     const [store, wanted, filter] = [this.#store, this.#wanted, this.#filter];
     const { keep, sequence, shouldYield } = this.#request;
     // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
@@ -267,9 +268,9 @@ class WidePurge {
       });
       removalsLeft -= messages;
       next = removalsLeft === 0 ? below : end;
-      // An unreplicated stream has applied the entry, so its cost is known. Each further step would cost another sync.
+      // Each further step would cost another sync. The cost here does not include the scans of followers, so their entries are counted.
       const isSpent = removalsLeft === 0 || store.search.cost - costBefore >= maxEntryCost;
-      if (this.#isReplicated || isSpent || store.failure !== null) {
+      if (isSpent || store.failure !== null || (this.#isReplicated && !changes.extendStep())) {
         yield;
         removalsLeft = maxRemovalsPerStep;
         costBefore = store.search.cost;

@@ -83,3 +83,29 @@ test.each([
   },
   120_000,
 );
+
+test("a purge of scattered matches, with several entries in each step, leaves the same messages on every replica", async () => {
+  const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3 });
+  const { cluster } = stream;
+  const subjects = Array.from({ length: 2000 }, (_, at) => `s.${at % 50}.${at % 7}`);
+  await cluster.play(async () => {
+    await stream.fill();
+    for (let left = count; left > 0; left -= subjects.length) {
+      cluster.client(0).publishAll(subjects, "x");
+      await cluster.pause(100);
+    }
+    await cluster.pause(1000);
+    const purged = count / 50 - 3;
+    expect(await stream.api("STREAM.PURGE.S", { filter: "s.0.*", keep: 3 })).toMatchObject({
+      purged,
+    });
+    await cluster.pause(1000);
+    const expected = Array.from({ length: purged }, (_, at) => 50 * at + 1);
+    const sequences = Array.from({ length: count }, (_, at) => at + 1);
+    for (const index of indexes) {
+      const store = cluster.server(index)?.jetStream.engine?.account("$G")?.stream("S")
+        ?.access.store;
+      expect(sequences.filter((sequence) => !store?.isPresent(sequence))).toEqual(expected);
+    }
+  });
+}, 120_000);
