@@ -183,3 +183,8 @@ export function messageBytes(body: Uint8Array | string): Uint8Array {
   }
   return body === "" ? noBytes : utf8Bytes(body);
 }
+
+/** Returns a copy of the message's reply subject. */
+export function replyOf({ bytes, replyStart, replyLength }: PassingMessage): Uint8Array {
+  return bytes.slice(replyStart, replyStart + replyLength);
+}

@@ -5,12 +5,11 @@
 import { utf8Text } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
+import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { AckConfirmer, AckFailover } from "../failover-hooks.ts";
-import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -30,10 +29,15 @@ const otherVerbs = [
   { word: "+OK", verb: "ack", takesArgument: false },
 ] as const;
 
+/** Takes the pull request that follows "+NXT", as a byte range of the acknowledgement. */
+interface NextRequests {
+  take(message: PassingMessage, start: number, length: number): void;
+}
+
 export class AckHandler implements AckConfirmer {
   readonly #core: ConsumerCore;
   readonly #failover: AckFailover;
-  readonly #requests: NextHandler;
+  readonly #requests: NextRequests;
   #onAcknowledged: ((sequence: number) => boolean) | undefined;
   #removalsLeft = 0;
   #samplePercent = 0;
@@ -43,8 +47,7 @@ export class AckHandler implements AckConfirmer {
   /** The reply subjects that are waiting for this turn's changes to become durable. */
   #replies: Uint8Array[] = [];
 
-  /** `requests` handles the pull requests that arrive in a +NXT acknowledgement. */
-  constructor(core: ConsumerCore, requests: NextHandler, failover: AckFailover) {
+  constructor(core: ConsumerCore, requests: NextRequests, failover: AckFailover) {
     this.#core = core;
     this.#requests = requests;
     this.#failover = failover;

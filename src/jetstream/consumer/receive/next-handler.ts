@@ -1,7 +1,7 @@
 // Receives and parses a consumer's pull requests and passes them to its PullReceiver.
 
 import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
+import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import { noEntry } from "../../stream/receiver-state.ts";
@@ -19,11 +19,6 @@ const reader: PullRequestReader = new PullRequestReader();
 /** `$JS.API.CONSUMER.MSG.NEXT.<stream>.<consumer>` */
 export function nextSubject(stream: string, consumer: string): string {
   return `$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`;
-}
-
-/** Returns a copy of the message's reply subject. */
-export function replyOf({ bytes, replyStart, replyLength }: PassingMessage): Uint8Array {
-  return bytes.slice(replyStart, replyStart + replyLength);
 }
 
 export class NextHandler implements Subscriber {

@@ -1,11 +1,10 @@
 // Keeps one consumer's deliveries and acknowledgements correct across a change of leader. A former leader passes on what it may not have
 // committed or sent, and a new leader accepts the acknowledgements of deliveries that its log lacks.
 
-import type { PassingMessage } from "../../../../broker/message.ts";
+import { type PassingMessage, replyOf } from "../../../../broker/message.ts";
 import { type AckNumbers, ackPrefix } from "../../../consumer/ack/ack-subject.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import type { AckConfirmer, AckFailover } from "../../../consumer/failover-hooks.ts";
-import { replyOf } from "../../../consumer/receive/next-handler.ts";
 import type { LeaderNotices } from "../../../stream/receiver-state.ts";
 import { lostDeliveryMillis, maxOrphanMillis } from "../../timing.ts";
 import { unsentMessages, unsentOf } from "../leader-notices.ts";
