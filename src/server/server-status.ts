@@ -464,9 +464,23 @@ export class ServerStatus implements ServerView {
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord> {
-    return "subscriptionList" in connection
-      ? connection.subscriptionList
-      : { [Symbol.iterator]: () => this.#subscriptionsOf(connection.id) };
+    if ("subscriptionList" in connection) {
+      return connection.subscriptionList;
+    }
+    const { connections, fabric } = this.#from.broker;
+    const client = connections.findClient(connection.id);
+    // Most clients have a few subscriptions, for which a generator would cost more than the list.
+    if (client !== undefined && connection.subscriptions < listBatchSize) {
+      const page = fabric.subscriptionsOf(client.connection.slot, {
+        after: null,
+        listed: 0,
+        max: listBatchSize,
+      });
+      if (page.length < listBatchSize) {
+        return page;
+      }
+    }
+    return { [Symbol.iterator]: () => this.#subscriptionsOf(connection.id) };
   }
 
   *#subscriptionsOf(id: number): Generator<SubscriptionRecord> {

@@ -100,14 +100,15 @@ function alternatesJson(
   near: readonly string[] = [],
 ): readonly object[] | undefined {
   const all = catalog.alternates(account, name);
+  if (all.length < 2) {
+    return undefined;
+  }
   const farthestFirst = [...near].reverse();
   const nearness = (one: { readonly cluster: string }): number =>
     farthestFirst.indexOf(one.cluster);
-  return all.length < 2
-    ? undefined
-    : all
-        .toSorted((one, other) => nearness(other) - nearness(one))
-        .map((one) => ({ name: one.name, domain: omitEmpty(domain), cluster: one.cluster }));
+  return all
+    .toSorted((one, other) => nearness(other) - nearness(one))
+    .map((one) => ({ name: one.name, domain: omitEmpty(domain), cluster: one.cluster }));
 }
 
 export function identityOf({ context }: ApiCall, stream: ApiStream): string {
