@@ -311,6 +311,7 @@ export class StreamHost {
     const release = async (): Promise<void> => {
       this.unlist(local);
       local.stream?.abandon();
+      local.stream?.store.checkpoints?.skipFinal();
       await local.consumerSet.removeAll();
       await local.stream?.close();
       local.budget[Symbol.dispose]();

@@ -29,4 +29,6 @@ export interface StoreCheckpoints {
   readSection(section: number, read: SectionReader): Gradual<boolean>;
   /** A checkpoint that has sections is not replaced before this call. */
   attach(owner: CheckpointOwner): void;
+  /** The store is about to be erased, so closing it writes no checkpoint. If it is opened again, it recovers as after a crash. */
+  skipFinal(): void;
 }

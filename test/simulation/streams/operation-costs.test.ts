@@ -3,6 +3,7 @@
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
+import { CheckpointWriter } from "../../../src/storage/log/checkpoint-file.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { SimulatedSocket } from "../host/simulated-socket.ts";
 import { untilReplicasAgree } from "./replica-comparison.ts";
@@ -225,5 +226,24 @@ test("a job in a busy unreplicated work queue takes one sync to publish and one 
     const costs = await costsOf(cluster, job);
     expectWithin(costs, { diskWrites: 4, syncs: 2, socketWrites: 3, turns: 5 });
     expect(costs.syncs).toBe(2);
+  });
+});
+
+test.each([
+  ["a stop", 1],
+  ["a deletion", 0],
+])("%s writes %d final checkpoints of a stream", async (event, checkpoints) => {
+  const cluster = clusterFor(1);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S" }, success);
+    await cluster.ask(0, "S", "x", success);
+    await cluster.pause(3000);
+    const complete = spyOn(CheckpointWriter.prototype, "complete");
+    if (event === "a stop") {
+      await cluster.stop(0);
+    } else {
+      await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+    }
+    expect(complete).toHaveBeenCalledTimes(checkpoints);
   });
 });

@@ -98,6 +98,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   #stepTicket = 0;
   /** Dropped segments, in order, whose files recovery would need to subtract their messages from the checkpoint. */
   readonly #kept: Segment[] = [];
+  #skipsFinal = false;
 
   constructor(context: FileStoreContext, log: SegmentedLog, recovered: RecoveredFileStore) {
     this.#context = context;
@@ -242,10 +243,14 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     this.releaseFiles();
   }
 
+  skipFinal(): void {
+    this.#skipsFinal = true;
+  }
+
   /** Writes the final checkpoint. The log must be fully durable and receive no more changes. */
   async close(): Promise<void> {
     await this.#abandoning;
-    if (this.#log.failure !== null || !this.#isExact || !this.#log.isBegun) {
+    if (this.#skipsFinal || this.#log.failure !== null || !this.#isExact || !this.#log.isBegun) {
       return;
     }
     const pending = this.#capture();
