@@ -75,12 +75,11 @@ export class AddedHeader {
 
   /**
    * Copies the header block at `start`, which may be empty, and adds the header. It replaces an existing header with the same
-   * key.
+   * key. `value` must be ASCII.
    */
   write(header: Uint8Array, start: number, length: number, key: AddedKey, value: string): void {
     const own = Math.max(0, length - lineEndLength);
-    const text = `${key[0]} ${value}\r\n\r\n`;
-    const needed = versionLine.length + own + text.length;
+    const needed = versionLine.length + own + key[0].length + 1 + value.length + 2 * lineEndLength;
     if (this.bytes.length < needed) {
       this.bytes = new Uint8Array(needed * 2);
     }
@@ -90,7 +89,18 @@ export class AddedHeader {
     } else {
       kept = copyLinesBut(key, header, start, start + own, this.bytes, 0);
     }
-    encoder.encodeInto(text, this.bytes.subarray(kept));
-    this.length = kept + text.length;
+    this.length = kept;
+    this.#append(key[0]);
+    this.#append(" ");
+    this.#append(value);
+    this.#append("\r\n\r\n");
+  }
+
+  #append(text: string): void {
+    const { bytes, length } = this;
+    for (let at = 0; at < text.length; at++) {
+      bytes[length + at] = text.charCodeAt(at);
+    }
+    this.length += text.length;
   }
 }
