@@ -10,7 +10,7 @@ import { nextSubject } from "../consumer/receive/next-handler.ts";
 import type { ApiContext } from "./api-context.ts";
 
 /** The reply is sent anyway after this long, for example if link permissions keep the interest out. */
-const maxHoldMillis = 500;
+const maxReplyHoldMillis = 500;
 /** Further replies are sent at once. */
 const maxHeldReplies = 10_000;
 
@@ -108,7 +108,7 @@ export class HeldReplies {
       resources.use(timers.after(0, proceed));
     };
     this.#count += 1;
-    resources.use(timers.after(maxHoldMillis, release));
+    resources.use(timers.after(maxReplyHoldMillis, release));
     if (awaited.length === 0) {
       passOn();
       return;

@@ -58,7 +58,7 @@ import type { RequestRouting } from "./request-routing.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
 /** A change that waits for a stream without a quorum holds up the next change to that stream for this long. */
-const maxHoldMillis = 2000;
+const maxBlockedChangeMillis = 2000;
 /** How long a create waits for servers that are connected and about to join the meta group. */
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
@@ -267,7 +267,7 @@ export class MetaCatalog implements StreamCatalog {
   ): void {
     const { placement, timers } = this.#deps;
     this.#queue.run(`${account} ${stream}`, (leave) => {
-      const timer = timers.every(maxHoldMillis, () => {
+      const timer = timers.every(maxBlockedChangeMillis, () => {
         if (!this.#waits.hasUncommitted && placement.proposed.length === 0) {
           leave();
         }
