@@ -25,7 +25,7 @@ export const ownEntry = ".";
 
 /** Says how far an entry server's tally covers a request, and the earlier ones with its reply subject. */
 export interface PullOrigin {
-  /** The ID of the server whose route carried the request, `noEntry` or `unknownEntry`. */
+  /** The ID of the server whose route carried the request, `noEntry`, `unknownEntry` or `ownEntry`. */
   readonly entry: string;
   /** What the reply subject is owed beyond that server's tally, because earlier requests took another way. */
   readonly uncounted: number;

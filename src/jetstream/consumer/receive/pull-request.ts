@@ -1,5 +1,5 @@
 // Defines a pull request on the server that serves it: how much it still wants, and its states. Each state changes only through the
-// methods here, which assert the allowed transitions.
+// methods here, which assert the allowed transitions. docs/internals/failover.md explains entry servers, tallies and copies.
 
 import { assert } from "../../../base/assert.ts";
 import {
@@ -260,8 +260,8 @@ export class PullRequest implements Reportable {
   // --- what the followers get
 
   /**
-   * Whether the followers need a change at once. They can wait only while an entry server in this cluster has an exact tally. That server
-   * does not report a request's end. One whose gateway ends at this server would reach the next leader too late to correct a copy.
+   * Whether the followers need a change at once. They can wait only while an entry server in this cluster has an exact tally. An entry
+   * server does not tell the next leader that a request has ended, and reaches that leader too late if its gateway ends at this server.
    */
   get isUrgent(): boolean {
     const { entry } = this.origin;

@@ -1,5 +1,6 @@
 // Follows the leaders of one stream on an entry server, and holds the stream's messages while it has none. The next leader first gets
-// what a failed one has lost, and then the held messages.
+// what a failed one has lost, and then the held messages. The quoted events are a leader's notices: it is "leading", is "leaving" in a
+// handover, or has "left" after replying to everything.
 //
 //    +---------- "leaving" ---------> handover ---+
 //    |                                   |        |  "leading", and that

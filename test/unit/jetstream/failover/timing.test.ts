@@ -42,8 +42,12 @@ test("the allowance for distance grows with the round trip, up to its limit", ()
 });
 
 test("a hold outlasts the detection of a silent leader, an election timeout and the takeover", () => {
-  const failoverMillis = silentPeerMillis + maxElectionTicks * raftTickMillis + maxTakeoverMillis;
-  expect(failoverMillis).toBeLessThan(maxHoldMillis);
+  const maxElectionMillis = maxElectionTicks * raftTickMillis;
+  assertShorter(
+    { silentPeerMillis, maxElectionMillis, maxTakeoverMillis },
+    { maxHoldMillis },
+    "entry servers refuse their messages before a silent leader is replaced",
+  );
 });
 
 test("API requests do not give up on a stream during one election timeout", () => {
