@@ -64,7 +64,11 @@ export class ReadIndex {
       return;
     }
     if (group.isLeading) {
-      group.read((isConfirmed) => isConfirmed && this.#finish(id, group.committed));
+      group.read((isConfirmed) => {
+        if (isConfirmed) {
+          this.#finish(id, group.committed);
+        }
+      });
       return;
     }
     const level = this.#owner.levelOf(leader);
@@ -91,7 +95,11 @@ export class ReadIndex {
     if (isQuorum(group.members, isInThisTerm, group.log.loweredQuorum)) {
       respond();
     } else {
-      group.read((isConfirmed) => isConfirmed && respond());
+      group.read((isConfirmed) => {
+        if (isConfirmed) {
+          respond();
+        }
+      });
     }
   }
 

@@ -483,7 +483,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (isOver) {
       this.hold();
       this.#isDeferred = true;
-      publishing.add("publisher", () => this.#isDeferred && this.resumeInput());
+      publishing.add("publisher", () => {
+        if (this.#isDeferred) {
+          this.resumeInput();
+        }
+      });
     }
     return isOver;
   }

@@ -163,7 +163,11 @@ export class Sessions implements Disposable {
         });
         return { send: (bytes) => socket.write(bytes, 0, bytes.length), end: () => socket.end() };
       },
-      () => client && this.#forget(client),
+      () => {
+        if (client) {
+          this.#forget(client);
+        }
+      },
     );
     return client;
   }

@@ -505,11 +505,11 @@ export class AccountConsumers implements ConsumerChanges {
     }
     if (config.durable === "" && this.#deps.log === undefined) {
       // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not wait until it is durable.
-      this.#persist(
-        consumer,
-        config,
-        (error) => error && this.remove(name, "asked", () => undefined),
-      );
+      this.#persist(consumer, config, (error) => {
+        if (error) {
+          this.remove(name, "asked", () => undefined);
+        }
+      });
       onDone(null, consumer);
       consumer.begin();
       return;

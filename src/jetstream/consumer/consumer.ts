@@ -166,16 +166,18 @@ export class Consumer implements StreamListener, CoreOwner {
     if (core.awaitsAcks) {
       for (const names of core.acceptedAckSubjects) {
         const { length } = ackPrefix(names);
-        this.#subscribe(
-          ackPattern(names),
-          (message) => core.isFenced || this.#acks.deliver(message, length),
-        );
+        this.#subscribe(ackPattern(names), (message) => {
+          if (!core.isFenced) {
+            this.#acks.deliver(message, length);
+          }
+        });
       }
     }
-    this.#subscribe(
-      nextSubject(stream.name, name),
-      (message) => core.isFenced || this.#requests.deliver(message),
-    );
+    this.#subscribe(nextSubject(stream.name, name), (message) => {
+      if (!core.isFenced) {
+        this.#requests.deliver(message);
+      }
+    });
     this.#push?.start();
     this.#watchInactivity();
     this.#applyPause();
@@ -610,7 +612,11 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#inactivityTimer.countDown(threshold, millisLeft, () => {
         // A client may have arrived while a quorum was confirming the leadership.
         const end = (): void => (millisLeft() > 0 ? this.#watchInactivity() : events.onInactive());
-        this.#core.whenLeading(() => this.#isRunning && end());
+        this.#core.whenLeading(() => {
+          if (this.#isRunning) {
+            end();
+          }
+        });
       });
     }
   }

@@ -130,7 +130,11 @@ export class MetaReplica implements ReplicatedState {
 
   makeDurable(): void {
     if (!this.isDurable && !this.#isSaving) {
-      this.#save((isDurable) => isDurable && this.#listener.settled());
+      this.#save((isDurable) => {
+        if (isDurable) {
+          this.#listener.settled();
+        }
+      });
     }
   }
 

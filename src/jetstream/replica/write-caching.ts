@@ -147,7 +147,11 @@ export class WriteCaching implements StateCaching {
     if (this.aheadIndex === 0) {
       onStored();
     } else {
-      this.#waiting.add(this.aheadIndex, () => this.#replica.stream.isAlive && onStored());
+      this.#waiting.add(this.aheadIndex, () => {
+        if (this.#replica.stream.isAlive) {
+          onStored();
+        }
+      });
     }
   }
 

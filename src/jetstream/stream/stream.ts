@@ -274,8 +274,16 @@ export class Stream implements StreamCore {
       store: this.store,
       timers: this.timers,
       apply: (entry) => this.#applyOrHalt(entry),
-      enforce: () => this.#isRunning && this.#limits.enforce(),
-      removeUnneeded: (from) => this.#isRunning && this.reconcile(from),
+      enforce: () => {
+        if (this.#isRunning) {
+          this.#limits.enforce();
+        }
+      },
+      removeUnneeded: (from) => {
+        if (this.#isRunning) {
+          this.reconcile(from);
+        }
+      },
     });
   }
 

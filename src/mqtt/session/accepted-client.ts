@@ -243,7 +243,11 @@ export class AcceptedClient implements Device, ConnectedClient {
    * socket answers that with a reset.
    */
   #acknowledge(): void {
-    this.session.resume(() => this.session.connection.isClosed || this.#sendConnack());
+    this.session.resume(() => {
+      if (!this.session.connection.isClosed) {
+        this.#sendConnack();
+      }
+    });
   }
 
   #sendConnack(): void {

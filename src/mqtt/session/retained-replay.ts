@@ -200,8 +200,11 @@ export class RetainedReplay {
     if (stored === null || terms.qos === 0) {
       sender().send(message, terms);
     } else {
-      const onDone = (isStored: boolean): unknown =>
-        isStored || device.session.end(reasonCode.serverUnavailable);
+      const onDone = (isStored: boolean): void => {
+        if (!isStored) {
+          device.session.end(reasonCode.serverUnavailable);
+        }
+      };
       mqttAccount.store?.writer.submit({
         operation: { kind: "enqueue", session: stored.number, message, terms },
         onDone,

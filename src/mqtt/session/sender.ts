@@ -348,8 +348,11 @@ export class Sender implements Collector {
   submitCollected(): void {
     const { stored, mqttAccount } = this.#device;
     if (stored !== null && this.#finished.length > 0) {
-      const onDone = (isStored: boolean): unknown =>
-        isStored || this.#device.session.end(reasonCode.serverUnavailable);
+      const onDone = (isStored: boolean): void => {
+        if (!isStored) {
+          this.#device.session.end(reasonCode.serverUnavailable);
+        }
+      };
       mqttAccount.store?.writer.submit({
         operation: { kind: "finish", session: stored.number, numbers: this.#finished },
         onDone,

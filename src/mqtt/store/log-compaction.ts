@@ -116,7 +116,11 @@ export class LogCompaction {
     const isUrgent = this.#isUrgent;
     const delayMillis = isUrgent ? urgentPurgeDelayMillis : purgeDelayMillis;
     streams.after(isShared ? delayMillis : 0, () =>
-      streams.api(`STREAM.PURGE.${logStream}`, { seq: upTo + 1 }, () => isUrgent && this.#finish()),
+      streams.api(`STREAM.PURGE.${logStream}`, { seq: upTo + 1 }, () => {
+        if (isUrgent) {
+          this.#finish();
+        }
+      }),
     );
     if (!isUrgent) {
       this.#finish();

@@ -94,7 +94,11 @@ export class StreamClient implements Disposable {
 
   /** Runs the action at the end of the turn, outside any delivery. */
   soon(action: () => void): void {
-    this.#deps.timers.endOfTurn(() => this.#isClosed || action());
+    this.#deps.timers.endOfTurn(() => {
+      if (!this.#isClosed) {
+        action();
+      }
+    });
   }
 
   after(millis: number, action: () => void): void {

@@ -241,7 +241,11 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#watch = deps.interests.watch(accountClient, config.deliverSubject, {
       queue: config.deliverGroup,
       hasListener: this.isActive,
-      onChange: (hasListener) => this.#core.isFenced || this.#setActive(hasListener),
+      onChange: (hasListener) => {
+        if (!this.#core.isFenced) {
+          this.#setActive(hasListener);
+        }
+      },
     });
   }
 

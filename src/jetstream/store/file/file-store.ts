@@ -431,7 +431,11 @@ export class FileStore implements MessageStore {
   whenReadable(onReadable: () => void): Disposable | null {
     const { awaited } = this.#records;
     if (awaited?.hasEnded === false) {
-      return awaited.waiters.add(() => this.#isClosed || onReadable());
+      return awaited.waiters.add(() => {
+        if (!this.#isClosed) {
+          onReadable();
+        }
+      });
     }
     return this.tier.active?.reader.whenReadable(onReadable) ?? null;
   }

@@ -212,7 +212,11 @@ export class SourcePositions {
     this.#isDirty = true;
     if (!this.#timer.isRunning) {
       const { timers } = this.#core;
-      this.#timer.start(timers, this.#delayMillis, () => this.#isDirty && this.#propose());
+      this.#timer.start(timers, this.#delayMillis, () => {
+        if (this.#isDirty) {
+          this.#propose();
+        }
+      });
     }
   }
 

@@ -381,7 +381,11 @@ export class ArchiveKeeper implements Disposable {
   }
 
   #start(): void {
-    this.#run().catch((error: unknown) => this.#isDisposed || this.#deps.onBroken(error));
+    this.#run().catch((error: unknown) => {
+      if (!this.#isDisposed) {
+        this.#deps.onBroken(error);
+      }
+    });
   }
 
   async #run(): Promise<void> {

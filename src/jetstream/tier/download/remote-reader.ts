@@ -359,7 +359,11 @@ export class RemoteReader {
         attemptRead(() => {
           const index = this.#source.decodedIndex(object);
           const range = this.#demand({ object, index, first, end: first + 1 });
-          range.wait(() => range.hasArrived && attemptRead(() => this.#open(range, first)));
+          range.wait(() => {
+            if (range.hasArrived) {
+              attemptRead(() => this.#open(range, first));
+            }
+          });
         });
       }
     }

@@ -82,8 +82,16 @@ export class EvictionGuard implements Disposable {
   #attempt(request: Request): void {
     this.#retry.stop();
     this.#verify(request.below)
-      .then((result) => this.#isDisposed || this.#conclude(request, result))
-      .catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
+      .then((result) => {
+        if (!this.#isDisposed) {
+          this.#conclude(request, result);
+        }
+      })
+      .catch((error: unknown) => {
+        if (!this.#isDisposed) {
+          this.#deps.stream.halt(error);
+        }
+      });
   }
 
   #conclude(request: Request, result: CheckResult): void {

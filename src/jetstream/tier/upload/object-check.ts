@@ -127,7 +127,11 @@ export class ObjectCheck implements Disposable {
   #enqueue(object: RemoteObject, block: number | null): void {
     this.#queue.set(object.name, { object, block });
     if (!this.#isWorking) {
-      this.#work().catch((error: unknown) => this.#isDisposed || this.#deps.stream.halt(error));
+      this.#work().catch((error: unknown) => {
+        if (!this.#isDisposed) {
+          this.#deps.stream.halt(error);
+        }
+      });
     }
   }
 

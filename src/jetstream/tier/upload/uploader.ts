@@ -135,7 +135,11 @@ export class Uploader implements Disposable {
     this.check = new ObjectCheck({ ...deps, onDamaged: () => this.checkSoon() });
     const idle = { notBeforeMillis: 0, failures: 0, problem: null };
     this.#lanes = works.map((work) => ({ work, ...idle }));
-    this.#run().catch((error: unknown) => this.#term.isOver || stream.halt(error));
+    this.#run().catch((error: unknown) => {
+      if (!this.#term.isOver) {
+        stream.halt(error);
+      }
+    });
   }
 
   /** Why the last attempt failed; null once one has succeeded. */
