@@ -169,7 +169,11 @@ export class Broker {
       timers.scheduler,
     );
     this.interests = interests;
-    this.flushList.beforeFlush((isEnd) => isEnd && interests.turnEnded());
+    this.flushList.beforeFlush((isEnd) => {
+      if (isEnd) {
+        interests.turnEnded();
+      }
+    });
     const inside = { router: this.router, timers, random, interests, wantFlush, whenWritable };
     const views = { ...this.#peerView, writeOrder: this.flushList };
     this.internalDelivery = { fabric, ...inside, ...views, internalReceivers: new Map() };

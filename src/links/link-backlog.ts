@@ -47,7 +47,11 @@ export class LinkBacklog {
     leaving.divertAll(this.#slot);
     this.#collecting = flushList.beforeFlush(
       () => this.#collect(),
-      () => this.#bytes > maxBacklogBytes && onFull(),
+      () => {
+        if (this.#bytes > maxBacklogBytes) {
+          onFull();
+        }
+      },
     );
   }
 

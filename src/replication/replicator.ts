@@ -390,7 +390,11 @@ export class Replicator {
   }
 
   nextTurn(work: () => void): void {
-    this.scheduler.replication.add("committed entries", () => void (this.#isStopped || work()));
+    this.scheduler.replication.add("committed entries", () => {
+      if (!this.#isStopped) {
+        work();
+      }
+    });
   }
 
   change(group: ReplicaGroup, changes: Changes): void {

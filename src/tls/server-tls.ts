@@ -140,7 +140,11 @@ export class ServerTls implements Renewable {
   }
 
   #renewHttp(name: string, listener: HttpListener | null, settings: TlsSettings | null): void {
-    const failure = failureOf(() => settings && listener?.renewTls(settings));
+    const failure = failureOf(() => {
+      if (settings) {
+        listener?.renewTls(settings);
+      }
+    });
     if (failure !== null) {
       this.#host.log.error(
         `${name} stopped while replacing its TLS certificate: ${failure.message}`,

@@ -50,10 +50,11 @@ export class InputPauses {
       [Symbol.dispose]: (): void => {
         this.#pauses.delete(pause);
         for (const connection of this.#waiting) {
-          this.#work.add(
-            "publisher",
-            () => this.#waiting.delete(connection) && connection.resumeInput(),
-          );
+          this.#work.add("publisher", () => {
+            if (this.#waiting.delete(connection)) {
+              connection.resumeInput();
+            }
+          });
         }
       },
     };
@@ -77,7 +78,11 @@ export class InputPauses {
           pause[Symbol.dispose]();
         };
         timer.start(timers, maxCatchUpMillis, resume);
-        flushRoutes(() => this.#pauses.has(pause) && timer.start(timers, catchUpMillis, resume));
+        flushRoutes(() => {
+          if (this.#pauses.has(pause)) {
+            timer.start(timers, catchUpMillis, resume);
+          }
+        });
       }
     };
     resources.use(

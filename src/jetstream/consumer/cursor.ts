@@ -133,7 +133,11 @@ export class Cursor implements Backlog {
       return isLater;
     };
     if (this.isCounting) {
-      this.whenCounted((isStopped) => !isStopped && skipToListed() && onStart(this.#next));
+      this.whenCounted((isStopped) => {
+        if (!isStopped && skipToListed()) {
+          onStart(this.#next);
+        }
+      });
     } else {
       skipToListed();
     }

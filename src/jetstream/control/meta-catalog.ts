@@ -522,7 +522,11 @@ class MetaWaits {
       onDone(true);
       return;
     }
-    const timer = this.#timers.every(followerWaitMillis, () => mayExtend() || wait.end(isMet()));
+    const timer = this.#timers.every(followerWaitMillis, () => {
+      if (!mayExtend()) {
+        wait.end(isMet());
+      }
+    });
     const end = (result: boolean): void => {
       this.#waits.delete(wait);
       timer[Symbol.dispose]();

@@ -318,7 +318,11 @@ export class SessionStore implements StateListener, Disposable {
       if (isPending) {
         this.#unconfirmed.add(client);
       }
-      onWill(will, () => this.#unconfirmed.delete(client) && this.#confirmWill(client));
+      onWill(will, () => {
+        if (this.#unconfirmed.delete(client)) {
+          this.#confirmWill(client);
+        }
+      });
     };
     const isDue = (): boolean =>
       isPending
@@ -329,7 +333,14 @@ export class SessionStore implements StateListener, Disposable {
     if (!isShared || (isConnectedHere(client) && !hasMoved)) {
       publish();
     } else {
-      this.submitForWill(will, client, { operation: null, onDone: () => isDue() && publish() });
+      this.submitForWill(will, client, {
+        operation: null,
+        onDone: () => {
+          if (isDue()) {
+            publish();
+          }
+        },
+      });
     }
   }
 

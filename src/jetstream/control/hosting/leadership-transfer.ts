@@ -156,7 +156,11 @@ export class LeadershipTransfer {
       if (outcome === "late") {
         onLate?.();
       }
-      stream.publishing.waiting.whenEmpty(() => isCurrent() && onQuiet());
+      stream.publishing.waiting.whenEmpty(() => {
+        if (isCurrent()) {
+          onQuiet();
+        }
+      });
     });
   }
 
@@ -168,7 +172,11 @@ export class LeadershipTransfer {
       isCurrent() && group?.refusal === "transferring" && stream.ingest.isListening;
     const fail = (): void => {
       handover.stage = "failed";
-      this.#while(isRefusing, Infinity, () => isCurrent() && this.#resume(replica.local));
+      this.#while(isRefusing, Infinity, () => {
+        if (isCurrent()) {
+          this.#resume(replica.local);
+        }
+      });
     };
     if (isCurrent()) {
       assert(handover.stage === "preparing", "a stream becomes quiet once in a handover");

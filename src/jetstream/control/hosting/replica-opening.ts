@@ -313,7 +313,11 @@ export function progressFile(
 export function removeProgressFile({ deps }: ReplicaRegistry, id: ReplicaId): string | undefined {
   const { disk } = deps.storage;
   const path = `${deps.directory}/${replicasDirectory}/${id}`;
-  return failureOf(() => disk.exists(path) && disk.remove(path))?.message;
+  return failureOf(() => {
+    if (disk.exists(path)) {
+      disk.remove(path);
+    }
+  })?.message;
 }
 
 /** Where an unreplicated memory stream keeps the configurations of its consumers. */

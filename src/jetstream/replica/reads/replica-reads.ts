@@ -138,7 +138,11 @@ export class ReplicaReads implements ReadGate {
       const millis = leavingReplicaMillis + 3 * (this.#queue.group?.paths.maxRoundTripMillis ?? 0);
       const { timers, direct } = this.#stream;
       const mustStop = (): boolean => this.#isLeaving && this.#queue.group?.isLeading !== true;
-      timers.after(millis, () => mustStop() && direct.advertise(false));
+      timers.after(millis, () => {
+        if (mustStop()) {
+          direct.advertise(false);
+        }
+      });
       timers.after(millis + lastGetsMillis, () => {
         if (mustStop()) {
           this.stop();
