@@ -16,9 +16,11 @@ import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
 import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
+import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
+import { loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import type { Command } from "./command.ts";
@@ -173,6 +175,7 @@ async function serve(flags: Flags): Promise<number> {
   for (const warning of loaded.warnings) {
     writeToStandardError(`${warning}\n`);
   }
+  preloadUnlessCompiled(loadRequestCode);
   const server = makeServer(loaded, () => readAgain(flags));
   openLog(loaded.options.log);
   for (const note of [...loaded.notes, jitWarning()].filter((text) => text !== null)) {

@@ -17,9 +17,11 @@ import { parseDuration } from "../config/syntax/quantity.ts";
 import { validateOptions } from "../config/validate.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
 import { BunHost } from "../host/bun-host.ts";
+import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { SilentLog } from "../host/logging/silent-log.ts";
 import { connectInProcess } from "../host/network/in-process-connection.ts";
 import { mayBeClustered } from "../server/jetstream-settings.ts";
+import { loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
@@ -51,6 +53,7 @@ export async function startEmbedded(
   }
   const isLogged = wanted.log === undefined ? options.log.file !== null : wanted.log === "stderr";
   const log = isLogged ? host.log : new SilentLog();
+  preloadUnlessCompiled(loadRequestCode);
   const server = new Server(options, withLog(host, log), read);
   const cleanUp = (): void => {
     log.configure(defaultOptions.log);

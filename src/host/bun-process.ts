@@ -20,7 +20,7 @@ interface ListedProcess {
 const bunPattern = /^bun(?:\.exe)?$/;
 
 /** The main file of a compiled executable is in Bun's virtual file system. */
-function isCompiled(): boolean {
+export function isCompiled(): boolean {
   return /^(?:\/\$bunfs\/|[A-Za-z]:[\\/]~BUN)/.test(Bun.main);
 }
 

@@ -1,5 +1,19 @@
 // Loads the libraries and runtime modules that few configurations use (decision 0097).
 
+import { isCompiled } from "./bun-process.ts";
+
+/**
+ * An upgrade may replace the files of a package or a clone while a server runs. Such a server therefore loads at startup the code and
+ * the libraries that a client's request could need first.
+ */
+export function preloadUnlessCompiled(loadRequestCode: () => void): void {
+  if (!isCompiled()) {
+    loadRequestCode();
+    loadNacl();
+    loadNobleChaCha();
+  }
+}
+
 export function loadZlib(): typeof import("node:zlib") {
   return require("node:zlib");
 }

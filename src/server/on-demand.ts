@@ -1,6 +1,15 @@
 // Loads the code of optional features when they are first used: at startup, in a reload or for a request (decision 0097). Loading is
 // synchronous, like every other state change. Code that all servers load may import only types from these files.
 
+import { loadEntryInspection, loadRedirectedRequests } from "../jetstream/public/on-demand.ts";
+
+/** Loads the code that a client's request can need in any configuration. */
+export function loadRequestCode(): void {
+  loadMonitorPages();
+  loadEntryInspection();
+  loadRedirectedRequests();
+}
+
 export function loadDashboard(): typeof import("../dashboard/dashboard.ts") {
   return require("../dashboard/dashboard.ts");
 }

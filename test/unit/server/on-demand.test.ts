@@ -32,6 +32,8 @@ const fileOf = {
   websocket: "src/websocket/websocket-listener.ts",
   websocketHost: "src/host/network/bun-websocket.ts",
   permissionChecks: "src/jetstream/permissions/indirect-writes.ts",
+  redirectChecks: "src/jetstream/permissions/redirected-requests.ts",
+  chaCha: "node_modules/@noble/ciphers/chacha.js",
   boxes: "node_modules/tweetnacl/nacl-fast.js",
 };
 const reporter = `process.on("SIGWINCH", () => {
@@ -39,14 +41,22 @@ const reporter = `process.on("SIGWINCH", () => {
   console.error(...${JSON.stringify(Object.values(fileOf))}.filter((file) => loaded.includes(file)), "end of list");
 });`;
 
+/** Runs the sources as the executable, which the program recognises by the path of its main file. */
+function loadedFeatures(...configurations: readonly string[]): Promise<string[][]> {
+  return featuresWith(`${reporter} Bun.main = "/$bunfs/root/midge";`, configurations);
+}
+
 /** Starts with the first configuration and reloads each of the others. Returns the features that are loaded after each step. */
-async function loadedFeatures(...configurations: readonly string[]): Promise<string[][]> {
+async function featuresWith(
+  preload: string,
+  configurations: readonly string[],
+): Promise<string[][]> {
   await using resources = new AsyncDisposableStack();
   const cwd = mkdtempSync(join(tmpdir(), "midge-on-demand-"));
   resources.defer(() => rmSync(cwd, { recursive: true }));
   const configure = (text = ""): void =>
     writeFileSync(join(cwd, "server.conf"), `listen: "127.0.0.1:-1"\nserver_name: a\n${text}`);
-  writeFileSync(join(cwd, "reporter.js"), reporter);
+  writeFileSync(join(cwd, "reporter.js"), preload);
   configure(configurations[0]);
   const command = [process.execPath, "--preload=./reporter.js", main, "-c", "server.conf"];
   const server = resources.use(Bun.spawn(command, { cwd, stderr: "pipe" }));
@@ -85,6 +95,12 @@ test("a plain server loads no feature, and a reload loads only the one that it e
   expect(await loadedFeatures("", "jetstream { store_dir: store }")).toEqual([
     [],
     ["jetStream", "stores"],
+  ]);
+});
+
+test("a server whose files can be replaced loads the code for requests at startup", async () => {
+  expect(await featuresWith(reporter, [""])).toEqual([
+    ["monitoring", "permissionChecks", "redirectChecks", "chaCha", "boxes"],
   ]);
 });
 
