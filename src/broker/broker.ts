@@ -152,14 +152,7 @@ export class Broker {
     this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory, (slot) =>
       this.#isSystemRoute(slot),
     );
-    this.flushList = new FlushList({
-      fabric,
-      router: this.router,
-      timers,
-      targetOf: (slot) => this.connections.at(slot)?.connection,
-      afterFlush: () => this.slowConsumers.releaseReady(),
-      onFlushed: () => this.slowConsumers.enforceBudget(),
-    });
+    this.flushList = this.#openFlushList();
     const wantFlush = (): void => this.flushList.wantFlush();
     const whenWritable = writableWatch(this.connections, this.slowConsumers, timers);
     const interests = new InterestFeed(
@@ -201,6 +194,18 @@ export class Broker {
     );
     const { connections, imports } = this;
     this.traces = openTraces({ internalDelivery, clock, accounts, connections, imports });
+  }
+
+  #openFlushList(): FlushList {
+    const { fabric, timers } = this.#deps;
+    return new FlushList({
+      fabric,
+      router: this.router,
+      timers,
+      targetOf: (slot) => this.connections.at(slot)?.connection,
+      afterFlush: () => this.slowConsumers.releaseReady(),
+      onFlushed: () => this.slowConsumers.enforceBudget(),
+    });
   }
 
   // --- connections
