@@ -48,6 +48,7 @@ import {
   SUB_INTERNAL,
   SUB_LEAF_ONLY,
   SUB_LINK,
+  SUB_OBSERVER,
   SUB_OWN_DENIALS,
   SUB_SERVICE_IMPORT,
   SUB_SHADOW,
@@ -291,7 +292,7 @@ export function hasInterest(account: Account, subject: usize, subjectLength: u32
   return anyInterest(account, subject, subjectLength);
 }
 
-/** Whether there is a subscription to exactly this subject in this queue group, or in no group if the name is empty. */
+/** Whether there is a subscription to exactly this subject in this queue group, or in no group if the name is empty. Observers do not count. */
 export function hasListener(
   account: Account,
   subject: usize,
@@ -305,6 +306,7 @@ export function hasListener(
     const name = subscription.queue;
     const length: u32 = name == null ? 0 : name.length;
     if (
+      !(subscription.flags & SUB_OBSERVER) &&
       length == queueLength &&
       (name == null || equalBytes(queueBytes(name), queue, queueLength))
     ) {

@@ -371,7 +371,7 @@ export interface Fabric {
   hasInterest(account: AccountIndex, subject: string): boolean;
   /** Whether this is the reply subject of a recent request from another cluster. A response then needs no interest. */
   awaitsResponse(account: AccountIndex, subject: string): boolean;
-  /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). */
+  /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). Observers do not count. */
   hasListener(account: AccountIndex, subject: string, queue: string): boolean;
   interestStatistics(): InterestStatistics;
   /** Turns the recording of the account's interest changes on or off. Existing interest is not reported. */

@@ -5,6 +5,7 @@ import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
 import { byteTextBytes } from "../../src/base/byte-text.ts";
 import type { DeliveryBatch } from "../../src/base/delivery-batch.ts";
+import { holdRole } from "../../src/base/holds.ts";
 import type { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
 import {
@@ -449,7 +450,10 @@ export class PlainFabric implements Fabric {
   hasListener(account: AccountIndex, subject: string, queue: string): boolean {
     const wanted = checkedText(subject);
     const all = this.#state.interest.ofAccount(account);
-    return all.some((one) => one.subject === wanted && one.queue === queue);
+    return all.some(
+      (one) =>
+        one.subject === wanted && one.queue === queue && one.hold?.role !== holdRole.observer,
+    );
   }
 
   watchInterest(account: AccountIndex, isWatched: boolean): void {

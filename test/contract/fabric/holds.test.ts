@@ -311,6 +311,13 @@ describeFabrics("holds", ({ create }) => {
     expect(receivers()).toEqual([observer]);
   });
 
+  test("an observer is no listener", () => {
+    listen(observer, holdRole.observer, observed.samples, interestSource.unshared);
+    expect(here.fabric.hasListener(here.account, "s", "")).toBeFalse();
+    link(route);
+    expect(here.fabric.hasListener(here.account, "s", "")).toBeTrue();
+  });
+
   test("an observer of samples logs one message that expects no response, and receives nothing", () => {
     const { holds } = here.fabric;
     listen(observer, holdRole.observer, observed.samples, interestSource.unshared);
