@@ -5,6 +5,7 @@ import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import type { Memory } from "../../../ports/memory.ts";
+import { AssetDirectories, directoryProblem } from "../../../storage/asset-directories.ts";
 import { directoryName, nameOfDirectory } from "../../../storage/asset-names.ts";
 import { releaseIdleBlocks } from "../../../storage/block/idle-blocks.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../../storage/crypto/key-file.ts";
@@ -89,6 +90,7 @@ class FileStores implements Stores {
   readonly archiveDeletions: ArchiveDeletions;
   readonly #options: FileStoresOptions;
   readonly #deps: LogDeps;
+  readonly #directories: AssetDirectories;
   readonly #removal: DirectoryRemoval;
   readonly #lock: Disposable;
   readonly #redo: RedoLog;
@@ -125,9 +127,13 @@ class FileStores implements Stores {
     this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, directory, scrubRate) : null;
     onFailure.defer(() => this.#scrubber?.close());
     this.#removal = new DirectoryRemoval(disk, timers);
+    const ignoresCase = disk.exists(`${directory}/${lockName.toUpperCase()}`);
+    this.#directories = new AssetDirectories(disk, ignoresCase);
     this.#small = new SmallFiles(this.#deps, directory, (path) => {
-      const at = path.lastIndexOf("/");
-      this.#removal.remove(path.slice(0, at), path.slice(at + 1), () => undefined);
+      // After the deletion of "orders", the same path may lead to a new stream "ORDERS".
+      if (this.#directories.isSpelledAs(directory, path)) {
+        this.#removeDirectory(path);
+      }
     });
     const bucket = options.tieredStorage?.bucket ?? null;
     this.archiveDeletions = new ArchiveDeletions(this.#deps, directory, bucket);
@@ -154,7 +160,7 @@ class FileStores implements Stores {
     const { directory } = this.#options;
     const found: FoundStream[] = [];
     for (const account of only === undefined ? this.#namesIn(directory) : [only]) {
-      const streams = `${directory}/${directoryName(account)}/${streamsDirectory}`;
+      const streams = `${this.#pathOf(directory, account)}/${streamsDirectory}`;
       this.#sweep(streams);
       for (const stream of this.#finishedIn(streams)) {
         found.push(this.#findStream({ account, stream }));
@@ -281,9 +287,9 @@ class FileStores implements Stores {
   setAside(location: StreamLocation, directory: string, onDone: OnDone): void {
     const { disk, directory: own } = this.#options;
     const from = this.#streamDirectory(location);
-    const parent = `${directory}/${directoryName(location.account)}/${streamsDirectory}`;
+    const parent = `${this.#pathOf(directory, location.account)}/${streamsDirectory}`;
     const move = (): void => {
-      const to = `${parent}/${directoryName(location.stream)}`;
+      const to = this.#pathOf(parent, location.stream);
       disk.rename(from, to);
       disk.syncVolumeNow(own);
       // A standalone server does not open files that are marked as a replica of a group.
@@ -375,21 +381,20 @@ class FileStores implements Stores {
       `${this.#streamDirectory(location)}/${descriptionName}`,
     );
     if (!isDescribed) {
-      this.#removal.remove(
-        this.#streamsDirectory(location),
-        directoryName(location.stream),
-        () => undefined,
-      );
+      this.#removeDirectory(this.#streamDirectory(location));
     }
     return isDescribed;
   }
 
   #remove(parent: string, name: string, onDone: OnDone): void {
-    this.#small.forget(`${parent}/${name}`, (failure) => {
+    const path = this.#directories.pathOf(parent, name);
+    const freeName = this.#directories.startRemoval(parent, name, consumersDirectory);
+    this.#small.forget(path, (failure) => {
       if (failure === null) {
-        this.#removal.remove(parent, name, (kept) => {
+        this.#removeDirectory(path, (kept) => {
           if (kept === null) {
-            this.#small.isGone(`${parent}/${name}`);
+            this.#small.isGone(path);
+            freeName();
           }
           onDone(kept);
         });
@@ -431,17 +436,26 @@ class FileStores implements Stores {
     });
   }
 
+  #removeDirectory(path: string, onDone: OnDone = () => undefined): void {
+    const at = path.lastIndexOf("/");
+    this.#removal.remove(path.slice(0, at), path.slice(at + 1), onDone);
+  }
+
+  #pathOf(parent: string, name: string): string {
+    return this.#directories.pathOf(parent, directoryName(name));
+  }
+
   #streamsDirectory({ account }: StreamLocation): string {
     const name = account === memoryStreamFiles ? memoryStreamsDirectory : streamsDirectory;
-    return `${this.#options.directory}/${directoryName(account)}/${name}`;
+    return `${this.#pathOf(this.#options.directory, account)}/${name}`;
   }
 
   #streamDirectory(location: StreamLocation): string {
-    return `${this.#streamsDirectory(location)}/${directoryName(location.stream)}`;
+    return this.#pathOf(this.#streamsDirectory(location), location.stream);
   }
 
   #consumerDirectory(location: StreamLocation, name: string): string {
-    return `${this.#streamDirectory(location)}/${consumersDirectory}/${directoryName(name)}`;
+    return this.#pathOf(`${this.#streamDirectory(location)}/${consumersDirectory}`, name);
   }
 
   #youngJournal(directory: string, context: string): StateJournal {
@@ -468,7 +482,7 @@ class FileStores implements Stores {
     });
   }
 
-  /** If the asset's key cannot be read or stored, `onDone` gets the reason before this returns. */
+  /** If the asset's name or key is unusable, `onDone` gets the reason before this returns. */
   #replace(
     directory: string,
     name: string,
@@ -478,14 +492,16 @@ class FileStores implements Stores {
   ): void {
     const path = `${directory}/${name}`;
     let sealed = content;
-    const failure = failureOf(() => {
-      sealed = this.#sealerOf(directory, context)?.seal(content) ?? content;
-    });
-    if (failure === null) {
+    const failure =
+      directoryProblem(directory) ??
+      failureOf(() => {
+        sealed = this.#sealerOf(directory, context)?.seal(content) ?? content;
+      })?.message;
+    if (failure === undefined) {
       this.#small.replace(path, sealed, onDone);
     } else {
-      this.#options.log.error(`JetStream: cannot write ${path}: ${failure.message}`);
-      onDone(failure.message);
+      this.#options.log.error(`JetStream: cannot write ${path}: ${failure}`);
+      onDone(failure);
     }
   }
 
@@ -561,12 +577,10 @@ class FileStores implements Stores {
 
   /** Returns the sorted asset names in a directory. An unreadable directory hides only its own contents. */
   *#namesIn(directory: string): Generator<string, void> {
-    const { disk, log } = this.#options;
+    const { log } = this.#options;
     try {
-      const entries = disk.isDirectory(directory) ? disk.list(directory) : [];
-      const byName = new Map(entries.map((entry) => [nameOfDirectory(entry), entry]));
-      for (const name of [...byName.keys()].sort()) {
-        if (name !== null && this.#isAsset(`${directory}/${byName.get(name)}`)) {
+      for (const name of new Set(this.#directories.list(directory).map(nameOfDirectory).sort())) {
+        if (name !== null && this.#isAsset(this.#pathOf(directory, name))) {
           yield name;
         }
       }
@@ -584,11 +598,11 @@ class FileStores implements Stores {
   #finishedIn(parent: string): IteratorObject<string> {
     const { log } = this.#options;
     return this.#namesIn(parent).filter((name) => {
-      const directory = `${parent}/${directoryName(name)}`;
+      const directory = this.#pathOf(parent, name);
       const isUnfinished = this.#isUnfinished(directory);
       if (isUnfinished) {
         log.notice(`JetStream: removing ${directory}, whose creation was never completed`);
-        this.#removal.remove(parent, directoryName(name), () => undefined);
+        this.#removeDirectory(directory);
       }
       return !isUnfinished;
     });
