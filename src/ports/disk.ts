@@ -58,7 +58,18 @@ export interface Disk {
   alignedBytes(length: number): Uint8Array;
   /** Returns a view of this disk for one store, with a `queue` if the system supports that. */
   withQueue?(): Disk;
-  readonly queue?: DiskQueue;
+  readonly queue?: DiskQueue | undefined;
+  /** Null or omitted on a system that cannot allocate space without writing it. */
+  readonly preallocation?: Preallocation | null;
+}
+
+/** Manages files whose only purpose is to occupy space. */
+export interface Preallocation {
+  /** The space that the file occupies: 0 if it is missing, and less than its length if sparse. */
+  allocatedBytes(path: string): number;
+  /** Creates or extends the file. It gets less space, or none, if the file system refuses. */
+  grow(path: string, length: number): void;
+  shrink(path: string, length: number): void;
 }
 
 /**
@@ -69,6 +80,8 @@ export interface DiskQueue {
   /** True while changes are queued. The queue is bounded, so callers should hold back further data. */
   readonly isStalled: boolean;
   readonly failure: DiskError | null;
+  /** Called when a change has found the volume full. If it returns true, the change is repeated. */
+  freeSpace?: (attempt: number) => boolean;
   /** Calls back when the operating system has the changes that are queued now. */
   whenWritten(onDone: OnSynced): void;
   /** Until this is called, changes block. `onFailed` is called in a turn after a queued change has failed. */

@@ -29,6 +29,7 @@ import type {
   FileAccess,
   FileLock,
   OnSynced,
+  Preallocation,
 } from "../../ports/disk.ts";
 import { cFunctions, errnoReader } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
@@ -42,6 +43,7 @@ import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { startFileCall } from "./disk-threads.ts";
 import { BunFileLock, type LockOptions } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
+import { preallocation } from "./preallocation.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
 
@@ -110,6 +112,7 @@ export class BunDisk implements Disk {
   #prefetches: Promise<void> = Promise.resolve();
   /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
   readonly syncsReachDisk: boolean = process.platform !== "darwin";
+  readonly preallocation: Preallocation | null = preallocation;
   readonly #limit: OpenLimit = new OpenLimit();
   readonly #directorySyncs: SharedSyncs = new SharedSyncs();
   readonly #removal: FileRemoval = new FileRemoval(this.#limit.max);

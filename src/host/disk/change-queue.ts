@@ -42,6 +42,9 @@ interface Change {
 export class ChangeQueue implements DiskQueue {
   /** The first error that its caller could not be told. Later changes may depend on that one, so none of them is made. */
   failure: DiskError | null = null;
+  freeSpace: (attempt: number) => boolean = () => false;
+  /** How often the current call has found the volume full. */
+  #spaceAttempts = 0;
   readonly #runner: CallRunner;
   readonly #now: () => number;
   readonly #changes: (Change | (() => void))[] = [];
@@ -255,12 +258,21 @@ export class ChangeQueue implements DiskQueue {
       if (result === null) {
         return false;
       }
-      // Linux releases the descriptor even if `close` is interrupted.
-      if (result !== -constants.errno.EINTR || call[0] === "close") {
+      if (!this.#mustRepeat(call, result)) {
+        this.#spaceAttempts = 0;
         call = steps.next(result).value;
       }
     }
     return true;
+  }
+
+  /** Linux releases the descriptor even if `close` fails. */
+  #mustRepeat([name]: SystemCall, result: number): boolean {
+    const { EINTR, ENOSPC } = constants.errno;
+    return (
+      name !== "close" &&
+      (result === -EINTR || (result === -ENOSPC && this.freeSpace(this.#spaceAttempts++)))
+    );
   }
 
   #resultOf(call: SystemCall, waitMillis: number): number | null {

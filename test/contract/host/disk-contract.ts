@@ -212,6 +212,18 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(again).toBeDefined();
     });
 
+    test.if(Boolean(disk.preallocation))("a preallocated file grows and shrinks", () => {
+      const [space, path, unit] = [disk.preallocation, at("reserve"), 64 * 1024];
+      expect(space?.allocatedBytes(path)).toBe(0);
+      space?.grow(path, unit);
+      space?.grow(path, 3 * unit);
+      expect(space?.allocatedBytes(path)).toBe(3 * unit);
+      space?.shrink(path, 2 * unit);
+      expect(space?.allocatedBytes(path)).toBe(2 * unit);
+      disk.remove(path);
+      expect(space?.allocatedBytes(path)).toBe(0);
+    });
+
     test("a volume's free space is less than its total size", () => {
       const { free, total } = disk.space(directory());
       expect(free).toBeGreaterThan(0);

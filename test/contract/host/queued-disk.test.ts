@@ -163,6 +163,22 @@ describe.skipIf(thread === null)("during a stall", () => {
     expect(() => file.read(new Uint8Array(3), 0, 3, 0)).toThrow("no space left");
   });
 
+  test("a queued write that finds the volume full is repeated after space was freed", async () => {
+    const calls = new HeldCalls();
+    const [disk, path] = [queuedDisk(calls), `${newDirectory()}/state`];
+    using file = disk.openFile(path, "create");
+    calls.isHeld = (): boolean => true;
+    file.writeAll([Buffer.from("new")], 0);
+    calls.failing = "pwrite64";
+    disk.queue.freeSpace = (attempt): boolean => {
+      calls.failing = attempt < 2 ? "pwrite64" : null;
+      return true;
+    };
+    calls.isHeld = (): boolean => false;
+    expect(await new Promise((resolve) => file.sync(resolve))).toBeNull();
+    expect(host.disk.readText(path)).toBe("new");
+  });
+
   test("a new handle does not report that the file system refuses direct writes", () => {
     const calls = new HeldCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/log`];
