@@ -37,6 +37,7 @@ export class BunProcess implements ProcessInfo {
   readonly pid: number = process.pid;
   readonly executableName: string;
   readonly commit: string = buildCommit();
+  readonly runtime: string = `bun${Bun.version}`;
   readonly hostName: string = hostname();
   readonly cores: number = availableParallelism();
   readonly memoryBytes: number = memoryBytes();

@@ -33,7 +33,7 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../protocol/server-info.ts";
-import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
+import { gitCommit, serverVersion } from "../protocol/version.ts";
 import { DialSecurity } from "../tls/dial-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { Cluster } from "./cluster.ts";
@@ -411,7 +411,7 @@ export class LeafnodeService {
       version: serverVersion,
       protocol: linkProtocol,
       gitCommit: gitCommit(this.#server.host.process),
-      go: runtime,
+      go: this.#server.host.process.runtime,
       host,
       port,
       ip: this.#ownUrls[0] ?? "",

@@ -64,6 +64,8 @@ export interface ProcessInfo {
   readonly executableName: string;
   /** The abbreviated commit of the running code; "" or absent if it is unknown. */
   readonly commit?: string;
+  /** The runtime and its version, as in "bun1.5.0". It takes the place of the Go version. */
+  readonly runtime: string;
   readonly hostName: string;
   readonly cores: number;
   /** The machine's memory in bytes, or the process's memory limit if that is lower. */

@@ -7,8 +7,6 @@ export const serverVersion = "2.15.0";
 /** Midge's own version. It is defined only in package.json. */
 export const productVersion: string = version;
 export const protocolVersion = 1;
-/** Reported where nats-server reports its Go version. */
-export const runtime = "bun1.4.5";
 
 interface Build {
   readonly commit?: string;

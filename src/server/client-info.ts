@@ -6,7 +6,7 @@ import { addressOf, isAnyAddress, isReachable, splitAddress } from "../formats/a
 import { apiLevel } from "../jetstream/public/settings.ts";
 import type { Cluster, ConnectUrls } from "../links/cluster.ts";
 import { emptyServerInfo, type ServerInfo } from "../protocol/server-info.ts";
-import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
+import { gitCommit, protocolVersion, serverVersion } from "../protocol/version.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 
@@ -41,7 +41,7 @@ export class ClientInfoService implements Service {
       version: serverVersion,
       protocol: protocolVersion,
       gitCommit: gitCommit(this.#deps.host.process),
-      go: runtime,
+      go: this.#deps.host.process.runtime,
       host: advertised?.host ?? client.host,
       port: advertised?.port ?? this.#deps.clientPort,
       cluster: clusterName.text,

@@ -41,13 +41,7 @@ import type {
 } from "../monitor/server-view.ts";
 import type { DiskSpace } from "../ports/disk.ts";
 import type { OcspCacheStats } from "../ports/ocsp.ts";
-import {
-  buildVersion,
-  gitCommit,
-  protocolVersion,
-  runtime,
-  serverVersion,
-} from "../protocol/version.ts";
+import { buildVersion, gitCommit, protocolVersion, serverVersion } from "../protocol/version.ts";
 import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type {
   AccountTraffic,
@@ -111,7 +105,7 @@ export class ServerStatus implements ServerView {
     this.software = {
       midgeVersion: buildVersion(from.host.process),
       gitCommit: gitCommit(from.host.process),
-      runtime,
+      runtime: from.host.process.runtime,
       protocol: protocolVersion,
       executableName: from.host.process.executableName,
     };

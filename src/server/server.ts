@@ -25,7 +25,7 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import type { JetStreamInfo } from "../protocol/server-info.ts";
-import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
+import { gitCommit, serverVersion } from "../protocol/version.ts";
 import { CertificateWatch } from "../tls/certificate-watch.ts";
 import { ServerTls } from "../tls/server-tls.ts";
 import { FabricFull } from "../wasm/fabric.ts";
@@ -267,7 +267,7 @@ export class Server implements RunningState {
     log.notice(`Starting ${this.host.process.executableName}`);
     log.notice(`  Version:  ${serverVersion}`);
     log.notice(`  Git:      [${gitCommit(this.host.process)}]`);
-    log.debug(`  Runtime:  ${runtime}`);
+    log.debug(`  Runtime:  ${this.host.process.runtime}`);
     if (this.clusterName.text !== "" && clusterOfLeafnode(this.#options, this.name) === null) {
       log.notice(`  Cluster:  ${this.clusterName.text}`);
     }

@@ -187,6 +187,7 @@ export class SimulatedHost implements Host {
     this.process = {
       pid,
       executableName: "midge",
+      runtime: "bun0.0.0",
       hostName: address,
       cores: 2,
       memoryBytes: 2 ** 33,

@@ -55,6 +55,7 @@ function openScene(create: (seed: number) => Stage["fabric"], isAtRest = false) 
   const process = {
     pid: 1,
     executableName: "midge",
+    runtime: "bun0.0.0",
     hostName: "here",
     cores: 1,
     memoryBytes: 1024 * mebibyte,

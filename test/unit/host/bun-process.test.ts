@@ -95,3 +95,7 @@ test("finds Bun by the script that it runs, however the path is written", async 
   expect(new Set(findProcesses(name, script))).toEqual(new Set([packaged.pid, relative.pid]));
   expect(findProcesses(name, null)).toEqual([]);
 });
+
+test("the runtime is the release of Bun that runs the process", () => {
+  expect(new BunProcess("midge").runtime).toBe(`bun${process.versions.bun}`);
+});
