@@ -434,7 +434,10 @@ export class Consumer implements StreamListener, CoreOwner {
     const { firstNeeded } = core.ledger;
     this.#noteReset(core.now);
     core.ledger.startAt(start);
-    core.cursor.moveTo(start, 0);
+    // A migration or a source resets its consumer to continue where it was, and must skip nothing.
+    const isContinued =
+      sequence > 0n || core.config.sourcing || core.config.ackPolicy === "flow_control";
+    core.cursor.startAt(start, core.config, isContinued ? 0 : this.#deps.stream.visibleSequence);
     core.lastDelivered = 0;
     core.lastAcknowledged = 0;
     core.stateStore.writeSnapshot();

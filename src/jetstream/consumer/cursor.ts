@@ -156,10 +156,15 @@ export class Cursor implements Backlog {
     } else if (start < firstSequence) {
       start = firstSequence;
     }
+    this.startAt(start, config, visibleEnd);
+  }
+
+  /** Like `moveTo`, but `last_per_subject` skips the outdated messages up to sequence `upTo`. */
+  startAt(start: number, config: ConsumerConfig, upTo: number): void {
     const listsLasts =
       config.deliverPolicy === "last_per_subject" &&
       this.#stream.config.maxMessagesPerSubject !== 1;
-    this.moveTo(start, listsLasts ? visibleEnd : 0);
+    this.moveTo(start, listsLasts ? upTo : 0);
   }
 
   /** Moves to sequence `next`. The listener must be registered with the stream. */
