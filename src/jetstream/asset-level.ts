@@ -1,12 +1,11 @@
 // Manages the metadata that records which API level a stream or consumer requires. The level is stored at creation, reported in
 // API replies together with the server's version, and checked again after a restart.
 
+import { extensionKeys, isStatusKey } from "../formats/extension-keys.ts";
 import { zeroTimeNanos } from "../formats/go-time.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "./consumer/consumer-status.ts";
-import { orderStatusKeys } from "./consumer/order/order-status.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
-import { tierStatusPrefix } from "./stream/config/tier-config.ts";
 
 export type Metadata = Readonly<Record<string, string>>;
 
@@ -14,16 +13,7 @@ const requiredLevel = "_nats.req.level";
 const serverVersion = "_nats.ver";
 const serverLevel = "_nats.level";
 
-/** These keys report how many dead letters are waiting to be stored, and why. Replies have them only while any are waiting. */
-const lettersWaiting = "midge.dead_letter.waiting";
-const lettersProblem = "midge.dead_letter.problem";
-const replyKeys: readonly string[] = [
-  serverVersion,
-  serverLevel,
-  lettersWaiting,
-  lettersProblem,
-  ...orderStatusKeys,
-];
+const { waiting: lettersWaiting, problem: lettersProblem } = extensionKeys.deadLetterStatus;
 const levelOf = { v2_11: 1, v2_12: 2, v2_14: 4 } as const;
 
 /** The configuration to store, whose metadata names the required API level. */
@@ -89,7 +79,7 @@ export function withDeadLetterStatus(
 export function withoutReplyKeys(reported: Metadata): Metadata {
   return Object.fromEntries(
     Object.entries(reported).filter(
-      ([key]) => !(replyKeys.includes(key) || key.startsWith(tierStatusPrefix)),
+      ([key]) => !(key === serverVersion || key === serverLevel || isStatusKey(key)),
     ),
   );
 }

@@ -1,12 +1,13 @@
 // Defines the metadata keys that mark a stream which `midge migrate` is still filling, and with which it passes the origin's state.
 
+import { extensionKeys } from "../formats/extension-keys.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 
-export const migrationCopyKey = "midge.migrate.copy";
-export const migrationSchedulesKey = "midge.migrate.schedules";
-export const migrationSourcesKey = "midge.migrate.sources";
-export const migrationExpiryKey = "midge.migrate.keeps_expired";
+export const migrationCopyKey: string = extensionKeys.migration.copy;
+export const migrationSchedulesKey: string = extensionKeys.migration.schedules;
+export const migrationSourcesKey: string = extensionKeys.migration.sources;
+export const migrationExpiryKey: string = extensionKeys.migration.keepsExpired;
 /** With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`. */
 export const migrationHeader = "Midge-Migration";
 

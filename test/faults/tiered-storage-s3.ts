@@ -14,7 +14,7 @@ import { parseArgs } from "node:util";
 import { type JsMsg, jetstream, jetstreamManager, type StreamInfo } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { AwsClient } from "aws4fetch";
-import { tierStatusPrefix } from "../../src/jetstream/stream/config/tier-config.ts";
+import { tierStatusPrefix } from "../../src/formats/extension-keys.ts";
 import { HeldPorts } from "../support/held-ports.ts";
 import { clusterBlock } from "../support/server-cluster.ts";
 import { runProgram, serverCommand } from "../support/server-process.ts";

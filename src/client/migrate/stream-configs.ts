@@ -1,6 +1,7 @@
 // Derives the configurations that a stream has during a migration. All progress is recorded in their metadata, so each step and
 // its record are one atomic update, and the command keeps no state of its own.
 
+import { extensionKeys, isStatusKey } from "../../formats/extension-keys.ts";
 import {
   Fields,
   isJsonObject,
@@ -18,10 +19,9 @@ import { fieldsIn } from "../account-survey.ts";
 export const subjectPrefix = "_MIGRATE";
 export const temporaryPrefix = "_MIGRATE_";
 export const feedConsumer = "migrate";
-const closedKey = "midge.migrate.closed";
-/** Servers add these keys to the metadata that they report. */
-const reportedKey =
-  /^(?:_nats\.|midge\.(?:migrate\.|tier\.status\.|dead_letter\.(?:problem|waiting)$|order\.(?:blocked_keys|held|keys_in_flight|limit|longest_blocked|status)$))/;
+const closedKey: string = extensionKeys.migration.closed;
+/** Servers and migrations add the keys with these prefixes to the metadata. */
+const addedKey = /^(?:_nats|midge\.migrate)\./;
 
 /** Marks the target's stream until it opens. */
 export interface CopyMarker {
@@ -90,7 +90,7 @@ function markerIn(config: JsonObject, key: string): Fields | null {
 export function ownMetadata(config: JsonObject, prefix = ""): JsonObject {
   const entries = Object.entries(new Fields(config).object("metadata") ?? {});
   return Object.fromEntries(
-    entries.filter(([key]) => key.startsWith(prefix) && !reportedKey.test(key)),
+    entries.filter(([key]) => key.startsWith(prefix) && !addedKey.test(key) && !isStatusKey(key)),
   );
 }
 

@@ -1,5 +1,6 @@
 // Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
+import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { ApiConsumer, ApiStream, OnApiDone } from "../api/api-context.ts";
@@ -45,6 +46,9 @@ export class AccountStream implements ApiStream {
     this.#consumers = new AccountConsumers(deps);
     this.leaderConsumers = leaderConsumers;
     this.checkRequirements();
+    for (const warning of ignoredKeyWarnings("stream", this.access.config.metadata)) {
+      this.#warn(warning);
+    }
   }
 
   /** The consumers running on this server. A follower has none. */
@@ -117,7 +121,7 @@ export class AccountStream implements ApiStream {
     this.#update = update;
     const wasLinearizable = readModeOf(this.access.config) === "linearizable";
     this.stream?.update(config, () => {
-      for (const text of removed) {
+      for (const text of [...removed, ...ignoredKeyWarnings("stream", config.metadata)]) {
         this.#warn(text);
       }
       if (wasLinearizable !== (readModeOf(this.access.config) === "linearizable")) {

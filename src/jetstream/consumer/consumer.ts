@@ -4,6 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
+import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
 import { failoverActiveMillis } from "../failover/timing.ts";
@@ -157,6 +158,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#choosePosition(copied?.areStored === true);
     core.stateStore.started();
     this.#applySettings();
+    this.#warnOfIgnoredKeys();
     const unordered = checkKeyOrder(core.config);
     if (unordered !== null) {
       core.warn(`delivers without ordering per key: ${unordered.description}`);
@@ -191,6 +193,12 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#beginTimer.after(beginAtLatestMillis, () => this.begin());
     } else {
       this.begin();
+    }
+  }
+
+  #warnOfIgnoredKeys(): void {
+    for (const warning of ignoredKeyWarnings("consumer", this.config.metadata)) {
+      this.#core.warn(`ignores a setting: ${warning}`);
     }
   }
 
@@ -323,6 +331,7 @@ export class Consumer implements StreamListener, CoreOwner {
       return;
     }
     core.stateStore.configured();
+    this.#warnOfIgnoredKeys();
     if (old.deliverSubject !== config.deliverSubject && this.#push !== null) {
       core.redeliverAll();
       this.#push.retarget();

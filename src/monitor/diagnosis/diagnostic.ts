@@ -29,6 +29,7 @@ export const checkNames = [
   "stream_no_quorum",
   "stream_limit",
   "stream_origin",
+  "metadata_ignored",
   "tier_unavailable",
   "tier_limit",
   "tier_lagging",

@@ -34,6 +34,7 @@ import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { checkMemory } from "./memory-checks.ts";
+import { checkMetadata } from "./metadata-checks.ts";
 import {
   checkAccountStorage,
   checkClientRejections,
@@ -267,6 +268,7 @@ export class LocalDiagnosis {
       return;
     }
     yield* checkTierSettings(named, config);
+    yield* checkMetadata("stream", [account, named.name], config.metadata);
     // The copy of a migration has no origin to read while the command is not running.
     const mirror = stream.access.isMigrationCopy ? null : stream.mirrorStatus();
     yield* checkLeader(named, {
@@ -291,7 +293,10 @@ export class LocalDiagnosis {
   *#consumerFindings(named: StreamName, stream: ApiStream): Findings {
     for (const consumer of stream.consumers()) {
       if (consumer.offlineReason === "") {
-        yield* checkConsumer(named, consumerSample(consumer), this.#clock.wallMillis());
+        const sample = consumerSample(consumer);
+        const asset = [named.account, named.name, sample.name];
+        yield* checkConsumer(named, sample, this.#clock.wallMillis());
+        yield* checkMetadata("consumer", asset, consumer.config.metadata);
       }
       yield null;
     }

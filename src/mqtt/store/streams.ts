@@ -1,5 +1,6 @@
 // Finds or creates the two streams of an account: the session log and the retained messages.
 
+import { extensionKeys } from "../../formats/extension-keys.ts";
 import { isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import { mqttLogStream, mqttRetainedPrefix, mqttRetainedStream } from "../../subjects/reserved.ts";
 import { internalPrefix } from "../message/topics.ts";
@@ -50,7 +51,7 @@ export function openStreams(
     description: "MQTT sessions",
     subjects: [`${logPrefix(request.newLogId)}>`],
     // A publish is acknowledged without a write if the log shows no subscriber, so a stale read would lose the message.
-    metadata: { "midge.reads": "linearizable" },
+    metadata: { [extensionKeys.stream.reads]: "linearizable" },
   };
   const retained = {
     ...common,

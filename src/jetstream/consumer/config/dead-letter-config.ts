@@ -2,6 +2,7 @@
 // not know the option can set it and see no unknown field in responses.
 
 import { byteTextOf } from "../../../base/byte-text.ts";
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
@@ -10,7 +11,7 @@ import { isReservedDestination } from "../../reserved-destination.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 
-const subjectKey = "midge.dead_letter.subject";
+const subjectKey: string = extensionKeys.consumer.deadLetterSubject;
 
 /** Returns the subject as byte text, or "" if there is none. */
 export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata">): string {

@@ -1,11 +1,12 @@
 // Reads and validates the `midge.order.*` keys of a consumer's metadata, which switch on ordering per key.
 
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 
 const prefix = "midge.order.";
-export const orderKey = "midge.order.key";
-const onFailureKey = "midge.order.on_failure";
+export const orderKey: string = extensionKeys.consumer.orderKey;
+const onFailureKey: string = extensionKeys.consumer.orderOnFailure;
 
 /** The highest subject token that a key may name. */
 const maxKeyToken = 255;

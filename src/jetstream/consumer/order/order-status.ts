@@ -1,6 +1,7 @@
 // Defines the status of an ordered consumer, and its two forms in consumer info: the field `key_order`, and entries in the metadata
 // for client libraries that drop unknown fields.
 
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import { isJsonObject, type JsonObject, parseJson } from "../../../formats/json-fields.ts";
 
@@ -11,17 +12,7 @@ const maxShownKeyLength = 256;
 
 type Metadata = Readonly<Record<string, string>>;
 
-const names = {
-  status: "midge.order.status",
-  keysInFlight: "midge.order.keys_in_flight",
-  heldBack: "midge.order.held",
-  blockedKeys: "midge.order.blocked_keys",
-  limit: "midge.order.limit",
-  longestBlocked: "midge.order.longest_blocked",
-} as const;
-
-/** The metadata keys that only replies carry. */
-export const orderStatusKeys: readonly string[] = Object.values(names);
+const names = extensionKeys.orderStatus;
 
 /** A key whose later messages wait for the message with this sequence. */
 export interface BusyKey {

@@ -1,12 +1,13 @@
 // Reads and validates the stream metadata that lets replicas acknowledge a message before they have synced it.
 
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import type { ApiError } from "../../api-error.ts";
 import { readModeOf } from "./read-config.ts";
 import { invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 import { tierConfigOf } from "./tier-config.ts";
 
-export const cachingKey = "midge.write_caching";
+export const cachingKey: string = extensionKeys.stream.writeCaching;
 
 export function requestsCaching({ metadata }: StreamConfig): boolean {
   return metadata?.[cachingKey] === "true";

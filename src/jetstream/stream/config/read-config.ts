@@ -1,12 +1,13 @@
 // Reads and validates the stream metadata that sets how up to date the response to a get must be.
 
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import type { ApiError } from "../../api-error.ts";
 import { firstBroken, invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
-export const readsKey = "midge.reads";
+export const readsKey: string = extensionKeys.stream.reads;
 const linearizable = "linearizable";
-const allowStaleKey = "midge.direct_get.allow_stale";
+const allowStaleKey: string = extensionKeys.stream.allowStale;
 
 /**
  * - "linearizable": a get reflects every write that was acknowledged before it began.

@@ -1,6 +1,7 @@
 // Reads and validates the stream metadata that moves old messages to the object store.
 
 import { bigNanosPerMicro, bigNanosPerSecond } from "../../../base/time-units.ts";
+import { extensionKeys, tierStatusPrefix } from "../../../formats/extension-keys.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseInteger } from "../../../formats/sized-integer.ts";
 import type { ApiError } from "../../api-error.ts";
@@ -8,10 +9,8 @@ import { invalid } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
 export const tierPrefix = "midge.tier.";
-/** Stream info adds keys with this prefix. Only a meta leader of an older release stores them, if an update repeats them. */
-export const tierStatusPrefix = "midge.tier.status.";
-const bytesKey = "midge.tier.local_bytes";
-const ageKey = "midge.tier.local_age";
+const bytesKey: string = extensionKeys.stream.tierLocalBytes;
+const ageKey: string = extensionKeys.stream.tierLocalAge;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
 
 /** How much of a stream stays on the local disk. One of the limits may be 0, which means no limit. */

@@ -1,9 +1,9 @@
 // Defines the status of a tiered stream's replica, and its forms in stream info and in the monitoring endpoints. Reading it never
 // makes a request to the object store.
 
+import { tierStatusPrefix } from "../../../formats/extension-keys.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import type { RemoteReadStatus } from "../../store/store-tier.ts";
-import { tierStatusPrefix } from "../../stream/config/tier-config.ts";
 
 /** Counted since the stream was opened on this server. */
 export interface UploadCounts {
