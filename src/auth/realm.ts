@@ -49,7 +49,8 @@ export function realmOf(
 ): Realm {
   const leafnodeUsers = isLeafnode(type) ? known.ofLeafnodes(options) : null;
   const users = leafnodeUsers ?? known.of(options);
-  const isMapped = users.hasNames && mapsCertificates(options, type);
+  // The HTTP gateway has no client certificates, so verify_and_map does not apply to it.
+  const isMapped = !isHttpGateway && users.hasNames && mapsCertificates(options, type);
   const mappedUsers = isMapped ? users.allowedBy(type) : null;
   const { allowedAlgorithms } = options;
   if (leafnodeUsers !== null) {

@@ -356,6 +356,9 @@ function httpGatewayError(options: Options): string | null {
   if (noAuthUser !== null && options.tls?.verifiesClients) {
     return "http_gateway cannot have a no_auth_user while clients must present certificates";
   }
+  if (noAuthUser !== null && options.httpGateway.requiresCredentials) {
+    return "http_gateway cannot have both no_auth_user and require_credentials";
+  }
   if (options.noHeaderSupport) {
     return "http_gateway cannot be used with no_header_support";
   }

@@ -24,6 +24,12 @@ export function parseAddressRange(text: string): AddressRange | null {
     : { bytes, bits };
 }
 
+/** Like `parseAddressRange`, but also accepts a single address. */
+export function parseAddressOrRange(text: string): AddressRange | null {
+  const bytes = parseAddress(text);
+  return bytes === null ? parseAddressRange(text) : { bytes, bits: bytes.length * 8 };
+}
+
 export function isInRange(address: string, range: AddressRange): boolean {
   const bytes = parseAddress(address);
   if (bytes?.length !== range.bytes.length) {
@@ -37,7 +43,7 @@ export function isInRange(address: string, range: AddressRange): boolean {
 }
 
 /** Returns 4 or 16 bytes, or null if the text is not an IP address. An IPv6 zone (after %) is ignored. */
-function parseAddress(text: string): readonly number[] | null {
+export function parseAddress(text: string): readonly number[] | null {
   if (!text.includes(":")) {
     return parseIpv4(text);
   }

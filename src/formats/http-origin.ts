@@ -16,7 +16,30 @@ export interface HttpOrigin {
 const originForm = /^([a-z][a-z0-9+.-]*):\/\/(?:[^@/?#]*@)?([^/?#]*)(?:[/?][^#]*)?$/i;
 const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
 const address = /^[\d.]+$|:/;
-const proxyHeaders = ["forwarded", "x-forwarded-for", "via"];
+const proxyHeaders = [
+  "forwarded",
+  "via",
+  "x-forwarded-for",
+  "x-forwarded-host",
+  "x-forwarded-port",
+  "x-forwarded-prefix",
+  "x-forwarded-proto",
+  "x-forwarded-scheme",
+  "x-forwarded-server",
+  "x-forwarded-ssl",
+  "x-real-ip",
+  "x-client-ip",
+  "x-cluster-client-ip",
+  "x-original-forwarded-for",
+  "x-original-uri",
+  "x-original-url",
+  "x-envoy-external-address",
+  "cdn-loop",
+  "cf-connecting-ip",
+  "fastly-client-ip",
+  "fly-client-ip",
+  "true-client-ip",
+];
 const hostForm = /^(?:\[([^[\]]*)\]|([^[\]:]*))(?::([0-9]*))?$/;
 
 /** On failure, the refusal describes the syntax error. */
@@ -56,12 +79,13 @@ export function splitHostPort(
  * rebinding.
  */
 export function isDirectRequest(
-  request: Pick<HttpRequest, "header" | "remoteAddress">,
+  request: Pick<HttpRequest, "header" | "remoteAddress" | "mayBeHttp10">,
   clientHost: string,
 ): boolean {
   const host = splitHostPort(request.header("host"), false)?.host ?? "";
   const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
-  const isProxied = proxyHeaders.some((name) => request.header(name) !== "");
+  // By default, nginx adds no header, but uses HTTP/1.0.
+  const isProxied = request.mayBeHttp10 || proxyHeaders.some((name) => request.header(name) !== "");
   const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
   return isPlainHost && !isProxied && isNear;
 }

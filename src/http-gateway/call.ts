@@ -2,6 +2,7 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Host } from "../ports/host.ts";
+import type { WebRequest } from "../ports/http.ts";
 import { hasWildcard } from "../subjects/subject.ts";
 import { type CallerConnection, tooLarge } from "./caller-connection.ts";
 import { callerLeft, causedBy, HttpFailure } from "./http-failure.ts";
@@ -10,12 +11,9 @@ import type { Session } from "./sessions.ts";
 
 export type Arguments = ReadonlyMap<ParameterName, string>;
 
-/** A body that declares at most this length is read in one step. */
-const smallBodyBytes: number = 16 * 1024;
-
 export class Call {
   readonly host: Host;
-  readonly request: Request;
+  readonly request: WebRequest;
   readonly connection: CallerConnection;
   readonly #session: Session;
   readonly #arguments: Arguments;
@@ -23,7 +21,7 @@ export class Call {
   #reservedBytes = 0;
   #hasEnded = false;
 
-  constructor(host: Host, request: Request, given: Arguments, session: Session) {
+  constructor(host: Host, request: WebRequest, given: Arguments, session: Session) {
     this.host = host;
     this.request = request;
     this.connection = session.connection;
@@ -67,12 +65,9 @@ export class Call {
     if (declared > maxPayload) {
       throw tooLarge(maxPayload);
     }
-    if (declared <= smallBodyBytes && !headers.has("transfer-encoding")) {
-      return await this.request.bytes().catch(() => Promise.reject(callerLeft));
-    }
     const parts: Uint8Array[] = [];
     let length = 0;
-    for await (const part of this.bodyParts()) {
+    for (let part = await this.readPart(); part !== null; part = await this.readPart()) {
       length += part.length;
       if (length > maxPayload) {
         throw tooLarge(maxPayload);
@@ -83,16 +78,11 @@ export class Call {
     return concatBytes(parts);
   }
 
-  /** Throws if the body is incomplete. */
-  async *bodyParts(): AsyncGenerator<Uint8Array> {
-    try {
-      yield* this.request.body ?? [];
-    } catch (cause) {
+  /** Resolves with null at the end of the body. */
+  readPart(): Promise<Uint8Array | null> {
+    return this.request.read().catch((cause: unknown) => {
       throw causedBy(cause, 400, "the body is incomplete");
-    }
-    if (this.request.signal.aborted) {
-      throw callerLeft;
-    }
+    });
   }
 
   /** Counts memory towards the session's limit until the call ends. */
@@ -106,14 +96,13 @@ export class Call {
 
   /** Disposes of the resource when the response ends or the caller disconnects. */
   use<Resource extends Disposable>(resource: Resource): Resource {
-    const { signal } = this.request;
-    if (this.#hasEnded || signal.aborted) {
+    if (this.#hasEnded || this.request.isAborted) {
       resource[Symbol.dispose]();
       throw callerLeft;
     }
     if (this.#resources === null) {
       this.#resources = new DisposableStack();
-      signal.addEventListener("abort", () => this.end());
+      this.request.onAborted(() => this.end());
     }
     return this.#resources.use(resource);
   }

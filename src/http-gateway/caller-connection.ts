@@ -42,6 +42,10 @@ export interface ClientFacts {
   maxPayload(clientId: number): number | null;
   /** The patterns to which the client may subscribe; empty if they are not restricted. */
   allowedSubscriptions(clientId: number): readonly string[];
+  /** The result is another object after the client's permissions have changed. */
+  permissions(clientId: number): object | null;
+  /** An auth callout or an OIDC issuer vouched for the login. Neither reports a revocation. */
+  isLoginDelegated(clientId: number): boolean;
   wasThrottledSince(clientId: number, monotonicMillis: number): boolean;
 }
 
@@ -107,6 +111,14 @@ export class CallerConnection {
       throw this.#closeReason;
     }
     return bytes;
+  }
+
+  get permissions(): object | null {
+    return this.#deps.clients.permissions(this.#clientId);
+  }
+
+  get isLoginDelegated(): boolean {
+    return this.#deps.clients.isLoginDelegated(this.#clientId);
   }
 
   get isThrottled(): boolean {

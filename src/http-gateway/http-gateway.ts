@@ -2,8 +2,9 @@
 
 import { apiErrorCode } from "../client/api-request.ts";
 import { isDirectRequest, parseOrigin } from "../formats/http-origin.ts";
-import type { WebRequest } from "../ports/http.ts";
+import type { WebRequest, WebResponse } from "../ports/http.ts";
 import { Call } from "./call.ts";
+import { callerAddress, type ProxySettings } from "./caller-address.ts";
 import { failureStatuses, HttpFailure, reasonHeader, shuttingDown } from "./http-failure.ts";
 import { openApiDescription } from "./openapi.ts";
 import { jsonReply, type Reply } from "./route.ts";
@@ -11,10 +12,14 @@ import { type Match, matchRequest, methods } from "./router.ts";
 import { Sessions, type SessionsDeps } from "./sessions.ts";
 import { containedFailure, retryReply } from "./streamed-replies.ts";
 
+interface HttpGatewaySettings extends ProxySettings {
+  readonly allowedOrigins: readonly string[];
+}
+
 export interface HttpGatewayDeps extends SessionsDeps {
   /** The address of the client listener. */
   readonly clientHost: string;
-  allowedOrigins(): readonly string[];
+  settings(): HttpGatewaySettings;
 }
 
 /** A body is private, and a browser must treat it as data. */
@@ -54,9 +59,9 @@ export class HttpGateway {
     this.sessions = new Sessions(deps);
   }
 
-  async respond(incoming: WebRequest): Promise<Response> {
-    const { request, path, query } = incoming;
-    const origin = request.headers.get("origin");
+  async respond(request: WebRequest): Promise<WebResponse> {
+    const { path } = request;
+    const origin = request.headers.get("origin") ?? null;
     if (!this.#allows(origin, request)) {
       return this.#response(failureReply(foreignOrigin, request, null), null);
     }
@@ -68,8 +73,8 @@ export class HttpGateway {
     }
     let match: Match | null = null;
     try {
-      match = matchRequest(request, path, query);
-      return this.#response(await this.#run(incoming, match), origin, match.route.status);
+      match = matchRequest(request);
+      return this.#response(await this.#run(request, match), origin, match.route.status);
     } catch (error) {
       const failure = containedFailure(this.#deps.host, error);
       return this.#response(failureReply(failure, request, match), origin);
@@ -81,7 +86,7 @@ export class HttpGateway {
     this.sessions.endEventStreams(new HttpFailure(503, "allowed_origins has changed"));
   }
 
-  #allows(origin: string | null, { headers }: Request): boolean {
+  #allows(origin: string | null, { headers }: WebRequest): boolean {
     if (origin === null) {
       // An image, frame or link on another site sends no Origin.
       const site = headers.get("sec-fetch-site");
@@ -89,18 +94,20 @@ export class HttpGateway {
     }
     const wanted = normalOrigin(origin);
     return (
-      wanted !== null && this.#deps.allowedOrigins().some((one) => normalOrigin(one) === wanted)
+      wanted !== null &&
+      this.#deps.settings().allowedOrigins.some((one) => normalOrigin(one) === wanted)
     );
   }
 
-  async #run(
-    { request, remoteAddress }: WebRequest,
-    { route, given, authorization }: Match,
-  ): Promise<Reply> {
+  async #run(request: WebRequest, { route, given, authorization }: Match): Promise<Reply> {
     const { host, clientHost } = this.#deps;
     const header = (name: string): string => request.headers.get(name) ?? "";
-    const isDirect = isDirectRequest({ header, remoteAddress }, clientHost);
-    const caller = { authorization, address: remoteAddress, isDirect };
+    const settings = this.#deps.settings();
+    const { remoteAddress, isHttp10 } = request;
+    const isDirect =
+      !request.headers.has(settings.addressHeader) &&
+      isDirectRequest({ header, remoteAddress, mayBeHttp10: isHttp10 }, clientHost);
+    const caller = { authorization, address: callerAddress(request, settings), isDirect };
     const session = route.returns.includes("events")
       ? this.sessions.openExclusive(caller)
       : this.sessions.share(caller);
@@ -120,9 +127,9 @@ export class HttpGateway {
     }
   }
 
-  #response(reply: Reply, origin: string | null, usualStatus = 200): Response {
+  #response(reply: Reply, origin: string | null, usualStatus = 200): WebResponse {
     const { status = usualStatus, body } = reply;
-    const headers: Record<string, string> = reply.headers
+    const headers: Record<string, string | readonly string[]> = reply.headers
       ? { ...bodyHeaders, ...reply.headers }
       : {};
     if (origin !== null) {
@@ -131,7 +138,7 @@ export class HttpGateway {
       headers["vary"] = "origin";
     }
     this.responses.set(status, (this.responses.get(status) ?? 0) + 1);
-    return new Response(body, { status, headers });
+    return { status, headers, body };
   }
 }
 
@@ -140,7 +147,7 @@ function normalOrigin(text: string): string | null {
   return parsed.ok ? `${parsed.value.scheme} ${parsed.value.host} ${parsed.value.port}` : null;
 }
 
-function failureReply(failure: HttpFailure, request: Request, match: Match | null): Reply {
+function failureReply(failure: HttpFailure, request: WebRequest, match: Match | null): Reply {
   const isEventSource =
     match?.route.returns.includes("events") &&
     request.headers.get("accept")?.includes("text/event-stream");
@@ -150,20 +157,38 @@ function failureReply(failure: HttpFailure, request: Request, match: Match | nul
   const reply =
     isEventSource && isTemporary
       ? retryReply(failure)
-      : errorReply(lacksBucket ? bucketNotFound : failure, request.method);
+      : errorReply(lacksBucket ? bucketNotFound : failure, request);
   return failure === shuttingDown
     ? { ...reply, headers: { ...reply.headers, connection: "close" } }
     : reply;
 }
 
-function errorReply({ status, message, details, mayBeStored }: HttpFailure, method: string): Reply {
-  const body = { message, may_be_stored: mayBeStored && method !== "GET", err_code: details.code };
+function errorReply(
+  { status, message, details, mayBeStored }: HttpFailure,
+  request: WebRequest,
+): Reply {
+  const body = {
+    message,
+    may_be_stored: mayBeStored && request.method !== "GET",
+    err_code: details.code,
+  };
   const headers = {
     [reasonHeader]: failureStatuses[status],
-    // After a Basic challenge, a browser would store the password and add it to other pages' requests.
-    ...(status === 401 && { "www-authenticate": "Bearer" }),
+    ...(status === 401 && { "www-authenticate": challengesFor(request) }),
     ...((status === 429 || status === 503) && { "retry-after": "1" }),
     ...details.headers,
   };
   return { ...jsonReply(body, headers), status };
+}
+
+/**
+ * Some clients send their password only after a Basic challenge. A browser gets none, because it
+ * would store the password and add it to the requests of other pages.
+ */
+function challengesFor({ headers }: WebRequest): readonly string[] {
+  const agent = headers.get("user-agent") ?? "";
+  const isBrowser =
+    ["origin", "sec-fetch-site", "sec-fetch-mode"].some((name) => headers.has(name)) ||
+    (agent.startsWith("Mozilla/") && !agent.includes("PowerShell"));
+  return isBrowser ? ["Bearer"] : ['Basic realm="NATS", charset="UTF-8"', "Bearer"];
 }

@@ -1,6 +1,5 @@
 // Converts between HTTP requests, NATS messages and their JSON form.
 
-import { readableText } from "../base/byte-text.ts";
 import type { ReceivedMessage } from "../client/client-connection.ts";
 import { headerBlock, headerEntries } from "../protocol/headers.ts";
 import type { Call } from "./call.ts";
@@ -15,7 +14,7 @@ export function messageHeaders(call: Call, own: Readonly<Record<string, string>>
   const entries = new Map<string, string>();
   call.request.headers.forEach((value, name) => {
     if (name.startsWith(headerPrefix) && name.length > headerPrefix.length) {
-      entries.set(capitalized(name.slice(headerPrefix.length)), readableText(value));
+      entries.set(capitalized(name.slice(headerPrefix.length)), value);
     }
   });
   if (call.text("Idempotency-Key") !== "") {

@@ -40,6 +40,7 @@ export class Puller implements Disposable {
   readonly #subject: string;
   readonly #inbox: string;
   readonly #mailbox = new Mailbox();
+  #subscription: Disposable | null = null;
   #pulls = 0;
   #batch = 0;
   #received = 0;
@@ -52,14 +53,13 @@ export class Puller implements Disposable {
   }
 
   async subscribe(onClosing?: () => void): Promise<void> {
-    const subscription = await this.#call.connection.subscribe(`${this.#inbox}.*`, "", {
+    this.#subscription = await this.#call.connection.subscribe(`${this.#inbox}.*`, "", {
       add: (message) => this.#mailbox.add(message),
       fail: (failure) => {
         this.#mailbox.fail(failure);
         onClosing?.();
       },
     });
-    this.#call.use(subscription);
     this.#call.use(this);
   }
 
@@ -97,6 +97,7 @@ export class Puller implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#subscription?.[Symbol.dispose]();
     this.#mailbox.fail(callerLeft);
   }
 

@@ -20,17 +20,28 @@ export interface Feed extends Pick<Selection, "stream" | "filter"> {
 export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
   const { stream, filter, event, dataOf } = feed;
   const { created, start, isReset } = await positionOf(call, feed);
-  const reader = await StreamReader.follow(call, { stream, filter, start });
+  let { permissions } = call.connection;
+  let position = start;
+  let reader = await StreamReader.follow(call, { stream, filter, start });
   const firstSequence = typeof start === "number" ? start : 0;
   // With this ID, a caller that reconnects before the first message misses nothing.
   const startId = firstSequence > 0 ? `${firstSequence - 1}-${created}` : "";
   return eventReply(call, eventText(isReset ? "reset" : "ready", {}, startId), async () => {
+    const deliveries = await reader.next();
+    if (call.connection.permissions !== permissions) {
+      // A consumer keeps the filter that was allowed when it was created, so it is replaced.
+      permissions = call.connection.permissions;
+      reader[Symbol.dispose]();
+      reader = await StreamReader.follow(call, { stream, filter, start: position });
+      return "";
+    }
     let text = "";
-    for (const delivery of await reader.next()) {
+    for (const delivery of deliveries) {
       // A consumer on a replica that is catching up can start before the requested sequence.
-      const data = delivery.sequence < firstSequence ? null : dataOf(delivery);
-      if (data !== null) {
-        text += eventText(event, data, `${delivery.sequence}-${created}`);
+      if (typeof position !== "number" || delivery.sequence >= position) {
+        const data = dataOf(delivery);
+        position = delivery.sequence + 1;
+        text += data === null ? "" : eventText(event, data, `${delivery.sequence}-${created}`);
       }
     }
     return text;

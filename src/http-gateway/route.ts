@@ -1,5 +1,6 @@
 // Defines a route, from which both the router and the OpenAPI description are built, and the replies that it can give.
 
+import type { WebResponse } from "../ports/http.ts";
 import type { Call } from "./call.ts";
 import type { HeaderName, QueryName } from "./parameters.ts";
 import type { SchemaName } from "./schemas.ts";
@@ -28,7 +29,7 @@ export interface Reply {
   readonly status?: number;
   /** A stream ends the call when it is complete. */
   readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null;
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: WebResponse["headers"];
 }
 
 export const emptyReply: Reply = { body: null };

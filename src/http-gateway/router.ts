@@ -2,6 +2,7 @@
 // cannot change the route.
 
 import { TrieRouter } from "hono/router/trie-router";
+import type { WebRequest } from "../ports/http.ts";
 import type { Arguments } from "./call.ts";
 import { causedBy, HttpFailure } from "./http-failure.ts";
 import { type ParameterName, type PathName, parameters } from "./parameters.ts";
@@ -39,7 +40,7 @@ export function pathNamesOf({ path }: Route): readonly PathName[] {
 }
 
 /** Throws HttpFailure. */
-export function matchRequest({ method, headers }: Request, path: string, query: string): Match {
+export function matchRequest({ method, headers, path, query }: WebRequest): Match {
   const found = router.match(method, path)[0][0];
   if (found === undefined) {
     throw unmatched(path);
@@ -50,8 +51,8 @@ export function matchRequest({ method, headers }: Request, path: string, query: 
     given.set(name, checked(name, decoded(String(values[name]))));
   }
   for (const name of route.headers ?? []) {
-    const value = headers.get(name);
-    if (value !== null && !(value === "" && name === "Last-Event-ID")) {
+    const value = headers.get(name.toLowerCase());
+    if (value !== undefined && !(value === "" && name === "Last-Event-ID")) {
       given.set(name, checked(name, value));
     }
   }
@@ -61,12 +62,16 @@ export function matchRequest({ method, headers }: Request, path: string, query: 
 }
 
 /** A write must not ignore its condition, or store the rest of a resumed upload as the whole value. */
-function checkWriteHeaders(route: Route, headers: Headers): void {
+function checkWriteHeaders(route: Route, headers: WebRequest["headers"]): void {
   if (route.body !== undefined && headers.has("content-range")) {
     throw new HttpFailure(400, "Content-Range is not supported: send the whole body");
   }
   for (const name of ["If-Match", "If-None-Match"] as const) {
-    if (route.method !== "GET" && headers.has(name) && !route.headers?.includes(name)) {
+    if (
+      route.method !== "GET" &&
+      headers.has(name.toLowerCase()) &&
+      !route.headers?.includes(name)
+    ) {
       throw new HttpFailure(400, `this route does not support ${name}`);
     }
   }

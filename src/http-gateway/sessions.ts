@@ -8,16 +8,15 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { CallerConnection, type ClientFacts } from "./caller-connection.ts";
 import { asFailure, causedBy, HttpFailure, shuttingDown } from "./http-failure.ts";
+import { type Attempt, LoginFailures } from "./login-failures.ts";
 
 /** A shared session is closed after it has been unused for one to two of these intervals. */
 const idleSweepMillis = 15_000;
 const maxRequestsPerSession = 1024;
 const maxSessionBufferBytes: number = 64 * 1024 * 1024;
 const eventPipeBytes: number = 128 * 1024;
-const maxLoginFailures = 10;
-const failureMillis = 60_000;
-/** Failures are counted by this many hexadecimal digits of a digest, which bounds the table. */
-const failureKeyLength = 4;
+/** A delegated login admits new requests for this long, and is then repeated. */
+const maxLoginAgeMillis = 20_000;
 
 export interface Caller {
   /** The value of the Authorization header, or "". */
@@ -42,12 +41,22 @@ export class Session {
   readonly connection: CallerConnection;
   /** Rejects with HttpFailure if the login fails. */
   readonly loggedIn: Promise<void>;
+  /** Null if the credentials cannot be guessed. */
+  readonly attempt: Attempt | null;
+  readonly openedMillis: number;
   /** "idle" has had no request since the last sweep. "last" closes when its requests have ended. */
   #state: "used" | "idle" | "last" = "used";
   #requests = 0;
   #bufferedBytes = 0;
 
-  constructor(connection: CallerConnection, loggedIn: Promise<void>) {
+  constructor(
+    connection: CallerConnection,
+    loggedIn: Promise<void>,
+    attempt: Attempt | null,
+    openedMillis: number,
+  ) {
+    this.attempt = attempt;
+    this.openedMillis = openedMillis;
     this.connection = connection;
     this.loggedIn = loggedIn;
   }
@@ -102,17 +111,19 @@ export class Sessions {
   /** The key contains a digest of the credentials, so that lookup timing reveals nothing about them. */
   readonly #shared: Map<string, Session> = new Map();
   readonly #exclusive: Set<Session> = new Set();
-  readonly #failures: Map<string, number> = new Map();
+  /** Formerly shared sessions that finish their requests. */
+  readonly #retired: Set<Session> = new Set();
+  readonly #failures: LoginFailures;
   readonly #sweeping = new Timer();
-  readonly #forgetting = new Timer();
   #drained: PromiseWithResolvers<void> | null = null;
 
   constructor(deps: SessionsDeps) {
     this.#deps = deps;
+    this.#failures = new LoginFailures(deps.host.clock);
   }
 
   get size(): number {
-    return this.#shared.size + this.#exclusive.size;
+    return this.#shared.size + this.#exclusive.size + this.#retired.size;
   }
 
   get eventStreams(): number {
@@ -124,14 +135,37 @@ export class Sessions {
     this.#checkRunning();
     const { authorization, address, isDirect } = caller;
     const key = `${address} ${isDirect} ${authorization && this.#digest(authorization)}`;
-    let session = this.#shared.get(key);
-    if (session === undefined) {
-      // The session's limits on requests and buffers bound the pipe.
-      session = this.#open(caller, Number.POSITIVE_INFINITY, () => this.#shared.delete(key));
-      this.#shared.set(key, session);
-      this.#sweeping.repeat(this.#deps.host.timers, idleSweepMillis, () => this.#sweep());
-    }
+    const session = this.#findShared(key) ?? this.#openShared(key, caller);
     session.beginRequest();
+    return session;
+  }
+
+  #findShared(key: string): Session | null {
+    const session = this.#shared.get(key);
+    if (session === undefined) {
+      return null;
+    }
+    // A success during a lockout would reveal that a guess is right.
+    this.#failures.check(session.attempt);
+    const ageMillis = this.#deps.host.clock.monotonicMillis() - session.openedMillis;
+    if (ageMillis < maxLoginAgeMillis || !session.connection.isLoginDelegated) {
+      return session;
+    }
+    this.#shared.delete(key);
+    this.#retired.add(session);
+    session.closeAfterRequests();
+    return null;
+  }
+
+  #openShared(key: string, caller: Caller): Session {
+    // The session's limits on requests and buffers bound the pipe.
+    const session = this.#open(caller, Number.POSITIVE_INFINITY, () => {
+      if (!this.#retired.delete(session)) {
+        this.#shared.delete(key);
+      }
+    });
+    this.#shared.set(key, session);
+    this.#sweeping.repeat(this.#deps.host.timers, idleSweepMillis, () => this.#sweep());
     return session;
   }
 
@@ -155,7 +189,6 @@ export class Sessions {
   drain(): Promise<void> {
     this.#drained ??= Promise.withResolvers();
     this.#sweeping.close();
-    this.#forgetting.close();
     this.endEventStreams(shuttingDown);
     for (const session of this.#shared.values()) {
       session.closeAfterRequests();
@@ -179,8 +212,8 @@ export class Sessions {
   #open(caller: Caller, pipeBytes: number, forget: () => void): Session {
     const { host, clients, accept, isUserJwt } = this.#deps;
     const credentials = credentialsOf(caller.authorization, isUserJwt);
-    const failureKey = this.#failureKeyOf(caller.address, credentials);
-    this.#checkFailures(failureKey);
+    const attempt = this.#attemptOf(caller.address, credentials);
+    this.#failures.check(attempt);
     this.#makeSpace();
     const connection = new CallerConnection({
       host,
@@ -193,43 +226,38 @@ export class Sessions {
         this.#checkDrained();
       },
     });
-    const loggedIn = this.#logIn(connection, credentials, failureKey).catch((error: unknown) => {
+    const loggedIn = this.#logIn(connection, credentials, attempt).catch((error: unknown) => {
       connection.close();
       throw error;
     });
-    return new Session(connection, loggedIn);
+    return new Session(connection, loggedIn, attempt, host.clock.monotonicMillis());
   }
 
   async #logIn(
     connection: CallerConnection,
     credentials: Credentials,
-    failureKey: string | null,
+    attempt: Attempt | null,
   ): Promise<void> {
     const failure = await connection.logIn(credentials).then(() => null, asFailure);
     // Concurrent guesses must not learn their results either.
-    this.#checkFailures(failureKey);
-    if (failure?.status === 401 && failureKey !== null) {
-      this.#failures.set(failureKey, (this.#failures.get(failureKey) ?? 0) + 1);
-      this.#forgetting.ensure(this.#deps.host.timers, failureMillis, () => this.#failures.clear());
+    this.#failures.check(attempt);
+    if (failure?.status === 401 && attempt !== null) {
+      this.#failures.add(attempt);
     }
     if (failure !== null) {
       throw failure;
     }
   }
 
-  /** Many users share the address of a proxy, so failures count per user name, and only for secrets that can be guessed. */
-  #failureKeyOf(address: string, { user = "", pass, auth_token }: Credentials): string | null {
+  #attemptOf(address: string, { user = "", pass, auth_token }: Credentials): Attempt | null {
     const secret = pass ?? auth_token;
-    return secret === undefined || looksLikeJwt(secret)
-      ? null
-      : this.#digest(`${address} ${user}`).slice(0, failureKeyLength);
-  }
-
-  #checkFailures(key: string | null): void {
-    if (key !== null && (this.#failures.get(key) ?? 0) >= maxLoginFailures) {
-      const headers = { "retry-after": "60" };
-      throw new HttpFailure(429, "too many failed logins: try again in a minute", { headers });
+    if (secret === undefined || looksLikeJwt(secret)) {
+      return null;
     }
+    return {
+      userKey: this.#digest(`user ${address} ${user}`),
+      tokenKey: pass === undefined ? this.#digest(`token ${address} ${secret}`) : null,
+    };
   }
 
   #makeSpace(): void {

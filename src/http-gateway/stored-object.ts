@@ -209,7 +209,7 @@ export class StoredObject {
       }
     };
     try {
-      for await (const payload of chunksOf(call.bodyParts(), chunkBytes)) {
+      for await (const payload of chunksOf(call, chunkBytes)) {
         hasher.update(payload);
         this.#collectAfter(payload.length);
         size += payload.length;
@@ -293,13 +293,10 @@ function normalDigest(digest: string): string {
 }
 
 /** Frees each part, because one that has waited for the stream is too old for a young collection. */
-async function* chunksOf(
-  parts: AsyncIterable<Uint8Array>,
-  chunkBytes: number,
-): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+async function* chunksOf(call: Call, chunkBytes: number): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   let chunk = new Uint8Array(chunkBytes);
   let filled = 0;
-  for await (const part of parts) {
+  for (let part = await call.readPart(); part !== null; part = await call.readPart()) {
     for (let at = 0; at < part.length; ) {
       const piece = part.subarray(at, at + chunkBytes - filled);
       chunk.set(piece, filled);

@@ -87,6 +87,7 @@ export class StreamReader implements Disposable {
 
   /** If the deletion fails, the consumer expires. */
   [Symbol.dispose](): void {
+    this.#puller[Symbol.dispose]();
     if (this.#hasConsumer) {
       this.#hasConsumer = false;
       const { connection } = this.#call;

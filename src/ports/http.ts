@@ -9,6 +9,8 @@ export interface HttpRequest {
   /** The raw query string after the question mark, or "" if there is none. */
   readonly query: string;
   readonly remoteAddress: string;
+  /** Set if the request uses HTTP/1.0, or has the signs of a proxy that does. */
+  readonly mayBeHttp10?: boolean;
   /** Returns a header by its lower-case name, or "" if it is absent. Valid only until the response is sent. */
   header(name: string): string;
   /** Reads the request body. Resolves to null if it is larger than `maxBytes`. */
@@ -47,15 +49,31 @@ export interface HttpAddress {
 }
 
 export interface WebRequest {
-  readonly request: Request;
+  readonly method: string;
   /** Not percent-decoded. */
   readonly path: string;
   readonly query: string;
   readonly remoteAddress: string;
+  readonly isHttp10: boolean;
+  /** By lower-case name. Repeated headers are joined. A value is read as UTF-8, or else Latin-1. */
+  readonly headers: ReadonlyMap<string, string>;
+  /** The connection has closed before the response was complete. */
+  readonly isAborted: boolean;
+  onAborted(action: () => void): void;
+  /** Resolves with the next part of the body, or null at its end. Rejects if it is incomplete. */
+  read(): Promise<Uint8Array | null>;
 }
 
-/** Must not reject. A response stream that fails without a reason resets its connection. */
-export type WebHandler = (request: WebRequest) => Promise<Response>;
+export interface WebResponse {
+  readonly status: number;
+  /** By lower-case name. Values are sent as UTF-8, and must have no control characters. */
+  readonly headers: Readonly<Record<string, string | readonly string[]>>;
+  /** A stream may have a `content-length`. If it fails, the connection is closed. */
+  readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null;
+}
+
+/** Must not reject. */
+export type WebHandler = (request: WebRequest) => Promise<WebResponse>;
 
 export interface WebListener extends HttpListener {
   /** Stops accepting connections; requests in progress continue. Disposing ends them too. */

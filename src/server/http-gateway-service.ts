@@ -104,7 +104,7 @@ export class HttpGatewayService implements Service {
         host,
         clientHost: options.client.host,
         clients: clientFactsOf(this.#deps),
-        allowedOrigins: () => this.#options.allowedOrigins,
+        settings: () => this.#options,
         maxSessions: () => this.#options.maxSessions,
         isUserJwt: (token) =>
           options.operatorMode !== null && previewJwt("user", token, host.crypto).ok,
@@ -146,7 +146,11 @@ export function httpCallerNeedsSecret(
   { authorization, isDirect }: Pick<Caller, "authorization" | "isDirect">,
 ): boolean {
   const isInvited = authorization === "" && httpGateway !== null && httpGateway.noAuthUser !== null;
-  return tls?.verifiesClients === true || !(isInvited || isDirect);
+  return (
+    tls?.verifiesClients === true ||
+    httpGateway?.requiresCredentials === true ||
+    !(isInvited || isDirect)
+  );
 }
 
 function clientFactsOf(server: ServerParts): ClientFacts {
@@ -161,6 +165,11 @@ function clientFactsOf(server: ServerParts): ClientFacts {
       return session?.admission.slotLimitsIn(session.account).maxPayload ?? null;
     },
     allowedSubscriptions: (id) => sessionOf(id)?.identity?.permissions?.subscribe.allow ?? [],
+    permissions: (id) => sessionOf(id)?.identity?.permissions ?? null,
+    isLoginDelegated: (id) => {
+      const identity = sessionOf(id)?.identity;
+      return identity?.oidc !== undefined || identity?.token?.isByCallout === true;
+    },
     wasThrottledSince: (id, millis) =>
       sessionOf(id)?.connection.limited?.throttle.hasWaitedSince(millis) ?? false,
   };

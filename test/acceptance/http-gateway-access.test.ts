@@ -1,16 +1,17 @@
 // Tests that callers of the HTTP gateway have the logins, permissions and limits of NATS clients.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Kvm } from "@nats-io/kv";
 import { createUser } from "@nats-io/nkeys";
 import type { NatsConnection } from "@nats-io/transport-node";
 import fc from "fast-check";
+import { BunClock } from "../../src/host/bun-clock.ts";
 import { authority, stranger } from "../contract/host/certificates.ts";
 import { certificateFiles, serverFiles } from "../support/certificate-files.ts";
 import { basic, TestGateway } from "../support/http-gateway.ts";
-import { TestIssuer } from "../support/oidc-issuer.ts";
+import { SigningKey, TestIssuer } from "../support/oidc-issuer.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -20,6 +21,12 @@ const proxied = { "x-forwarded-for": "127.0.0.2" };
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const users = (ann = ""): string =>
   `authorization { users: [{ user: admin, password: secret }, { user: ann, password: secret, ${ann} }] }\n`;
+
+function advanceClock(millis: number): Disposable {
+  return spyOn(BunClock.prototype, "monotonicMillis").mockImplementation(
+    () => performance.now() + millis,
+  );
+}
 
 /** Performs each kind of operation with the official client, and reports which were denied. */
 async function deniedOverNats(client: NatsConnection, subject: string): Promise<boolean[]> {
@@ -147,6 +154,72 @@ test("an OIDC user reaches only the granted keys", async () => {
   expect(await Promise.all(both)).toEqual([201, 403, 201]);
 });
 
+test("a lockout does not reveal the password of an active user", async () => {
+  await using gateway = await TestGateway.start(users(), false);
+  expect(await gateway.status(publish, basic("ann"))).toBe(200);
+  for (let guess = 0; guess < 10; guess++) {
+    expect(await gateway.status(publish, basic("ann", `${guess}`))).toBe(401);
+  }
+  expect(await gateway.status(publish, basic("ann"))).toBe(429);
+  using _later = advanceClock(60_000);
+  expect(await gateway.status(publish, basic("ann"))).toBe(200);
+});
+
+test("an outdated token locks out only itself, but guessing tokens is limited", async () => {
+  await using gateway = await TestGateway.start("authorization { token: right }", false);
+  const statuses = (tokens: string[]): Promise<number[]> =>
+    Array.fromAsync(tokens, (token) => gateway.status(publish, bearer(token)));
+  expect(await statuses([...Array(11).fill("old"), "right"])).toEqual([
+    ...Array(10).fill(401),
+    429,
+    200,
+  ]);
+  expect(await statuses([..."123456789", "right"])).toEqual([...Array(9).fill(401), 429]);
+});
+
+test("only callers other than browsers get a Basic challenge", async () => {
+  await using gateway = await TestGateway.start(users(), false);
+  const challenge = async (headers = {}) =>
+    (await gateway.call(publish, headers)).headers.get("www-authenticate");
+  expect(await challenge()).toStartWith("Basic realm=");
+  expect(await challenge({ "sec-fetch-site": "none" })).toBe("Bearer");
+  expect(await challenge({ "user-agent": "Mozilla/5.0 (X11)" })).toBe("Bearer");
+});
+
+test("a withdrawn key stops a token that is in use, and lets its request finish", async () => {
+  using issuer = TestIssuer.serve();
+  await using gateway = await TestGateway.start(`oidc: ${issuer.entry("{}")}`, false);
+  const old = bearer(issuer.token());
+  using events = await gateway.events("/nats/subjects/slow", old);
+  const request = gateway.call("POST /nats/subjects/slow?timeout=60000", old);
+  const { reply } = (await events.next()).data;
+  issuer.keys = [new SigningKey("second")];
+  using _later = advanceClock(30_000);
+  const fresh = bearer(issuer.token());
+  expect([await gateway.status(publish, fresh), await gateway.status(publish, old)]).toEqual([
+    200, 401,
+  ]);
+  await gateway.call(`PUT /nats/subjects/${reply}`, fresh, "late");
+  expect((await request).text).toBe("late");
+});
+
+test("a reduced grant applies to an open watch, which misses nothing else", async () => {
+  using issuer = TestIssuer.serve();
+  const config = (keys: string): string =>
+    `oidc: ${issuer.entry(`{ match: { sub: admin } }, { buckets: { b: [${keys}] } }`)}`;
+  await using gateway = await TestGateway.start(config("own, team"));
+  const [admin, ann] = ["admin", "ann"].map((sub) => bearer(issuer.token({ sub })));
+  await gateway.call("POST /kvm/buckets/b", admin);
+  using all = await gateway.events("/kvm/buckets/b/watch", ann);
+  using team = await gateway.events("/kvm/buckets/b/watch?filter=team", ann);
+  await Promise.all([all.next(), team.next()]);
+  gateway.reload(config("own"));
+  await gateway.call("PUT /kv/b/team", admin);
+  await gateway.call("PUT /kv/b/own", admin);
+  expect((await all.next()).data["key"]).toBe("own");
+  expect(await team.next()).toMatchObject({ event: "closed", data: { status: 403 } });
+});
+
 test("a bearer JWT has its limits, and ends with its expiry", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
@@ -175,7 +248,7 @@ test("a bearer JWT has its limits, and ends with its expiry", async () => {
 }, 20_000);
 
 test("an open server rejects proxies and foreign host names, whatever their credentials", async () => {
-  await using gateway = await TestGateway.start();
+  await using gateway = await TestGateway.startDirect();
   expect(await gateway.status(publish)).toBe(200);
   for (const headers of [proxied, { host: "rebound.example" }, { ...proxied, ...basic("any") }]) {
     expect(await gateway.status(publish, headers)).toBe(401);
@@ -266,26 +339,33 @@ test("a throttled caller is refused, and a message that had to wait gets its own
   expect(await Promise.all(waiting)).toEqual([200, 403, 403]);
 }, 20_000);
 
-test("TLS certificates are reloaded, and a client port with certificates excludes anonymous callers", async () => {
-  const config = `${users()} no_auth_user: ann, trace: true
-    tls { ${serverFiles}, verify: true }
+test.each(["verify", "verify_and_map"])(
+  "TLS certificates are reloaded, and %s on the client port excludes only anonymous callers",
+  async (key) => {
+    const config = `${users()} no_auth_user: ann, trace: true
+    tls { ${serverFiles}, ${key}: true }
     http_gateway { listen: "localhost:-1", tls { ${serverFiles} } }`;
-  await using server = await ServerProcess.start({ config, files: certificateFiles });
-  const url = await waitUntil("the URL", () => /gateway requests on (\S+)/.exec(server.log())?.[1]);
-  const status = (headers = {}): Promise<number | string> =>
-    fetch(`${url}/v1/nats/subjects/a`, {
-      method: "PUT",
-      headers,
-      keepalive: false,
-      tls: { ca: authority },
-    }).then((response) => response.status, String);
-  expect([await status(), await status(basic("admin"))]).toEqual([401, 200]);
-  expect(server.log()).not.toContain("secret");
-  writeFileSync(join(server.directory, "server.pem"), stranger.certificate);
-  writeFileSync(join(server.directory, "server.key"), stranger.key);
-  server.signal("SIGHUP");
-  await waitUntil("the other certificate", async () => /certificate/i.test(`${await status()}`));
-}, 30_000);
+    await using server = await ServerProcess.start({ config, files: certificateFiles });
+    const url = await waitUntil(
+      "the URL",
+      () => /gateway requests on (\S+)/.exec(server.log())?.[1],
+    );
+    const status = (headers = {}): Promise<number | string> =>
+      fetch(`${url}/v1/nats/subjects/a`, {
+        method: "PUT",
+        headers,
+        keepalive: false,
+        tls: { ca: authority },
+      }).then((response) => response.status, String);
+    expect([await status(), await status(basic("admin"))]).toEqual([401, 200]);
+    expect(server.log()).not.toContain("secret");
+    writeFileSync(join(server.directory, "server.pem"), stranger.certificate);
+    writeFileSync(join(server.directory, "server.key"), stranger.key);
+    server.signal("SIGHUP");
+    await waitUntil("the other certificate", async () => /certificate/i.test(`${await status()}`));
+  },
+  30_000,
+);
 
 test("settings that the gateway cannot honour are rejected", async () => {
   for (const [keys, error] of [
@@ -296,6 +376,8 @@ test("settings that the gateway cannot honour are rejected", async () => {
     ],
     ["tls { cert_file: c, key_file: k, ocsp_peer: true }", "requires TLS verify"],
     ['allowed_origins: ["*"]', "unable to parse allowed origin"],
+    ['trusted_proxies: ["proxy.example"]', "not an IP address"],
+    ["no_auth_user: ann, require_credentials: true", "cannot have both"],
     ["no_auth_user: ann", "no_auth_user"],
   ] as const) {
     expect(await TestGateway.start(`http_gateway { ${keys} }`).catch(String)).toContain(error);

@@ -1,7 +1,9 @@
 // Starts a server with an HTTP gateway, and calls it. Every response is checked against the OpenAPI description that it serves.
+// With MIDGE_PROXY=nginx, the calls pass through nginx, configured as in the manual.
 
 import { expect } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect as dial } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, type NatsConnection, type NodeConnectionOptions } from "@nats-io/transport-node";
@@ -9,6 +11,7 @@ import { Ajv2020 } from "ajv/dist/2020.js";
 import { required } from "../../src/base/assert.ts";
 import type { JsonObject } from "../../src/formats/json-fields.ts";
 import { createServer, type EmbeddedServer } from "../../src/index.ts";
+import { startNginx } from "./nginx.ts";
 
 interface Described {
   readonly content?: Record<string, { schema?: { $ref: string } }>;
@@ -43,11 +46,13 @@ export interface Events extends Disposable {
 
 type HeaderValues = Record<string, string>;
 
+/** A proxy's callers need credentials, so a server without authentication gets this user. */
+const proxyUser = "authorization { users: [{ user: web, password: secret }] }, no_auth_user: web\n";
 const ajv = new Ajv2020({ strict: false });
 let description: Description | null = null;
 
 export function basic(user: string, password = "secret"): HeaderValues {
-  return { authorization: `Basic ${btoa(`${user}:${password}`)}` };
+  return { authorization: `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}` };
 }
 
 function checkSchema(reference: string, value: unknown): void {
@@ -59,16 +64,30 @@ export class TestGateway implements AsyncDisposable {
   readonly server: EmbeddedServer;
   /** The IDs of the operations that have succeeded. */
   readonly succeeded: Set<string> = new Set();
+  /** The gateway's URL, or that of its proxy. */
+  url: string;
+  #hasProxyUser = false;
   readonly #file: string;
   readonly #stack: AsyncDisposableStack;
 
   private constructor(server: EmbeddedServer, file: string, stack: AsyncDisposableStack) {
     this.server = server;
+    this.url = `${server.httpGatewayUrl}`;
     this.#file = file;
     this.#stack = stack;
   }
 
   static async start(config = "", jetStream = true): Promise<TestGateway> {
+    if (process.env["MIDGE_PROXY"] !== "nginx") {
+      return TestGateway.startDirect(config, jetStream);
+    }
+    const isOpen = !/authorization|accounts|oidc|operator/.test(config);
+    const gateway = await TestGateway.startDirect(isOpen ? proxyUser + config : config, jetStream);
+    await gateway.#useRecipe(isOpen);
+    return gateway;
+  }
+
+  static async startDirect(config = "", jetStream = true): Promise<TestGateway> {
     await using stack = new AsyncDisposableStack();
     const directory = mkdtempSync(join(tmpdir(), "midge-http-"));
     stack.defer(() => rmSync(directory, { recursive: true }));
@@ -86,8 +105,17 @@ export class TestGateway implements AsyncDisposable {
     return new TestGateway(server, configFile, stack.move());
   }
 
+  #useRecipe(hasProxyUser: boolean): Promise<void> {
+    this.#hasProxyUser = hasProxyUser;
+    return this.useNginx("recipe");
+  }
+
+  async useNginx(kind: "recipe" | "bare", settings = ""): Promise<void> {
+    this.url = this.#stack.use(await startNginx(this.url, kind, settings)).url;
+  }
+
   reload(config: string): void {
-    writeFileSync(this.#file, config);
+    writeFileSync(this.#file, this.#hasProxyUser ? proxyUser + config : config);
     this.server.reload();
   }
 
@@ -107,9 +135,9 @@ export class TestGateway implements AsyncDisposable {
     body: RequestInit["body"] = null,
   ): Promise<Outcome> {
     const [method = "", path = ""] = line.split(" ");
-    const response = await fetch(`${this.server.httpGatewayUrl}/v1${path}`, {
+    const response = await fetch(`${this.url}/v1${path}`, {
       method,
-      headers,
+      headers: { ...(this.#hasProxyUser && basic("web")), ...headers },
       body,
     });
     const bytes = new Uint8Array(await response.arrayBuffer());
@@ -128,8 +156,8 @@ export class TestGateway implements AsyncDisposable {
 
   async events(path: string, headers: HeaderValues = {}): Promise<Events> {
     const aborter = new AbortController();
-    const response = await fetch(`${this.server.httpGatewayUrl}/v1${path}`, {
-      headers: { accept: "text/event-stream", ...headers },
+    const response = await fetch(`${this.url}/v1${path}`, {
+      headers: { accept: "text/event-stream", ...(this.#hasProxyUser && basic("web")), ...headers },
       signal: aborter.signal,
     });
     this.#schemaOf("GET", response, true);
@@ -199,4 +227,11 @@ async function* eventsOf({ body }: Response): AsyncGenerator<ServerEvent, undefi
     }
   }
   return undefined;
+}
+
+/** Sends the text as it is, and returns all that arrives until the server closes the connection. */
+export async function rawExchange(url: string, request: string): Promise<string> {
+  const socket = dial(Number(new URL(url).port), "127.0.0.1");
+  socket.write(request);
+  return Buffer.concat(await socket.toArray()).toString();
 }

@@ -392,6 +392,12 @@ function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
   return mqtt && { ...mqtt, ...reloadable, ...{ tls: null } };
 }
 
+const httpGatewaySettings = [
+  ["requiresCredentials", "require_credentials", "authorization"],
+  ["trustedProxies", "trusted_proxies", "http-gateway"],
+  ["addressHeader", "address_header", "http-gateway"],
+] as const;
+
 function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[] {
   const [before, after] = [old.httpGateway, next.httpGateway];
   if (before === null || after === null) {
@@ -404,6 +410,11 @@ function httpGatewayChanges(old: Options, next: Options): readonly ConfigChange[
       kind: isReduced ? "http-origins-reduced" : "http-gateway",
       text: set("http_gateway allowed_origins", after.allowedOrigins),
     });
+  }
+  for (const [field, key, kind] of httpGatewaySettings) {
+    if (!sameValue(before[field], after[field])) {
+      changes.push({ kind, text: `Reloaded: http_gateway ${key}` });
+    }
   }
   if (before.maxSessions !== after.maxSessions) {
     changes.push({

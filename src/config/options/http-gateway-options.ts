@@ -1,5 +1,6 @@
 // Defines the options of the http_gateway block.
 
+import type { AddressRange } from "../../formats/address-range.ts";
 import type { ListenOptions } from "./listen-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 
@@ -10,6 +11,12 @@ export interface HttpGatewayOptions extends ListenOptions {
   readonly allowedOrigins: readonly string[];
   /** The user for callers without credentials, wherever they come from. */
   readonly noAuthUser: string | null;
+  /** Every caller needs a verified secret, even a direct one. */
+  readonly requiresCredentials: boolean;
+  /** The peers whose `addressHeader` is believed. */
+  readonly trustedProxies: readonly AddressRange[];
+  /** In lower case. */
+  readonly addressHeader: string;
   readonly maxSessions: number;
 }
 
@@ -19,5 +26,8 @@ export const defaultHttpGatewayOptions: HttpGatewayOptions = {
   tls: null,
   allowedOrigins: [],
   noAuthUser: null,
+  requiresCredentials: false,
+  trustedProxies: [],
+  addressHeader: "x-forwarded-for",
   maxSessions: 10_000,
 };

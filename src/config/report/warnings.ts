@@ -37,6 +37,7 @@ const looks: readonly (readonly [
   ["accounts authorization leafnodes oidc operator system_account", ofAccounts],
   ["authorization accounts", ofUsers],
   ["oidc accounts authorization", ofOidc],
+  ["http_gateway no_auth_user default_sentinel tls", ofHttpGateway],
   ["websocket ws", ofCookies],
   ["rate_limit accounts leafnodes operator", ofRateLimits],
   ["jetstream store_dir max_payload", ofSizes],
@@ -64,6 +65,19 @@ function* ofMonitoring(options: Options, entries: ConfigEntries): Iterable<Confi
     const reason =
       "the monitoring port is exposed without authentication: set http_auth, or listen on 127.0.0.1";
     yield [node, reason];
+  }
+}
+
+function* ofHttpGateway(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { httpGateway, noAuthUser, operatorMode, tls } = options;
+  const isInherited =
+    httpGateway?.noAuthUser === null && !httpGateway.requiresCredentials && !tls?.verifiesClients;
+  if (isInherited && (noAuthUser || operatorMode?.defaultSentinel)) {
+    const user = noAuthUser ? `no_auth_user ${goQuote(noAuthUser)}` : "default_sentinel";
+    yield [
+      nodeOf(entries, "http_gateway"),
+      `anonymous callers of the HTTP gateway become the ${user}, also through a proxy that is not recognized: set require_credentials or no_auth_user in http_gateway`,
+    ];
   }
 }
 

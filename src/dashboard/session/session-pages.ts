@@ -55,7 +55,7 @@ export interface LoginPolicy {
 type Answer = (fields: Fields, request: HttpRequest) => Promise<HttpResponse>;
 type InSession = (fields: Fields, client: ClientConnection) => Promise<HttpResponse>;
 
-type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress">;
+type CheckedRequest = Pick<HttpRequest, "header" | "remoteAddress" | "mayBeHttp10">;
 
 export class SessionPages implements Disposable {
   readonly #deps: SessionPagesDeps;

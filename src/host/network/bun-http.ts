@@ -20,16 +20,10 @@ import { rethrowFatal } from "../fatal-errors.ts";
 import { tlsVersions } from "../tls/bun-tls-context.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
+import { targetOf } from "./request-target.ts";
+import { NodeWebListener } from "./web-listener.ts";
 
 type RequestHandler = (request: HttpRequest) => HttpReply;
-
-interface Serving {
-  readonly limits?: { readonly idleTimeout: number; readonly maxRequestBodySize: number };
-  respond(request: Request, remoteAddress: string): Response | Promise<Response>;
-}
-
-/** A connection of `serveWeb` is closed if no byte has moved for this long. */
-const maxWebIdleSeconds = 75;
 
 /** The number of characters collected before they are sent as one chunk. */
 const partLength = 64 * 1024;
@@ -37,16 +31,6 @@ const partLength = 64 * 1024;
 const firstPartLength = 512 * 1024;
 
 const work = loopScheduler.requests;
-
-interface RequestTarget {
-  /** Not percent-decoded. */
-  readonly path: string;
-  /** The text after the question mark, or "" if there is none. */
-  readonly query: string;
-}
-
-const origin = /^[a-z][a-z\d+.-]*:\/\/[^/?#]*/i;
-const parts = /^([^?#]*)(?:\?([^#]*))?/s;
 
 /** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
@@ -68,12 +52,25 @@ function responseTo(
     path: decodedPath(path),
     query,
     remoteAddress,
+    ...(mayBeHttp10(request) && { mayBeHttp10: true }),
     header: (name) => request.headers.get(name) ?? "",
     body: (maxBytes) => bytesWithin(request, maxBytes),
   });
   return answered instanceof Promise
     ? answered.then((response) => sent(request, response))
     : sent(request, answered);
+}
+
+/**
+ * Bun.serve does not report the HTTP version. A proxy that uses HTTP/1.0 puts `Connection: close`
+ * before the headers that it passes on. Browsers never send it, and HTTP libraries put it last.
+ */
+function mayBeHttp10({ headers }: Request): boolean {
+  if (headers.get("connection")?.toLowerCase() !== "close") {
+    return false;
+  }
+  const names = Object.keys(headers.toJSON());
+  return names.indexOf("connection") < names.indexOf("content-type");
 }
 
 function sent(
@@ -123,10 +120,9 @@ function serveOn(
   hostname: string,
   port: number,
   tls: TlsSettings | null,
-  { limits, respond }: Serving,
+  handler: RequestHandler,
 ): Bun.Server<undefined> {
   return Bun.serve({
-    ...limits,
     hostname,
     port,
     ...(tls === null ? {} : { tls: webTls(tls) }),
@@ -135,7 +131,7 @@ function serveOn(
     reusePort: false,
     fetch: (request, server) => {
       loneClient.onRead(server, 0);
-      return respond(request, plainAddress(server.requestIP(request)?.address));
+      return responseTo(request, plainAddress(server.requestIP(request)?.address), handler);
     },
     error: (error) => {
       // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
@@ -147,18 +143,18 @@ function serveOn(
   });
 }
 
-class BunHttpListener implements WebListener {
+class BunHttpListener implements HttpListener {
   readonly host: string;
   readonly port: number;
-  readonly #serving: Serving;
+  readonly #handler: RequestHandler;
   /** The replaced servers that still have requests. */
   readonly #former: Set<Bun.Server<undefined>> = new Set();
   #server: Bun.Server<undefined>;
 
-  constructor({ host, port, tls }: HttpAddress, serving: Serving) {
+  constructor({ host, port, tls }: HttpAddress, handler: RequestHandler) {
     this.host = host;
-    this.#serving = serving;
-    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, serving));
+    this.#handler = handler;
+    this.#server = listenOn(host, port, (hostname) => serveOn(hostname, port, tls, handler));
     this.port = this.#server.port ?? port;
   }
 
@@ -168,12 +164,8 @@ class BunHttpListener implements WebListener {
     this.#former.add(former);
     void former.stop().then(() => this.#former.delete(former));
     this.#server = listenOn(this.host, this.port, (hostname) =>
-      serveOn(hostname, this.port, settings, this.#serving),
+      serveOn(hostname, this.port, settings, this.#handler),
     );
-  }
-
-  stop(): void {
-    void this.#server.stop();
   }
 
   [Symbol.dispose](): void {
@@ -185,19 +177,11 @@ class BunHttpListener implements WebListener {
 
 export class BunHttp implements Http {
   serve(address: HttpAddress, handler: RequestHandler): HttpListener {
-    return new BunHttpListener(address, {
-      respond: (request, remoteAddress) => responseTo(request, remoteAddress, handler),
-    });
+    return new BunHttpListener(address, handler);
   }
 
   serveWeb(address: HttpAddress, handler: WebHandler): WebListener {
-    return new BunHttpListener(address, {
-      limits: { idleTimeout: maxWebIdleSeconds, maxRequestBodySize: Number.MAX_SAFE_INTEGER },
-      respond: (request, remoteAddress) => {
-        const { path, query } = targetOf(request.url);
-        return handler({ request, path, query, remoteAddress });
-      },
-    });
+    return new NodeWebListener(address, handler);
   }
 }
 
@@ -272,13 +256,4 @@ function* joinPieces(pieces: Iterator<string>, length: number, signal: AbortSign
     yield;
   }
   return { text, isLast: false };
-}
-
-/**
- * Splits an HTTP request target into path and query. Bun supplies a full URL only if the request has a usable Host header;
- * otherwise it supplies the raw target, which the URL class cannot parse.
- */
-export function targetOf(url: string): RequestTarget {
-  const found = parts.exec(url.replace(origin, ""));
-  return { path: found?.[1] || "/", query: found?.[2] ?? "" };
 }

@@ -19,8 +19,8 @@ import type {
 import { timerMillis } from "../bun-clock.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { loadZlib } from "../libraries.ts";
-import { targetOf } from "./bun-http.ts";
 import { BunNetwork } from "./bun-network.ts";
+import { targetOf } from "./request-target.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
 import { type MessageCompression, WebsocketWire } from "./websocket-wire.ts";
 

@@ -22,6 +22,12 @@ export const pointers: readonly Pointer[] = [
   ["http_gateway: listen tls", "acceptance/http-gateway-access", "TLS certificates"],
   ["http_gateway: allowed_origins", "acceptance/http-gateway-access", "only listed origins"],
   ["http_gateway: no_auth_user", "acceptance/http-gateway-access", "the gateway's no_auth_user"],
+  [
+    "http_gateway: trusted_proxies address_header",
+    "acceptance/http-gateway-proxy",
+    "only a trusted proxy",
+  ],
+  ["http_gateway: require_credentials", "acceptance/http-gateway-proxy", "require_credentials"],
   ["http_gateway: max_sessions", "acceptance/http-gateway-access", "sessions are shared"],
   ["rate_limit: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],
   ["rate_limit.per_user: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],

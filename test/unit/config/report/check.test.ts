@@ -53,6 +53,10 @@ describe("warnings about likely mistakes", () => {
   const doubts: readonly (readonly [text: string, doubt: string])[] = [
     [`${quiet}http: "0.0.0.0:8222"`, "the monitoring port is exposed without authentication"],
     [`${quiet}http: 127.0.0.1:4222`, "port 4222 is already used by another listener"],
+    [
+      `${quiet}authorization { users: [{ user: a }] }, no_auth_user: a, http_gateway {}`,
+      'callers of the HTTP gateway become the no_auth_user "a"',
+    ],
     [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" is defined twice'],
     [`${quiet}accounts { A {} }`, 'account "A" cannot be used'],
     [`${quiet}jetstream: enabled`, "set store_dir"],

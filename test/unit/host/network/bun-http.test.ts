@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { createConnection } from "node:net";
 import { NetworkError } from "../../../../src/base/server-error.ts";
-import { BunHttp, targetOf } from "../../../../src/host/network/bun-http.ts";
+import { BunHttp } from "../../../../src/host/network/bun-http.ts";
+import { targetOf } from "../../../../src/host/network/request-target.ts";
 import type { HttpRequest } from "../../../../src/ports/http.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0, tls: null };

@@ -1,0 +1,247 @@
+// Implements the HTTP gateway's listener with node:http. Bun.serve cannot be used, because it hides
+// a request's HTTP version and drops the Content-Length of a streamed response.
+
+import { isUtf8 } from "node:buffer";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import type {
+  HttpAddress,
+  WebHandler,
+  WebListener,
+  WebRequest,
+  WebResponse,
+} from "../../ports/http.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
+import { loneClient } from "../disk/lone-client.ts";
+import { rethrowFatal } from "../fatal-errors.ts";
+import { listenOn } from "./listening.ts";
+import { plainAddress } from "./network-failure.ts";
+import { targetOf } from "./request-target.ts";
+
+/** A connection is closed if no byte has moved for this long. */
+const maxIdleMillis = 75_000;
+const beyondAscii = /[^\0-\x7f]/;
+
+const serverOptions = {
+  // An upload may take any time, as long as it makes progress.
+  requestTimeout: 0,
+  headersTimeout: maxIdleMillis,
+  keepAliveTimeout: maxIdleMillis,
+};
+
+export class NodeWebListener implements WebListener {
+  readonly host: string;
+  readonly port: number;
+  readonly #handler: WebHandler;
+  /** Includes the connections of servers that `renewTls` has replaced. */
+  readonly #sockets: Set<Socket> = new Set();
+  #server: Server;
+
+  constructor({ host, port, tls }: HttpAddress, handler: WebHandler) {
+    this.host = host;
+    this.#handler = handler;
+    this.#server = listenOn(host, port, (hostname) => this.#listen(hostname, port, tls));
+    this.port = (this.#server.address() as AddressInfo).port;
+  }
+
+  /** A new server takes over the port while the old one finishes its requests. */
+  renewTls(tls: TlsSettings): void {
+    const { host, port } = this;
+    this.stop();
+    this.#server = listenOn(host, port, (hostname) => this.#listen(hostname, port, tls));
+  }
+
+  stop(): void {
+    this.#server.close();
+  }
+
+  [Symbol.dispose](): void {
+    this.stop();
+    for (const socket of this.#sockets) {
+      socket.destroy();
+    }
+  }
+
+  #listen(hostname: string, port: number, tls: TlsSettings | null): Server {
+    const server = createServer(tls);
+    server.timeout = maxIdleMillis;
+    server.on("connection", (socket) => {
+      this.#sockets.add(socket);
+      socket.once("close", () => this.#sockets.delete(socket));
+    });
+    server.on("request", (incoming, outgoing) => {
+      loneClient.onRead(server, 0);
+      const exchange = new Exchange(incoming, outgoing);
+      this.#handler(exchange)
+        .then((response) => exchange.send(response, !server.listening))
+        .catch((error: unknown) => setImmediate(rethrowFatal, error));
+    });
+    server.on("clientError", rejectMalformed);
+    server.on("error", () => undefined);
+    server.listen({ host: hostname, port, exclusive: true });
+    if (server.address() === null) {
+      // Bun binds at once, but reports a failure only later. This call throws the reason now.
+      Bun.listen({ hostname, port, socket: { data: () => undefined } }).stop();
+      throw Object.assign(new Error("the listener did not start"), { code: "EINVAL" });
+    }
+    return server;
+  }
+}
+
+/** The modules take 5 MB, so they are loaded on first use. */
+function createServer(tls: TlsSettings | null): Server {
+  if (tls === null) {
+    return process.getBuiltinModule("node:http").createServer(serverOptions);
+  }
+  return process.getBuiltinModule("node:https").createServer({
+    ...serverOptions,
+    cert: tls.certificate ?? undefined,
+    key: tls.key ?? undefined,
+    minVersion: `TLSv${tls.minVersion}`,
+    ciphers: tls.ciphers?.join(":") || undefined,
+  });
+}
+
+const malformedReasons: Readonly<Record<string, readonly [status: string, message: string]>> = {
+  HPE_INVALID_URL: ["400 Bad Request", "percent-encode spaces and non-ASCII characters in the URL"],
+  HPE_HEADER_OVERFLOW: ["431 Request Header Fields Too Large", "the headers are too large"],
+};
+
+/** The sockets on which a body is being streamed. An error response would become part of it. */
+const streamingSockets: WeakSet<Duplex> = new WeakSet();
+
+function rejectMalformed({ code = "" }: NodeJS.ErrnoException, socket: Duplex): void {
+  if (!socket.writable || !code.startsWith("HPE_") || streamingSockets.has(socket)) {
+    socket.destroy();
+    return;
+  }
+  const [status, message] = malformedReasons[code] ?? ["400 Bad Request", "invalid HTTP request"];
+  const body = JSON.stringify({ message, may_be_stored: false });
+  const head = `content-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`;
+  socket.end(`HTTP/1.1 ${status}\r\n${head}\r\n\r\n${body}`, () => socket.destroy());
+}
+
+/** One request and its response. */
+class Exchange implements WebRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly query: string;
+  readonly remoteAddress: string;
+  readonly isHttp10: boolean;
+  readonly headers: Map<string, string> = new Map();
+  isAborted = false;
+  readonly #incoming: IncomingMessage;
+  readonly #outgoing: ServerResponse;
+  readonly #abortActions: (() => void)[] = [];
+  #wakeReader: (() => void) | null = null;
+
+  constructor(incoming: IncomingMessage, outgoing: ServerResponse) {
+    const { method = "", url = "", socket, httpVersion, rawHeaders } = incoming;
+    ({ path: this.path, query: this.query } = targetOf(url));
+    this.method = method;
+    this.remoteAddress = plainAddress(socket.remoteAddress);
+    this.isHttp10 = httpVersion === "1.0";
+    this.#incoming = incoming;
+    this.#outgoing = outgoing;
+    for (let at = 0; at < rawHeaders.length; at += 2) {
+      const name = rawHeaders[at]?.toLowerCase() ?? "";
+      const value = decodedValue(rawHeaders[at + 1] ?? "");
+      const earlier = this.headers.get(name);
+      this.headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
+    }
+    outgoing.on("close", () => this.#onClosed());
+  }
+
+  onAborted(action: () => void): void {
+    this.#abortActions.push(action);
+  }
+
+  async read(): Promise<Uint8Array | null> {
+    const incoming = this.#incoming;
+    while (!this.isAborted) {
+      const part: Uint8Array | null = incoming.read();
+      if (part !== null || incoming.complete) {
+        return part;
+      }
+      if (this.#wakeReader === null) {
+        incoming.on("readable", () => this.#wakeReader?.());
+      }
+      await new Promise<void>((resolve) => {
+        this.#wakeReader = resolve;
+      });
+    }
+    throw new Error("the connection has closed");
+  }
+
+  async send({ status, headers, body }: WebResponse, isLast: boolean): Promise<void> {
+    const outgoing = this.#outgoing;
+    if (!this.#incoming.complete) {
+      // Discard the rest of the body. Many callers read the response only after sending all of it.
+      this.#incoming
+        .removeAllListeners("readable")
+        .on("data", () => undefined)
+        .resume();
+    }
+    const fields: Record<string, string | string[]> = isLast ? { connection: "close" } : {};
+    for (const [name, value] of Object.entries(headers)) {
+      fields[name] = typeof value === "string" ? encodedValue(value) : value.map(encodedValue);
+    }
+    if (body instanceof ReadableStream) {
+      const { socket } = this.#incoming;
+      outgoing.writeHead(status, fields);
+      streamingSockets.add(socket);
+      await this.#stream(body).catch(() => outgoing.destroy());
+      streamingSockets.delete(socket);
+      return;
+    }
+    if (status !== 204 && status !== 304) {
+      fields["content-length"] ??= `${Buffer.byteLength(body ?? "")}`;
+    }
+    outgoing.writeHead(status, fields).end(body ?? undefined);
+  }
+
+  async #stream(body: ReadableStream<Uint8Array>): Promise<void> {
+    const reader = body.getReader();
+    let wake: (() => void) | null = null;
+    const cancel = (): void => {
+      wake?.();
+      reader.cancel().catch(() => undefined);
+    };
+    this.#outgoing.on("drain", () => wake?.());
+    this.onAborted(cancel);
+    while (!this.isAborted) {
+      const { done, value } = await reader.read();
+      if (done) {
+        this.#outgoing.end();
+        return;
+      }
+      if (!this.#outgoing.write(value) && !this.isAborted) {
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+      }
+    }
+    cancel();
+  }
+
+  #onClosed(): void {
+    if (!this.#outgoing.writableEnded) {
+      this.isAborted = true;
+      this.#wakeReader?.();
+      for (const action of this.#abortActions.splice(0)) {
+        action();
+      }
+    }
+  }
+}
+
+/** node:http has one character for each byte of a header. Browsers and Python send Latin-1. */
+function decodedValue(value: string): string {
+  const bytes = beyondAscii.test(value) ? Buffer.from(value, "latin1") : null;
+  return bytes !== null && isUtf8(bytes) ? bytes.toString() : value;
+}
+
+function encodedValue(value: string): string {
+  return beyondAscii.test(value) ? Buffer.from(value).toString("latin1") : value;
+}
