@@ -14,7 +14,7 @@ export type SnapshotItem = ChunkRequest | SnapshotRequest | SnapshotChunk | Snap
 type Deliver = (item: SnapshotItem) => void;
 
 interface HeldChunksDeps {
-  readonly disk: { readonly queue?: AwaitedQueue };
+  readonly disk: { readonly queue?: AwaitedQueue | undefined };
   readonly timers: Pick<Timers, "scheduler">;
 }
 
