@@ -5,6 +5,7 @@ import { rowCount } from "../delivery/handoff";
 import { routeWithDisplaySubject } from "../delivery/internal";
 import { stage, unstageFrom } from "../delivery/staging";
 import { writeNumber } from "../memory/digits";
+import { hasSeparator, REFUSED_FIELD } from "../protocol/fields";
 import { cursor } from "../protocol/op";
 import { Account } from "../subject/account";
 import { DOT } from "../subject/trie";
@@ -45,6 +46,16 @@ function stageReply(prefix: usize, length: usize): usize {
   return reply;
 }
 
+/** Checks the acknowledgement prefix and the targets' subjects, which are staged contiguously. */
+function hasInvalidField(prefix: usize, prefixLength: u32, count: u32): bool {
+  const first = changetype<Target>(targets);
+  const last = changetype<Target>(targets + <usize>(count - 1) * offsetof<Target>());
+  return (
+    hasSeparator(prefix, prefixLength) ||
+    hasSeparator(first.subject, last.subject + last.subjectLength - first.subject)
+  );
+}
+
 function writeToken(target: usize, value: u64): usize {
   const end = writeNumber(target, value);
   store<u8>(end, DOT);
@@ -70,7 +81,11 @@ export function deliverBatch(
   maxMessages: u32,
   targetCount: u32,
   extraBytes: u32,
-): u32 {
+): i32 {
+  clearRanges();
+  if (hasInvalidField(prefix, prefixLength, targetCount)) {
+    return REFUSED_FIELD;
+  }
   const rowsBefore = rowCount();
   const end = records + recordsLength;
   const filter = prefix + prefixLength;
@@ -83,7 +98,6 @@ export function deliverBatch(
   let sent: u32 = 0;
   let turn: u32 = 0;
   let frames: u32 = 0;
-  clearRanges();
   while (sent < maxMessages && sequence < sequenceEnd && reply != 0) {
     record = readMessage(layout, record, end, sequence);
     if (record == 0) {

@@ -4,6 +4,7 @@
 import { routeWithDisplaySubject } from "../delivery/internal";
 import { copyBytes } from "../memory/copy";
 import { writeEightDigits, writeNumber } from "../memory/digits";
+import { replaceSeparators } from "../protocol/fields";
 import { Account } from "../subject/account";
 
 /** "Nats-Subject: " */
@@ -104,6 +105,7 @@ export function replyStored(
   pending: f64,
   lastSequence: f64,
 ): u32 {
+  replaceSeparators(subject, subjectLength);
   const lines = to + toLength;
   let pointer = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
   pointer = writeNumber(put(pointer, sequenceKey, 17), <u64>sequence);

@@ -6,7 +6,7 @@ import { copyBytes } from "../memory/copy";
 import { SLACK_BYTES } from "../memory/layout";
 import { Account } from "../subject/account";
 import { rowAt, rowCount } from "./handoff";
-import { deliverInternal } from "./internal";
+import { deliverParts } from "./internal";
 import { clearStaging, stage } from "./staging";
 
 // The kinds of response, which decide what `failAnswers` does with each.
@@ -273,7 +273,7 @@ function leave(account: Account, answers: Answers, answer: Answer): void {
   } else {
     copyBytes(parts, partsOf(answer), toLength + rest);
   }
-  deliverInternal(account, parts, <u32>toLength, 0, 0, answer.headerLength, bodyLength, 1);
+  deliverParts(account, parts, <u32>toLength, 0, 0, answer.headerLength, bodyLength, 1);
 }
 
 function leaveSaying(account: Account, answer: Answer, body: usize, bodyLength: u32): void {
@@ -281,7 +281,7 @@ function leaveSaying(account: Account, answer: Answer, body: usize, bodyLength: 
   if (parts != 0) {
     copyBytes(parts, partsOf(answer), answer.toLength);
     copyBytes(parts + answer.toLength, body, bodyLength);
-    deliverInternal(account, parts, answer.toLength, 0, 0, 0, bodyLength, 1);
+    deliverParts(account, parts, answer.toLength, 0, 0, 0, bodyLength, 1);
   }
 }
 

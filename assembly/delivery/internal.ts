@@ -1,6 +1,7 @@
 // Publishes messages that the server generates or forwards to another account, and exports the subscription statistics.
 
 import { Slot, slotAt } from "../connection/slot";
+import { hasSeparator, REFUSED_FIELD, replaceSeparators } from "../protocol/fields";
 import { cursor, op } from "../protocol/op";
 import { Account } from "../subject/account";
 import { insertCount, removeCount } from "../subject/interest";
@@ -75,7 +76,7 @@ export function publishInternal(
  * Like `publishInternal`, with the parts staged consecutively: the subject to match, the reply, the subject to present (length 0:
  * the same), the header block and the body. Two more bytes must be free after them for CRLF.
  */
-export function deliverInternal(
+export function deliverParts(
   account: Account,
   parts: usize,
   subjectLength: u32,
@@ -100,6 +101,32 @@ export function deliverInternal(
   );
 }
 
+/** Like `deliverParts`, for a subject and a reply that no parser has checked. */
+export function deliverInternal(
+  account: Account,
+  parts: usize,
+  subjectLength: u32,
+  displayLength: u32,
+  replyLength: u32,
+  headerLength: u32,
+  bodyLength: u32,
+  isOnce: u32,
+): i32 {
+  if (hasSeparator(parts, subjectLength + replyLength)) {
+    return REFUSED_FIELD;
+  }
+  return deliverParts(
+    account,
+    parts,
+    subjectLength,
+    displayLength,
+    replyLength,
+    headerLength,
+    bodyLength,
+    isOnce,
+  );
+}
+
 /** Routes a message whose payload directly follows the subject to present. It writes CRLF after the payload. */
 export function routeWithDisplaySubject(
   account: Account,
@@ -114,6 +141,7 @@ export function routeWithDisplaySubject(
   isOnce: u32,
 ): u32 {
   beginInternal(account, null, cursor.nowMillis);
+  replaceSeparators(displaySubject, displayLength);
   const payload = displaySubject + displayLength;
   message.subject = subject;
   message.subjectLength = subjectLength;

@@ -78,3 +78,8 @@ export function isByteTextAt(
   }
   return isSame;
 }
+
+/** Returns byte text unchanged, and encodes text whose characters do not all fit in one byte. */
+export function untruncated(text: string): string {
+  return /[^\0-\xff]/.test(text) ? byteTextOf(text) : text;
+}

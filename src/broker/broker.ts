@@ -13,6 +13,7 @@ import type { JobQueue } from "../base/scheduler.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
+import { accountField } from "../protocol/account-field.ts";
 import { type ClosedReason, causeOfClose, closedReason } from "../protocol/closed-reason.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Fabric } from "../wasm/fabric.ts";
@@ -38,6 +39,7 @@ import { AccountImports } from "./imports/account-imports.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
 import { RateLimiter } from "./rate/rate-limiter.ts";
+import { rejectedFieldLogger } from "./rejected-fields.ts";
 import { closeExcessClients, renewAccounts, renewAuthentication } from "./reloading.ts";
 import { Router } from "./router.ts";
 import { ClientSessions, type ClientSessionsDeps } from "./session/client-sessions.ts";
@@ -148,6 +150,7 @@ export class Broker {
     this.keepalive = new Keepalive({ fabric, clock, random, log, wheel: this.#wheel }, limits);
     this.requesters = new SlotRequesters(this.connections, this.keepalive);
     this.#linkShares = new LinkShares(fabric);
+    fabric.guard.onRejected = rejectedFieldLogger(clock, log);
     this.silentPeers = new SilentPeers(fabric, log);
     this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory, (slot) =>
       this.#isSystemRoute(slot),
@@ -293,7 +296,7 @@ export class Broker {
   openAccount(account: Account): void {
     const index = this.fabric.openAccount();
     account.open(index);
-    this.fabric.links.nameAccount(index, byteTextOf(account.name));
+    this.fabric.links.nameAccount(index, byteTextOf(accountField(account.name)));
     this.#accountByIndex.set(index, account);
     for (const listener of this.accountListeners) {
       listener.onAccountOpened?.(account);

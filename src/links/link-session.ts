@@ -17,6 +17,7 @@ import type { TraceLimits } from "../broker/trace/message-trace.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
+import { accountOfField } from "../protocol/account-field.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { redactedInput } from "../protocol/redaction.ts";
 import { type LinkInfo, linkInfoLine, readLinkInfo } from "../protocol/server-info.ts";
@@ -263,7 +264,8 @@ export abstract class LinkSession implements Link {
   #pass(op: PendingOp, isTraced: boolean): void {
     const { broker } = this.deps;
     const named = originOf(op, this.account === null);
-    const account = this.account ?? broker.accountNamed(readableText(named.account));
+    const account =
+      this.account ?? broker.accountNamed(accountOfField(readableText(named.account)));
     if (account === null) {
       return;
     }

@@ -7,6 +7,7 @@ import type { Permissions } from "../accounts/permissions.ts";
 import { assert } from "../base/assert.ts";
 import { readableText } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
+import { accountOfField } from "../protocol/account-field.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 
@@ -60,7 +61,8 @@ export class UndecidedInterest {
     if (advertised === null) {
       return false;
     }
-    const account = own ?? this.#deps.accounts.find(readableText(advertised.account));
+    const account =
+      own ?? this.#deps.accounts.find(accountOfField(readableText(advertised.account)));
     if (account?.isOpen) {
       this.#apply(route, account, advertised);
     } else {

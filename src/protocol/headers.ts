@@ -30,7 +30,7 @@ export function headerBlock(
   entries: readonly (readonly [key: string, value: string])[],
   status = "",
 ): Uint8Array {
-  const first = status === "" ? versionLine : `${versionLine} ${status}`;
+  const first = status === "" ? versionLine : `${versionLine} ${oneLine(status)}`;
   const lines = entries.map(([key, value]) => headerLine(key, value)).join("");
   return utf8Bytes(`${first}\r\n${lines}\r\n`);
 }
@@ -115,9 +115,14 @@ function withoutLines(block: Uint8Array, isUnwanted: (line: Line) => boolean): U
   return left.length <= versionLine.length + 4 ? empty : left;
 }
 
-/** Replaces CR and LF in the value, so that it cannot inject another header line. */
+/** Replaces the separators in the key and the value, so that neither can inject a header line. */
 function headerLine(key: string, value: string): string {
-  return `${key}: ${value.replace(/[\r\n]/g, " ").trim()}\r\n`;
+  return `${key.replace(/[\r\n:]/g, "_")}: ${oneLine(value).trim()}\r\n`;
+}
+
+/** Replaces CR and LF in text that becomes part of a header line. */
+export function oneLine(text: string): string {
+  return text.replace(/[\r\n]/g, " ");
 }
 
 /** Returns the block without its terminating empty line. */

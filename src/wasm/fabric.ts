@@ -20,6 +20,7 @@ import type {
 } from "./fabric-handles.ts";
 import type { LinkKind, Links } from "./fabric-links.ts";
 import type { PendingOp } from "./fabric-ops.ts";
+import type { FieldGuard } from "./field-guard.ts";
 
 /** Why `ingest` or `resume` returned. Handoff rows may be pending after any outcome and must always be routed first. */
 export const outcome = {
@@ -449,6 +450,12 @@ export interface Fabric {
   memoryStatistics(): MemoryStatistics;
   readonly outboxMemory: OutboxMemory;
   /** Slots that are links to other servers. */
+  /**
+   * Checks the fields that callers pass in. After a rejection, a message has no receivers and a
+   * subscription is not created. In the subject of a stored message, which a consumer cannot skip,
+   * each separator is sent as `_`.
+   */
+  readonly guard: FieldGuard;
   readonly links: Links;
   readonly holds: Holds;
   readonly mqtt: MqttPackets;

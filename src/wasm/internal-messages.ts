@@ -1,10 +1,12 @@
 // Publishes messages that originate inside the server: each is staged in WASM memory, then published with one call. Accounts are
 // identified by the module's handles.
 
+import { byteTextAt } from "../base/byte-text.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import type { PublishOptions } from "./fabric.ts";
 import { noSlot, type SlotIndex } from "./fabric-handles.ts";
+import { type FieldGuard, refusedField } from "./field-guard.ts";
 import type { FabricExports } from "./module.ts";
 import { lengthOf, type Stage } from "./staged-text.ts";
 
@@ -14,10 +16,12 @@ const metadataBytes = 208;
 export class InternalMessages {
   readonly #exports: FabricExports;
   readonly #stage: Stage;
+  readonly #guard: FieldGuard;
 
-  constructor(exports: FabricExports, stage: Stage) {
+  constructor(exports: FabricExports, stage: Stage, guard: FieldGuard) {
     this.#exports = exports;
     this.#stage = stage;
+    this.#guard = guard;
   }
 
   publish(
@@ -26,17 +30,22 @@ export class InternalMessages {
     skipsShadows: boolean,
     via: SlotIndex = noSlot,
   ): number {
+    if (!this.#admits(options.subject, options.reply)) {
+      return 0;
+    }
     const { headers, body, bodyParts } = options;
     const subject = this.#stage.textStart(options.subject);
+    const subjectLength = this.#stage.textLength;
     const reply = this.#stage.textStart(options.reply);
+    const replyLength = this.#stage.textLength;
     const payload = this.#stage.payload(headers, body, bodyParts);
     const receivers = this.#exports.publishInternal(
       account | 0,
       options.origin,
       subject | 0,
-      options.subject.length,
+      subjectLength,
       reply | 0,
-      options.reply.length,
+      replyLength,
       payload | 0,
       headers.length,
       headers.length + body.length + lengthOf(bodyParts),
@@ -59,6 +68,13 @@ export class InternalMessages {
       message.isOnce ? 1 : 0,
     );
     this.#stage.clear();
+    if (receivers === refusedField) {
+      this.#admits(
+        byteTextAt(message.toBytes, message.toStart, message.toLength),
+        byteTextAt(message.replyBytes, message.replyStart, message.replyLength),
+      );
+      return 0;
+    }
     return receivers;
   }
 
@@ -99,6 +115,9 @@ export class InternalMessages {
     reply: string,
     via: SlotIndex,
   ): number {
+    if (!this.#admits(subject, reply)) {
+      return 0;
+    }
     const subjectText = this.#stage.text(subject);
     const replyText = this.#stage.text(reply);
     return this.#exports.forward(
@@ -114,6 +133,9 @@ export class InternalMessages {
   }
 
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void {
+    if (!this.#admits(subject, reply)) {
+      return;
+    }
     const replyText = this.#stage.text(reply);
     const subjectText = this.#stage.text(subject);
     this.#exports.sendNoResponders(
@@ -124,5 +146,9 @@ export class InternalMessages {
       subjectText.length,
     );
     this.#stage.clear();
+  }
+
+  #admits(subject: string, reply: string): boolean {
+    return this.#guard.admits(subject) && this.#guard.admits(reply);
   }
 }

@@ -1,6 +1,7 @@
 // Copies strings and messages into the WASM module's staging area, one after another, and returns their addresses.
 
 import { assert } from "../base/assert.ts";
+import { untruncated } from "../base/byte-text.ts";
 import type { CopyBytes } from "../base/bytes.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { PendingOp } from "./fabric-ops.ts";
@@ -26,6 +27,8 @@ export function lengthOf(parts: readonly Uint8Array[] = noParts): number {
 }
 
 export class Stage {
+  /** The length in bytes of the text that was staged last. */
+  textLength = 0;
   readonly #exports: FabricExports;
   readonly #bytes: Uint8Array;
   readonly #copyBytes: CopyBytes;
@@ -43,12 +46,14 @@ export class Stage {
 
   /** Stages byte text, one character per byte. */
   text(text: string): StagedRange {
-    return { start: this.textStart(text), length: text.length };
+    return { start: this.textStart(text), length: this.textLength };
   }
 
   /** Like `text`, without creating an object. */
-  textStart(text: string): number {
+  textStart(given: string): number {
+    const text = untruncated(given);
     const { length } = text;
+    this.textLength = length;
     const start = this.allocate(length);
     for (let index = 0; index < length; index++) {
       this.#bytes[start + index] = text.charCodeAt(index);

@@ -1,6 +1,8 @@
 // Stages a consumer's delivery batch in WASM memory, delivers it with one call, and reads back the result.
 
+import { byteTextAt } from "../base/byte-text.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
+import { type FieldGuard, refusedField } from "./field-guard.ts";
 import type { FabricExports } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 
@@ -12,13 +14,21 @@ const lineEndBytes = 2;
 export class WasmBatches {
   readonly #exports: FabricExports;
   readonly #stage: Stage;
+  readonly #guard: FieldGuard;
   readonly #words: Int32Array;
   readonly #targets: number;
   readonly #ranges: SequenceRanges;
 
-  constructor(exports: FabricExports, stage: Stage, words: Int32Array, ranges: SequenceRanges) {
+  constructor(
+    exports: FabricExports,
+    stage: Stage,
+    words: Int32Array,
+    ranges: SequenceRanges,
+    guard: FieldGuard,
+  ) {
     this.#exports = exports;
     this.#stage = stage;
+    this.#guard = guard;
     this.#words = words;
     this.#targets = exports.targetsAddress() >>> 2;
     this.#ranges = ranges;
@@ -67,6 +77,12 @@ export class WasmBatches {
     this.#ranges.count = this.#exports.rangeCount();
     batch.sent = this.#ranges;
     stage.clear();
+    if (sent === refusedField) {
+      for (const field of [ackPrefix, ...targets.slice(0, targetCount)]) {
+        this.#guard.admits(byteTextAt(field, 0, field.length));
+      }
+      return 0;
+    }
     return sent;
   }
 }

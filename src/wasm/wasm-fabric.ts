@@ -43,6 +43,7 @@ import {
 } from "./fabric-handles.ts";
 import type { LinkKind, Links } from "./fabric-links.ts";
 import type { PendingOp } from "./fabric-ops.ts";
+import { FieldGuard } from "./field-guard.ts";
 import { WasmOp, WasmRows } from "./handoff.ts";
 import { Ingress, maxChunkBytes } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
@@ -88,6 +89,7 @@ export class WasmFabric implements Fabric {
   readonly op: PendingOp;
   readonly rows: HandoffRows;
   readonly outboxMemory: WasmOutboxMemory;
+  readonly guard: FieldGuard = new FieldGuard();
   readonly links: Links;
   readonly holds: Holds;
   readonly mqtt: MqttPackets;
@@ -111,16 +113,16 @@ export class WasmFabric implements Fabric {
     this.#stage = stage;
     this.#ingress = new Ingress(exports, bytes);
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
-    this.#inside = new InternalMessages(exports, stage);
+    this.#inside = new InternalMessages(exports, stage, this.guard);
     const handleOf = (account: AccountIndex): number => this.#account(account);
     this.holds = new WasmHolds({ exports, bytes, stage, inside: this.#inside, handleOf });
     this.#answers = new WasmAnswerTable({ exports, bytes, stage });
     this.op = new WasmOp(exports, bytes, words);
     this.rows = new WasmRows(exports, bytes, words);
-    this.#batches = new WasmBatches(exports, stage, words, this.rows.acknowledged);
+    this.#batches = new WasmBatches(exports, stage, words, this.rows.acknowledged, this.guard);
     this.outboxMemory = new WasmOutboxMemory(exports, all);
     this.mqtt = new WasmMqttPackets(exports, bytes, this.outboxMemory);
-    this.links = new WasmLinks(exports, bytes, stage, this.#reader, (one) => this.#account(one));
+    this.links = new WasmLinks(exports, bytes, stage, this.#reader, handleOf, this.guard);
   }
 
   #account(index: AccountIndex): number {
@@ -334,7 +336,7 @@ export class WasmFabric implements Fabric {
   }
 
   publishMapped(slot: SlotIndex, subject: string): number {
-    const staged = this.#stage.text(subject);
+    const staged = this.#stage.text(this.guard.admits(subject) ? subject : "");
     const receivers = this.#exports.publishMapped(slot, staged.start | 0, staged.length);
     this.#stage.clear();
     return receivers;
@@ -347,7 +349,7 @@ export class WasmFabric implements Fabric {
     headers?: Uint8Array,
     body?: Uint8Array,
   ): number {
-    const { start, length } = this.#stage.text(to);
+    const { start, length } = this.#stage.text(this.guard.admits(to) ? to : "");
     const { op } = this;
     const payload = this.#stage.otherPayload(op, headers, body) | 0;
     const bodyLength = body?.length ?? op.bodyLength - op.headerLength;
@@ -358,6 +360,9 @@ export class WasmFabric implements Fabric {
   }
 
   subscribe(options: SubscribeOptions): SubscriptionRef {
+    if (!(this.guard.admits(options.subject) && this.guard.admits(options.queue))) {
+      return 0 as SubscriptionRef;
+    }
     const known = this.findSubscription(options.slot, options.sid);
     if (known !== 0) {
       return known;
@@ -396,6 +401,9 @@ export class WasmFabric implements Fabric {
     receiver: number,
     source: InternalSource = interestSource.local,
   ): SubscriptionRef {
+    if (!(this.guard.admits(subject) && this.guard.admits(queue))) {
+      return 0 as SubscriptionRef;
+    }
     const subjectText = this.#stage.text(subject);
     const queueText = this.#stage.text(queue);
     const handle = this.#exports.subscribeInternal(
@@ -418,6 +426,9 @@ export class WasmFabric implements Fabric {
     show: string | null,
     importNumber = 0,
   ): SubscriptionRef {
+    if (!(this.guard.admits(subject) && this.guard.admits(show ?? ""))) {
+      return 0 as SubscriptionRef;
+    }
     const subjectText = this.#stage.text(subject);
     const showText = this.#stage.text(show ?? "");
     const handle = this.#exports.addShadow(
@@ -438,7 +449,9 @@ export class WasmFabric implements Fabric {
   }
 
   unsubscribe(subscription: SubscriptionRef): void {
-    this.#exports.unsubscribe(subscription | 0);
+    if (subscription !== 0) {
+      this.#exports.unsubscribe(subscription | 0);
+    }
   }
 
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef {

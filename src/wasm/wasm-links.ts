@@ -13,6 +13,7 @@ import {
   type LinkTrace,
   maxWeight,
 } from "./fabric-links.ts";
+import { type FieldGuard, labelField } from "./field-guard.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 import type { SubscriptionReader } from "./subscription-reader.ts";
@@ -34,6 +35,7 @@ export class WasmLinks implements Links {
   readonly #exports: FabricExports;
   readonly #bytes: Uint8Array;
   readonly #stage: Stage;
+  readonly #guard: FieldGuard;
   readonly #reader: SubscriptionReader;
   readonly #handleOf: (account: AccountIndex) => number;
 
@@ -43,16 +45,18 @@ export class WasmLinks implements Links {
     stage: Stage,
     reader: SubscriptionReader,
     handleOf: (account: AccountIndex) => number,
+    guard: FieldGuard,
   ) {
     this.#exports = exports;
     this.#bytes = bytes;
     this.#stage = stage;
+    this.#guard = guard;
     this.#reader = reader;
     this.#handleOf = handleOf;
   }
 
   open(slot: SlotIndex, options: LinkOptions): void {
-    const { start, length } = this.#stage.text(options.cluster);
+    const { start, length } = this.#stage.text(labelField(options.cluster));
     const flags =
       (options.namesAccount ? flagNamesAccount : 0) |
       (options.takesOrigin ? flagTakesOrigin : 0) |
@@ -65,7 +69,7 @@ export class WasmLinks implements Links {
     this.#exports.makeLink(slot, options.kind, flags, start | 0, length);
     const peer = this.#stage.text(options.peer ?? "");
     this.#exports.namePeer(slot, peer.start | 0, peer.length);
-    const group = this.#stage.text(options.importGroup ?? "");
+    const group = this.#stage.text(labelField(options.importGroup ?? ""));
     this.#exports.nameImportGroup(slot, group.start | 0, group.length);
     this.#stage.clear();
   }
@@ -111,6 +115,9 @@ export class WasmLinks implements Links {
   }
 
   advertiseMapping(slot: SlotIndex, subject: string): void {
+    if (!this.#guard.admits(subject)) {
+      return;
+    }
     const { start, length } = this.#stage.text(subject);
     this.#exports.advertiseMapping(slot, start | 0, length);
     this.#stage.clear();
@@ -174,6 +181,9 @@ export class WasmLinks implements Links {
   }
 
   publish(message: LinkMessage): number {
+    if (!(this.#guard.admits(message.subject) && this.#guard.admits(message.reply))) {
+      return 0;
+    }
     const { headers, body } = message;
     const subject = this.#stage.text(message.subject);
     const reply = this.#stage.text(message.reply);

@@ -39,6 +39,7 @@ import {
 } from "../../src/wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../../src/wasm/fabric-links.ts";
 import type { PendingOp } from "../../src/wasm/fabric-ops.ts";
+import { FieldGuard, labelField } from "../../src/wasm/field-guard.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
@@ -67,6 +68,7 @@ type Address = Pick<
 export class PlainFabric implements Fabric {
   readonly #state: PlainState;
   readonly #ingress: PlainIngress;
+  readonly guard: FieldGuard = new FieldGuard();
   readonly links: PlainLinks;
   readonly mqtt: PlainMqttPackets;
   readonly holds: Holds;
@@ -84,7 +86,9 @@ export class PlainFabric implements Fabric {
 
   constructor(seed: number) {
     this.#state = new PlainState(seed);
-    this.links = new PlainLinks(this.#state, (message, from) => this.#deliverFrom(message, from));
+    this.links = new PlainLinks(this.#state, this.guard, (message, from) =>
+      this.#deliverFrom(message, from),
+    );
     this.holds = plainHolds(this.#state, ({ account, subject, reply, headers, body }, from) =>
       this.#deliver(
         { account, origin: noSlot, subject, reply },
@@ -307,7 +311,10 @@ export class PlainFabric implements Fabric {
   }
 
   publishMapped(slot: SlotIndex, subject: string): number {
-    return this.#ingress.publishMapped(this.#state.slot(slot), checkedText(subject));
+    return this.#ingress.publishMapped(
+      this.#state.slot(slot),
+      checkedText(this.guard.admits(subject) ? subject : ""),
+    );
   }
 
   publishTraced(
@@ -320,7 +327,7 @@ export class PlainFabric implements Fabric {
     const block = headers && textOf(headers);
     return this.#ingress.publishTraced(
       this.#state.slot(slot),
-      checkedText(to),
+      checkedText(this.guard.admits(to) ? to : ""),
       delivers,
       block,
       body && textOf(body),
@@ -330,6 +337,9 @@ export class PlainFabric implements Fabric {
   // --- interest
 
   subscribe(options: SubscribeOptions): SubscriptionRef {
+    if (!(this.guard.admits(options.subject) && this.guard.admits(options.queue))) {
+      return 0 as SubscriptionRef;
+    }
     const { slot, account, subject, queue, sid, filtersDenied, alsoDenied = [] } = options;
     const record = this.#state.slot(slot);
     const present = record.subscriptions.get(sid);
@@ -361,6 +371,9 @@ export class PlainFabric implements Fabric {
     receiver: number,
     source: InternalSource = interestSource.local,
   ): SubscriptionRef {
+    if (!(this.guard.admits(subject) && this.guard.admits(queue))) {
+      return 0 as SubscriptionRef;
+    }
     assert(receiver >>> 0 === receiver, "a receiver is a whole number below 2^32");
     return this.#add({
       slot: noSlot,
@@ -384,6 +397,9 @@ export class PlainFabric implements Fabric {
     show: string | null,
     importNumber = 0,
   ): SubscriptionRef {
+    if (!(this.guard.admits(subject) && this.guard.admits(show ?? ""))) {
+      return 0 as SubscriptionRef;
+    }
     const original = this.#state.interest.get(primary);
     assert(original.primary === null, "a shadow has no shadows");
     const { slot, queue, sid, filtersDenied, alsoDenied, receiver, source, link } = original;
@@ -415,7 +431,9 @@ export class PlainFabric implements Fabric {
   }
 
   unsubscribe(subscription: SubscriptionRef): void {
-    this.#state.removeSubscription(this.#state.interest.get(subscription));
+    if (subscription !== 0) {
+      this.#state.removeSubscription(this.#state.interest.get(subscription));
+    }
   }
 
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef {
@@ -494,7 +512,7 @@ export class PlainFabric implements Fabric {
     const reply = text(message.replyBytes, message.replyStart, message.replyLength);
     const headers = text(message.headerBytes, message.headerStart, message.headerLength);
     const body = text(message.bodyBytes, message.bodyStart, message.bodyLength);
-    const display = displaySubject === "" ? {} : { displaySubject };
+    const display = displaySubject === "" ? {} : { displaySubject: labelField(displaySubject) };
     return this.#deliver({ account, origin: noSlot, subject, reply, ...display }, headers, body);
   }
 
@@ -544,7 +562,9 @@ export class PlainFabric implements Fabric {
 
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void {
     const record = this.#state.slot(slot);
-    writeNoResponders(this.#state, record, checkedText(reply), checkedText(subject));
+    if (this.guard.admits(subject) && this.guard.admits(reply)) {
+      writeNoResponders(this.#state, record, checkedText(reply), checkedText(subject));
+    }
   }
 
   get rows(): HandoffRows {
@@ -645,6 +665,9 @@ export class PlainFabric implements Fabric {
   #deliver(address: Address, headers: string, body: string, from?: Source): number {
     this.#state.account(address.account);
     checkedText(address.subject + address.reply);
+    if (!(this.guard.admits(address.subject) && this.guard.admits(address.reply))) {
+      return 0;
+    }
     const headerText = `${headers.length}`;
     const sizeText = `${headers.length + body.length}`;
     const message = { ...address, headers, body, headerText, sizeText };

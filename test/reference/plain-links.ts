@@ -18,6 +18,7 @@ import {
   linkKind,
   maxWeight,
 } from "../../src/wasm/fabric-links.ts";
+import { type FieldGuard, labelField } from "../../src/wasm/field-guard.ts";
 import { PlainAdvertising } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import { HeldMessage, heldKeysIn, isHoldName } from "./plain-held-message.ts";
@@ -563,12 +564,18 @@ function splitReply(reply: string): Pick<Message, "reply" | "displaySubject"> {
 
 export class PlainLinks implements Links {
   readonly #state: PlainState;
+  readonly #guard: FieldGuard;
   readonly #deliver: (message: Message, from: Source) => number;
 
   readonly advertising: PlainAdvertising;
 
-  constructor(state: PlainState, deliver: (message: Message, from: Source) => number) {
+  constructor(
+    state: PlainState,
+    guard: FieldGuard,
+    deliver: (message: Message, from: Source) => number,
+  ) {
     this.#state = state;
+    this.#guard = guard;
     this.#deliver = deliver;
     this.advertising = new PlainAdvertising(state);
     state.gatewayReplies.advertiseReply = (...line) => this.advertising.advertiseReply(...line);
@@ -577,7 +584,11 @@ export class PlainLinks implements Links {
 
   open(slot: SlotIndex, options: LinkOptions): void {
     this.advertising.end(slot);
-    this.#state.slot(slot).link = options;
+    this.#state.slot(slot).link = {
+      ...options,
+      cluster: labelField(options.cluster),
+      importGroup: labelField(options.importGroup ?? ""),
+    };
   }
 
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
@@ -614,7 +625,9 @@ export class PlainLinks implements Links {
   }
 
   advertiseMapping(slot: SlotIndex, subject: string): void {
-    this.advertising.advertiseMapping(slot, checkedText(subject));
+    if (this.#guard.admits(subject)) {
+      this.advertising.advertiseMapping(slot, checkedText(subject));
+    }
   }
 
   #linkAt(slot: SlotIndex): LinkOptions {
@@ -694,6 +707,9 @@ export class PlainLinks implements Links {
   }
 
   publish({ link, account, headers, body, isMappedFromHub, ...parsed }: LinkMessage): number {
+    if (!(this.#guard.admits(parsed.subject) && this.#guard.admits(parsed.reply))) {
+      return 0;
+    }
     const texts = { headers: textOf(headers), body: textOf(body) };
     const slot = this.#state.slot(link);
     const found = arrived(this.#state, slot, account, { ...parsed, ...texts });

@@ -3,6 +3,7 @@
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../../src/base/stored-reply.ts";
 import { goTime } from "../../src/formats/go-time.ts";
+import { labelField } from "../../src/wasm/field-guard.ts";
 import { bytesOf, textOf } from "./plain-bytes.ts";
 
 export function storedReplyOf(
@@ -18,7 +19,7 @@ export function storedReplyOf(
     ? `Nats-Num-Pending: ${batch.pending}\r\nNats-Last-Sequence: ${batch.lastSequence}\r\n`
     : "";
   const headers = bytesOf(
-    `${textOf(lines)}Nats-Subject: ${subject}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n${progress}\r\n`,
+    `${textOf(lines)}Nats-Subject: ${labelField(subject)}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n${progress}\r\n`,
   );
   return Object.assign(new OutgoingMessage(), {
     toBytes: to.bytes,

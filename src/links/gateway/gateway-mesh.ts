@@ -11,6 +11,7 @@ import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Crypto } from "../../ports/crypto.ts";
+import { accountField } from "../../protocol/account-field.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
@@ -367,7 +368,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   // --- accounts being opened and closed
 
   onAccountOpened(account: Account): void {
-    for (const { connection } of this.#deps.interest.opened(account, byteTextOf(account.name))) {
+    for (const { connection } of this.#deps.interest.opened(
+      account,
+      byteTextOf(accountField(account.name)),
+    )) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.protocolViolation);
     }
@@ -376,7 +380,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   onAccountClosing(account: Account): void {
     const gatewayAt = (slot: SlotIndex): GatewaySession | null =>
       this.outbound.find(({ connection }) => connection.slot === slot) ?? null;
-    this.#deps.interest.closing(account, byteTextOf(account.name), gatewayAt);
+    this.#deps.interest.closing(account, byteTextOf(accountField(account.name)), gatewayAt);
   }
 
   measured(): void {

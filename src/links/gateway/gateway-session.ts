@@ -6,6 +6,7 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
+import { accountOfField } from "../../protocol/account-field.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type AccountIndex, noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
@@ -120,7 +121,8 @@ export class GatewaySession extends MeshSession {
   /** The kept frames of the system account take the same connection as its later ones, which would otherwise overtake them. */
   carrierOf(account: string): Connection {
     const system = this.#system;
-    return system !== null && this.deps.broker.indexOf(readableText(account)) === system.account
+    return system !== null &&
+      this.deps.broker.indexOf(accountOfField(readableText(account))) === system.account
       ? system.connection
       : this.connection;
   }

@@ -262,11 +262,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   get linkOptions(): LinkOptions {
-    // The name must be a single word in route protocol lines.
-    const name = this.remoteName.replace(/[ \t\r\n]/g, "_");
     return {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
-      cluster: byteTextOf(this.remoteCluster === "" ? name : this.remoteCluster),
+      cluster: byteTextOf(this.remoteCluster === "" ? this.remoteName : this.remoteCluster),
       namesAccount: false,
       takesOrigin: false,
       isIsolated: this.isIsolated,

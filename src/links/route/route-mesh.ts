@@ -13,6 +13,7 @@ import { goQuote } from "../../formats/go-quote.ts";
 import { hasMeshFeature } from "../../formats/peer-features.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import { accountField } from "../../protocol/account-field.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../../protocol/server-info.ts";
 import { isAddress } from "../../tls/dial-security.ts";
@@ -591,7 +592,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const { fabric, interest } = this.#deps;
     const isDedicated = this.#dedicated.has(account);
     fabric.links.setDedicatedRoute(account.index, isDedicated);
-    for (const { connection } of interest.opened(account, byteTextOf(account.name))) {
+    for (const { connection } of interest.opened(account, byteTextOf(accountField(account.name)))) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.routeRemoved);
     }
@@ -603,7 +604,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   onAccountClosing(account: Account): void {
     const routeAt = (slot: SlotIndex): RouteSession | null =>
       this.routes.find(({ connection }) => connection.slot === slot) ?? null;
-    this.#deps.interest.closing(account, byteTextOf(account.name), routeAt);
+    this.#deps.interest.closing(account, byteTextOf(accountField(account.name)), routeAt);
   }
 
   // --- closing
