@@ -7,4 +7,9 @@ export interface Clock {
   wallNanos(): bigint;
   /** Monotonic time in fractional milliseconds. */
   monotonicMillis(): number;
+  /**
+   * How far the wall time may be ahead while no majority of the cluster has confirmed it. It is
+   * infinite before the clocks are compared, and 0 or absent for a clock that is trusted.
+   */
+  readonly maxAheadMillis?: number;
 }

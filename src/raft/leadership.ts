@@ -17,7 +17,7 @@ import {
 } from "./members.ts";
 import type { Appended } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
-import type { Paths } from "./paths.ts";
+import { minDelayingHandicap, type Paths } from "./paths.ts";
 import { Progress } from "./progress.ts";
 import { spareAppends } from "./spare-messages.ts";
 
@@ -157,7 +157,9 @@ export class Leadership {
   isAppliedByAll(index: number): boolean {
     return this.#followers.every(
       ({ id, applied }) =>
-        applied >= index || this.#silent.has(id) || this.#paths.handicapOf(id) > 0,
+        applied >= index ||
+        this.#silent.has(id) ||
+        this.#paths.handicapOf(id) >= minDelayingHandicap,
     );
   }
 

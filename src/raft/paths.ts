@@ -3,6 +3,9 @@
 
 import type { MemberId } from "./members.ts";
 
+/** A member with a lower handicap is a worse leader, but replicates as fast as a fit one. */
+export const minDelayingHandicap = 1;
+
 export interface Paths {
   /** The current round trip to the member, including queues. It need not be a whole number. */
   delayTicks(id: MemberId): number;

@@ -1,9 +1,12 @@
-// Measures how fit this server is to lead, from its disk's progress and the servers that it reaches, and keeps what the other servers
-// report in their heartbeats. A server is unfit only in comparison with the others of its cluster (decision 0083).
+// Measures how fit this server is to lead, from its disk, its clock, and the servers and the bucket
+// that it reaches, and keeps what the other servers report in their heartbeats. A server is unfit
+// only in comparison with the others of its cluster (decision 0083).
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { DiskProgress, DiskStatus } from "../storage/file/disk-progress.ts";
+import { BucketFitness, bucketState } from "./bucket-fitness.ts";
+import { ClockFitness } from "./clock-fitness.ts";
 import type { PeerId } from "./replica-id.ts";
 import { RestartTurns } from "./restart-turns.ts";
 
@@ -37,11 +40,16 @@ const diskHandicaps: Readonly<Record<DiskState, number>> = {
   failed: 2 ** 20,
 };
 const unreachedHandicap = 2;
+/** These are below `minDelayingHandicap` even together, because they do not delay replication. */
+const clockHandicap = 0.25;
+const bucketHandicap = 0.5;
 
 export interface Fitness extends DiskStatus {
   readonly disk: DiskState;
   /** How many more servers of the cluster another server reaches. */
   readonly unreached: number;
+  /** One of `bucketState`. */
+  readonly bucket: number;
 }
 
 /** The numbers in a heartbeat. While no server is suspect, only the first is sent. New ones go at the end. */
@@ -55,6 +63,7 @@ const reportFields = [
   "peakMillis",
   "sinceSyncMillis",
   "restartPhase",
+  "bucket",
 ] as const;
 const maxReportedNumber = 2 ** 30;
 
@@ -71,6 +80,7 @@ const omitted: Numbers = {
   peakMillis: maxReportedNumber,
   sinceSyncMillis: maxReportedNumber,
   restartPhase: 0,
+  bucket: bucketState.unknown,
 };
 
 interface Report extends Fitness, Numbers {
@@ -82,7 +92,7 @@ interface Report extends Fitness, Numbers {
 export interface FitnessDeps {
   readonly self: PeerId;
   readonly storage: {
-    readonly clock: Pick<Clock, "monotonicMillis">;
+    readonly clock: Clock;
     readonly log: Log;
     readonly progress: DiskProgress;
   };
@@ -98,9 +108,13 @@ export class ServerFitness {
   /** Set when the streams have no space left. The journal may still work, because it overwrites its own files. */
   isDiskFull = false;
   readonly restarts: RestartTurns;
+  readonly bucket: BucketFitness;
+  readonly clocks: ClockFitness;
   readonly #deps: FitnessDeps;
   readonly #reports: Map<PeerId, Report> = new Map();
   #disk: DiskState = "ok";
+  /** This server's handicap at the last review. */
+  #handicap = 0;
   #reached = 0;
   #unreached = 0;
   /** Since when the condition has held at every review, or infinity. */
@@ -113,11 +127,19 @@ export class ServerFitness {
   constructor(deps: FitnessDeps) {
     this.#deps = deps;
     this.restarts = new RestartTurns(deps.self);
+    this.clocks = new ClockFitness(deps.self, deps.storage.clock, deps.storage.log);
+    this.bucket = new BucketFitness(deps.storage.clock, deps.storage.log);
   }
 
   get own(): Fitness {
     const { waitMillis, syncMillis } = this.#deps.storage.progress;
-    return { disk: this.#disk, unreached: this.#unreached, waitMillis, syncMillis };
+    return {
+      disk: this.#disk,
+      unreached: this.#unreached,
+      bucket: this.bucket.state,
+      waitMillis,
+      syncMillis,
+    };
   }
 
   /** Null for a server that is down or runs an earlier release. Another server's times may be 0 while they are short. */
@@ -132,9 +154,11 @@ export class ServerFitness {
   /** 0 for a server that is not known to be unfit. The lower the number, the better the server is as a leader. */
   handicapOf(peer: PeerId): number {
     const report = this.#reports.get(peer);
-    return peer === this.#deps.self
-      ? handicapFor(this.#disk, this.#unreached)
-      : handicapFor(report?.disk ?? "ok", report?.unreached ?? 0);
+    const reported =
+      peer === this.#deps.self
+        ? handicapFor(this.#disk, this.#unreached, this.bucket.state)
+        : handicapFor(report?.disk ?? "ok", report?.unreached ?? 0, report?.bucket ?? 0);
+    return reported + (this.clocks.offsetOf(peer) === 0 ? 0 : clockHandicap);
   }
 
   /** True while the disk may be about to count as stalled, so that reviews should be frequent. */
@@ -188,6 +212,9 @@ export class ServerFitness {
     const report = { ...(named as Numbers), disk, receivedMillis, isBrief: false };
     this.#reports.set(peer, report);
     this.restarts.receive(peer, report.restartPhase);
+    if (report.bucket >= bucketState.failing) {
+      this.bucket.check();
+    }
     // An idle disk proves nothing, so this server measures its own for the sender to compare with.
     const suspectMillis = Math.max(report.waitMillis, disk === "ok" ? report.syncMillis : 0);
     const { syncMillis } = this.#deps.storage.progress;
@@ -200,12 +227,25 @@ export class ServerFitness {
   review(now: number): boolean {
     const neighbours = this.#deps.neighbours();
     this.#reached = neighbours.length;
+    this.clocks.review();
+    if (this.bucket.state >= bucketState.failing) {
+      const reaches = (peer: PeerId): boolean => this.of(peer)?.bucket === bucketState.reached;
+      this.bucket.review(neighbours.some(reaches), now);
+    }
+    const formerDisk = this.#disk;
     if (this.#isBeyondSuspicion(now)) {
       this.#slowSince = Number.POSITIVE_INFINITY;
       this.#unreachedSince = Number.POSITIVE_INFINITY;
+    } else {
+      this.#compareWith(neighbours, now);
+    }
+    const handicap = this.handicapOf(this.#deps.self);
+    if (handicap === this.#handicap && this.#disk === formerDisk) {
       return false;
     }
-    return this.#compareWith(neighbours, now);
+    this.#handicap = handicap;
+    this.onChanged();
+    return true;
   }
 
   /** True if this server is fit, and no comparison with the others could change that. */
@@ -223,7 +263,7 @@ export class ServerFitness {
     return this.isDiskFull || this.#deps.journal().failure !== null;
   }
 
-  #compareWith(neighbours: readonly PeerId[], now: number): boolean {
+  #compareWith(neighbours: readonly PeerId[], now: number): void {
     const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
     // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for its meta leader.
     const isRatedByAll = neighbours.length < minBetterServers && this.isMetaLeader();
@@ -233,13 +273,11 @@ export class ServerFitness {
     this.#unreachedSince = since(missing > 0, this.#unreachedSince, now);
     const unreached = now - this.#unreachedSince >= confirmMillis ? missing : 0;
     if (disk === this.#disk && unreached === this.#unreached) {
-      return false;
+      return;
     }
     this.#logChange(disk, unreached);
     this.#disk = disk;
     this.#unreached = unreached;
-    this.onChanged();
-    return true;
   }
 
   /** Compares what is certainly this disk's fault with all that the others have observed, so any doubt leaves this server fit. */
@@ -324,13 +362,15 @@ export class ServerFitness {
 function isSuspect(fitness: Fitness | null): boolean {
   return (
     fitness !== null &&
-    (handicapFor(fitness.disk, fitness.unreached) > 0 ||
+    (handicapFor(fitness.disk, fitness.unreached, fitness.bucket) > 0 ||
+      fitness.bucket === bucketState.failing ||
       Math.max(fitness.waitMillis, fitness.syncMillis) >= slowMillis)
   );
 }
 
-function handicapFor(disk: DiskState, unreached: number): number {
-  return diskHandicaps[disk] + unreached * unreachedHandicap;
+function handicapFor(disk: DiskState, unreached: number, bucket: number): number {
+  const ofBucket = bucket === bucketState.unfit ? bucketHandicap : 0;
+  return diskHandicaps[disk] + ofBucket + unreached * unreachedHandicap;
 }
 
 function since(holds: boolean, sinceMillis: number, now: number): number {

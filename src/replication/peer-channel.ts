@@ -244,11 +244,14 @@ export class PeerChannel implements PeerPath {
     return null;
   }
 
+  /** Whether an answered ping proves that the items which arrive now were sent recently. */
+  get isInputRecent(): boolean {
+    return this.#deps.clock.monotonicMillis - this.#confirmedMillis <= maxClockSampleMillis;
+  }
+
   /** Takes the difference between the local wall clock and a heartbeat's, unless a delay could explain it. */
   compareClocks(behindMillis: number): void {
-    const isFresh =
-      this.#deps.clock.monotonicMillis - this.#confirmedMillis <= maxClockSampleMillis;
-    this.clockBehindMillis = isFresh
+    this.clockBehindMillis = this.isInputRecent
       ? behindMillis
       : Math.min(behindMillis, this.clockBehindMillis);
   }

@@ -214,17 +214,14 @@ export class Peers {
     }
   }
 
-  get #wallMillis(): number {
-    return Math.max(0, Math.floor(this.#owner.wallMillis));
-  }
-
   postHeartbeat(id: PeerId): void {
     const notLeading = this.#owner.notLeadingAt(id);
     this.#peers.get(id)?.channel.postHeartbeat({
       kind: "heartbeat",
       incarnation: this.#incarnation,
       level: protocolLevel,
-      wallMillis: this.#wallMillis,
+      // A corrected time would count as another vote for the majority that it came from.
+      wallMillis: Math.max(0, Math.floor(this.#owner.fitness.clocks.clock.host.wallMillis())),
       fitness: this.#owner.fitness.encodeFor(id),
       notLeading,
     });
@@ -258,7 +255,11 @@ export class Peers {
   takeHeartbeat(id: PeerId, { incarnation, level, wallMillis, fitness }: Heartbeat): void {
     this.#owner.fitness.receive(id, fitness);
     const peer = this.#peers.get(id);
-    peer?.channel.compareClocks(wallMillis === 0 ? 0 : this.#wallMillis - wallMillis);
+    if (peer !== undefined) {
+      this.#owner.fitness.clocks.receive(id, wallMillis, peer.channel.isInputRecent);
+      const ownMillis = Math.floor(this.#owner.wallMillis);
+      peer.channel.compareClocks(wallMillis === 0 ? 0 : ownMillis - wallMillis);
+    }
     if (peer === undefined || (peer.incarnation === incarnation && peer.isLevelCurrent)) {
       return;
     }
@@ -281,6 +282,7 @@ export class Peers {
       peer.isLevelCurrent = false;
       peer.channel.restart(false);
       this.#owner.fitness.receive(id, []);
+      this.#owner.fitness.clocks.clock.forget(id);
       this.#owner.silent(id, mayReturn);
     }
   }

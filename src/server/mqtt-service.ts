@@ -7,6 +7,7 @@ import type { MqttOptions } from "../config/options/mqtt-options.ts";
 import { addressOf } from "../formats/address.ts";
 import type { MqttBroker } from "../mqtt/mqtt-broker.ts";
 import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Listener } from "../ports/network.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
@@ -20,6 +21,7 @@ export const maxRouteFlushMillis = 500;
 
 /** These are read on each use. */
 export interface MqttServiceDeps extends ServerParts {
+  readonly clusterClock: Clock;
   readonly links: Links | null;
   readonly jetStream: JetStreamService;
 }
@@ -93,6 +95,7 @@ export class MqttService implements Service {
     };
     const serverDeps = {
       ...deps.host,
+      clock: deps.clusterClock,
       broker: deps.broker,
       serverName: deps.name,
       isLinked: cluster !== null || gateway !== null || leafnodes !== null,

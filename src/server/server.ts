@@ -26,6 +26,7 @@ import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import type { JetStreamInfo } from "../protocol/server-info.ts";
 import { gitCommit, serverVersion } from "../protocol/version.ts";
+import { ClusterClock } from "../replication/cluster-clock.ts";
 import { CertificateWatch } from "../tls/certificate-watch.ts";
 import { ServerTls } from "../tls/server-tls.ts";
 import { FabricFull } from "../wasm/fabric.ts";
@@ -69,6 +70,8 @@ export class Server implements RunningState {
   readonly reloads: ReloadQueue;
   readonly services: Services;
   readonly host: Host;
+  /** The clock of JetStream and MQTT. */
+  readonly clusterClock: ClusterClock;
   readonly id: string;
   readonly name: string;
   /** Resolves with the exit code when shutdown is complete. */
@@ -86,6 +89,7 @@ export class Server implements RunningState {
   /** Throws StartError if the configured accounts are invalid. `readOptions` is called on every reload. */
   constructor(options: Options, host: Host, readOptions: (() => Gradual<Options>) | null = null) {
     this.host = host;
+    this.clusterClock = new ClusterClock(host.clock);
     this.#options = options;
     this.#configLoadNanos = host.clock.wallNanos();
     this.reloads = new ReloadQueue(host, () => this.#reload(readOptions));
@@ -411,7 +415,7 @@ export class Server implements RunningState {
 
   #openJetStream(): JetStreamService {
     return new JetStreamService({
-      host: this.host,
+      host: withClock(this.host, this.clusterClock),
       broker: this.broker,
       accounts: this.accounts,
       serverName: this.name,
@@ -429,6 +433,9 @@ export class Server implements RunningState {
   }
 
   #onJetStreamChanged(): void {
+    if (this.jetStream.engine === null && this.jetStream.pausedPeer === null) {
+      this.clusterClock.reset();
+    }
     this.clientInfo.broadcast();
     this.#links?.onJetStreamChanged();
   }
@@ -512,4 +519,9 @@ function addressSpaceError({ process, fabricBytes }: Host, failure: FabricFull):
   const gib = (bytes: number): string => `${Number((bytes / 2 ** 30).toFixed(1))} GiB`;
   const text = `the address space is limited to ${gib(limit)} (ulimit -v, LimitAS= in systemd), but the process needs ${gib(fabricBytes + runtimeAddressBytes)} with one server, which reserves ${gib(fabricBytes)}. Reserved address space uses no memory: raise or remove the limit, and limit memory with a cgroup instead`;
   return new FabricFull(failure.code, text, failure);
+}
+
+/** A copy would lack the ports that the host creates on first use, because they are getters. */
+function withClock(host: Host, clock: ClusterClock): Host {
+  return new Proxy(host, { get: (_, key) => (key === "clock" ? clock : Reflect.get(host, key)) });
 }

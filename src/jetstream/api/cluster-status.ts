@@ -25,6 +25,8 @@ export interface ClusterMember {
   readonly silentMillis: number | null;
   /** Null if the server is down or runs an earlier release. */
   readonly fitness: Fitness | null;
+  /** How far its clock is ahead of the majority's, or 0 unless it is known to be wrong. */
+  readonly clockOffsetMillis: number;
 }
 
 /** A stream in the meta group's state, wherever its replicas are. */

@@ -61,6 +61,10 @@ const graceMillis = 100;
 const graceRangeMillis = 900;
 /** After a migration, an unused consumer outlasts its inactive threshold for this long, so that its client can switch servers. */
 const maxSwitchMillis = 300_000;
+/** While the cluster has not confirmed the clock, a pause is checked at this interval. */
+const unconfirmedPauseMillis = 250;
+/** The longest timer of a pause, because the wall clock may be corrected in the meantime. */
+const maxPauseSleepMillis = 30_000;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
@@ -656,10 +660,19 @@ export class Consumer implements StreamListener, CoreOwner {
   /** Pauses delivery until `pause_until`, or resumes it if that time is not set or has passed. */
   #applyPause(): void {
     const { pauseUntilNanos: until } = this.config;
+    const { clock } = this.#deps;
+    // No advisory is due if only an unconfirmed clock has prolonged a pause that had ended.
+    let wasAhead = false;
     // Checked again when the timer fires, because long timers are capped and the wall clock may have been adjusted.
     const millisLeft = (): number => {
-      const left = until === null ? 0n : until - this.#deps.clock.wallNanos();
-      return left > 0n ? Number(left / bigNanosPerMilli) + 1 : 0;
+      const left = until === null || until <= 0n ? null : until - clock.wallNanos();
+      const millis = left === null ? Number.NEGATIVE_INFINITY : Number(left) / nanosPerMilli;
+      const { maxAheadMillis = 0 } = clock;
+      wasAhead ||= millis > 0;
+      if (maxAheadMillis > 0) {
+        return -millis < maxAheadMillis ? unconfirmedPauseMillis : 0;
+      }
+      return millis > 0 ? Math.min(Math.floor(millis) + 1, maxPauseSleepMillis) : 0;
     };
     const millis = millisLeft();
     this.#delivery.isPaused = millis > 0;
@@ -668,7 +681,9 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#pauseTimer ??= new OneShotTimer(this.#deps);
       this.#pauseTimer.countDown(millis, millisLeft, () => {
         this.#delivery.isPaused = false;
-        this.#core.advisories.paused(false, until);
+        if (wasAhead) {
+          this.#core.advisories.paused(false, until);
+        }
         this.#pumpInTime();
       });
     }

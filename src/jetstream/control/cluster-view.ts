@@ -415,6 +415,7 @@ export class ClusterView implements ClusterStatus {
         cluster,
         silentMillis: isSilent ? millis : null,
         fitness: replicator.fitness.of(peer),
+        clockOffsetMillis: replicator.fitness.clocks.offsetOf(peer),
       };
     });
   }

@@ -333,6 +333,8 @@ export class EngineCluster {
     this.#timedServices.use(this.#replicas.unassigned.reclaims.listen());
     this.dispatch.start();
     this.#batches.listen(this.#service.replicator.peer);
+    const { tieredStorage = null } = this.#deps.accountDeps;
+    this.#service.replicator.fitness.bucket.probe = tieredStorage && (() => tieredStorage.probe());
     this.#service.start();
     this.#unfit = new UnfitLeader({
       ...this.#deps.storage,
@@ -383,6 +385,9 @@ export class EngineCluster {
     this.#noteCatchUp();
     for (const replica of this.#replicas.replicated()) {
       const { replicated, local } = replica;
+      if (replicated.stream.tiering?.isFailing) {
+        this.#service.replicator.fitness.bucket.check();
+      }
       if (replicated.isLeading && this.#deps.account(local.access.account)?.isEnabled === false) {
         this.#transfer.begin(replica);
       }

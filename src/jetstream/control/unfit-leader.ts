@@ -117,7 +117,7 @@ function successorOf(group: ReplicaGroup): ReplicaId | null {
   const better = members.voters.filter(
     (id) => group.canTransferLeadership(id) && paths.handicapOf(id) < own,
   );
-  const needed = paths.missesServers(group.id) ? 1 : group.quorum;
+  const needed = paths.hasUnfitDisk(group.id) && !paths.missesServers(group.id) ? group.quorum : 1;
   const best = followers?.transfereeOf();
   return best !== undefined && better.length >= needed && followers?.stalledTicksOf(best) === 0
     ? best

@@ -2,6 +2,7 @@
 // The streams themselves are behind the ReplicaHost interface.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
+import { cachedPeerOf } from "../../replication/replica-id.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
 import { MetaGroup } from "./meta-group.ts";
@@ -92,6 +93,9 @@ export class ClusterService {
       replicator,
       listener,
     });
+    const peerOf = cachedPeerOf();
+    replicator.fitness.clocks.voters = () => this.meta.group?.members.voters.map(peerOf) ?? [];
+    replicator.fitness.clocks.review();
     this.#replicas = new PlacedReplicas({
       replicator,
       meta: this.meta,

@@ -216,6 +216,8 @@ export class Expiry {
       this.#timer = this.#continueSoon();
       return;
     }
+    // A probation must not end while the time is still that from before a correction.
+    this.#deps.ages.clock.refresh();
     const { proposed } = committer;
     this.#isUnreadable = false;
     this.#hasRemoved = false;
@@ -313,7 +315,7 @@ export class Expiry {
     }
     if (view.duplicates.size > 0) {
       const { oldestSequence, oldestMicros } = view.duplicates;
-      due = Math.min(due, view.dropTimeOf(ages.storedAt(oldestSequence, oldestMicros)));
+      due = Math.min(due, view.dropTimeOf(ages.agesFrom(oldestSequence, oldestMicros)));
     }
     return due;
   }

@@ -23,6 +23,8 @@ export const maxSkewMicros = 10_000_000;
 const maxEvidenceWaitMillis = 5000;
 /** The time that a new leader's clock has to be corrected if it is ahead of a replica's. Meanwhile, the difference does not count. */
 const probationMillis = 300_000;
+/** While no majority has confirmed the clock, its probation is renewed at this interval. */
+const renewalMillis = 500;
 /** A timestamp that is further ahead than this is compared with those of later messages. */
 const maxAheadMicros = 86_400_000_000;
 
@@ -39,7 +41,9 @@ export interface MessageAgesDeps {
 interface Probation {
   readonly below: number;
   shiftMicros: number;
-  readonly untilMillis: number;
+  untilMillis: number;
+  /** It lasts until a majority has confirmed the clock. */
+  readonly awaitsMajority?: true;
 }
 
 /** The messages from `sequence` on were about this old, by their timestamps, when the follower applied them. */
@@ -102,7 +106,7 @@ export class MessageAges {
 
   /** Like `storedAt`, but later during a probation. A message expires relative to this time. */
   agesFrom(sequence: number, timeMicros: number): number {
-    return storedTimeIn(this.#agingPeriodOf(sequence), timeMicros);
+    return storedTimeIn(this.agingPeriodOf(sequence), timeMicros);
   }
 
   /** Returns a lower bound for the timestamps of the messages that were stored at or after `micros`. */
@@ -119,7 +123,7 @@ export class MessageAges {
     const { lastSequence } = store.state;
     let from = store.state.firstSequence;
     while (from <= lastSequence) {
-      const period = this.#agingPeriodOf(from);
+      const period = this.agingPeriodOf(from);
       const found = store.sequenceAt(timestampIn(period, micros), from);
       if (found < period.below) {
         return Math.min(found, store.index.times.firstUnknown);
@@ -180,6 +184,7 @@ export class MessageAges {
 
   /** From now on, the local clock stamps the messages. */
   lead(): void {
+    this.clock.refresh();
     const now = this.clock.nowMicros();
     this.compareClocks();
     this.#arrival = null;
@@ -196,7 +201,7 @@ export class MessageAges {
     const { lastSequence } = store.state;
     const now = this.clock.nowMicros();
     const shiftMicros = this.#skewMicros;
-    if (now - dueMicros > maxSkewMicros && shiftMicros > 0) {
+    if (now - dueMicros > maxSkewMicros && shiftMicros > 0 && this.#probation === null) {
       const untilMillis = clock.monotonicMillis() + probationMillis;
       this.#probation = { below: lastSequence + 1, shiftMicros, untilMillis };
       this.#shifts.close(lastSequence + 1, now);
@@ -206,14 +211,35 @@ export class MessageAges {
     }
   }
 
-  /** Bounds the timestamps that are in the future, and ends a probation. Returns true if one ended. */
+  /** Bounds the timestamps that are in the future, and reviews the probation. Returns true if the ages have changed. */
   review(): boolean {
     const { store, clock } = this.#deps;
     const millis = clock.monotonicMillis();
     this.boundFuture(store.index.times.newestFrom(this.#shifts.openFrom));
+    const { maxAheadMillis = 0 } = clock;
+    if (maxAheadMillis > 0) {
+      return this.#awaitMajority(maxAheadMillis * microsPerMilli, millis + renewalMillis);
+    }
     const isOver = this.#probation !== null && millis >= this.#probation.untilMillis;
     this.#probation = isOver ? null : this.#probation;
     return isOver;
+  }
+
+  /** Begins or renews the probation of an unconfirmed clock. Returns true if its shift is new. */
+  #awaitMajority(aheadMicros: number, untilMillis: number): boolean {
+    const now = this.clock.nowMicros();
+    const former = this.#probation?.awaitsMajority ? this.#probation : null;
+    const shiftMicros = Math.min(aheadMicros, Number.MAX_SAFE_INTEGER);
+    if (former !== null && Math.abs(former.shiftMicros - shiftMicros) <= maxSkewMicros) {
+      former.untilMillis = untilMillis;
+      return false;
+    }
+    const below = former?.below ?? this.#deps.store.state.lastSequence + 1;
+    this.#probation = { below, shiftMicros, untilMillis, awaitsMajority: true };
+    if (former === null) {
+      this.#shifts.close(below, now);
+    }
+    return true;
   }
 
   /** If this timestamp is in the future, records that all stored messages exist by now, so that they age from now on. */
@@ -255,7 +281,7 @@ export class MessageAges {
   }
 
   /** Returns the message's period, with the shift of a probation added to its own. */
-  #agingPeriodOf(sequence: number): Readonly<ClockPeriod> {
+  agingPeriodOf(sequence: number): Readonly<ClockPeriod> {
     const period = this.#shifts.periodOf(sequence);
     const probation = this.#probation;
     if (probation === null || sequence >= probation.below) {

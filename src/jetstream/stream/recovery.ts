@@ -69,7 +69,11 @@ export function* recoverStreamState(
   const journaled = gone?.takeRecovered(store.tier?.uploadedSequence) ?? new IdList([]);
   const ids = new IdRecovery(deps, duplicates, gone, journaled);
   const windowMicros = Number(config.duplicateWindowNanos / bigNanosPerMicro);
-  const since = ages.lowestTimestampSince(nowMicros - windowMicros + 1);
+  // A clock that the cluster has not confirmed may be ahead, so the last IDs may still be needed.
+  const endMicros = deps.clock.maxAheadMillis
+    ? Math.min(nowMicros, store.state.lastTimeMicros)
+    : nowMicros;
+  const since = ages.lowestTimestampSince(endMicros - windowMicros + 1);
   const isComplete = windowMicros === 0 || (yield* ids.run(since));
   if (!isComplete) {
     log.error(

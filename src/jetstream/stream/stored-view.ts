@@ -144,7 +144,8 @@ export class StoredView implements RetentionView {
   #dropIds(sinceMicros: number): void {
     const { duplicates } = this;
     for (const period of this.#store.index.shifts.periods) {
-      duplicates.forgetBefore(timestampIn(period, sinceMicros), period.below);
+      const aging = this.#ages.agingPeriodOf(Math.min(period.below - 1, Number.MAX_SAFE_INTEGER));
+      duplicates.forgetBefore(timestampIn(aging, sinceMicros), period.below);
       if (duplicates.oldestSequence < period.below) {
         return;
       }

@@ -39,6 +39,8 @@ export interface TieredStorageDeps {
 const idBytes = 8;
 /** The IDs of owners that have diverged from one another begin with the same digits. A successor's begins with the rest. */
 const lineageDigits = 8;
+/** No account has this prefix, because a dot in a name is escaped. */
+const unusedPrefix = "midge.probe/";
 const noKey = new Uint8Array(0);
 
 export class TieredStorage {
@@ -87,6 +89,12 @@ export class TieredStorage {
     });
     const owner = current?.owner ?? this.newId();
     return { directory, owner, epoch: (current?.epoch ?? 0) + 1, wrappedKey };
+  }
+
+  /** Resolves to whether the bucket serves this server. It changes nothing in the bucket. */
+  async probe(): Promise<boolean> {
+    const listing = await this.bucket.list(unusedPrefix, { isShallow: true, continuation: null });
+    return !("failure" in listing);
   }
 
   /** Returns a random ID for an archive or an owner. */

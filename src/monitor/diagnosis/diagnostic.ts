@@ -63,6 +63,7 @@ export const checkNames = [
   "duplicate_peer",
   "wrong_store",
   "name_lookup",
+  "clock_skew",
   "disk_space",
   "disk_slow",
 ] as const;

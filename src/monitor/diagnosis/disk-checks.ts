@@ -19,7 +19,7 @@ export function* checkDiskSpeed({
   disk,
   waitMillis,
   syncMillis,
-}: Omit<Fitness, "unreached">): Iterable<Finding> {
+}: Omit<Fitness, "unreached" | "bucket">): Iterable<Finding> {
   const about = {
     check: "disk_slow",
     subject: "disk",

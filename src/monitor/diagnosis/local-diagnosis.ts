@@ -15,6 +15,7 @@ import type {
   SourceStatus,
 } from "../../jetstream/public/status.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { bucketState } from "../../replication/bucket-fitness.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import { gradualHealthz, type HealthBody, missedHub, plainHealthz } from "../pages/healthz.ts";
 import { varz } from "../pages/varz.ts";
@@ -33,6 +34,7 @@ import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
+import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
 import { checkMemory } from "./memory-checks.ts";
 import { checkMetadata } from "./metadata-checks.ts";
 import {
@@ -172,10 +174,28 @@ export class LocalDiagnosis {
       yield metaQuorumLost(lost);
     }
     yield* this.#storeFindings();
+    yield* this.#fitnessFindings();
     const isServerMissing = others.length === 0 || others.some(({ state }) => state !== "up");
     yield* view
       .unresolvedRoutes()
       .map((host) => located(unresolvedRoute(host, isServerMissing), where));
+  }
+
+  *#fitnessFindings(): Findings {
+    const context = this.#view.jetStream()?.context;
+    const own = this.#view.identity().name;
+    for (const { name, clockOffsetMillis } of context?.cluster?.status.members() ?? []) {
+      if (clockOffsetMillis !== 0) {
+        yield wrongClock(name, clockOffsetMillis);
+      }
+    }
+    const aheadMillis = context?.clock.maxAheadMillis ?? 0;
+    if (aheadMillis > 0 && Number.isFinite(aheadMillis)) {
+      yield unconfirmedClock(own, aheadMillis);
+    }
+    if (this.#fitness?.bucket === bucketState.unfit) {
+      yield unreachedBucket(own);
+    }
   }
 
   *#storeFindings(): Findings {
@@ -291,11 +311,12 @@ export class LocalDiagnosis {
   }
 
   *#consumerFindings(named: StreamName, stream: ApiStream): Findings {
+    const clock = this.#view.jetStream()?.context.clock ?? this.#clock;
     for (const consumer of stream.consumers()) {
       if (consumer.offlineReason === "") {
         const sample = consumerSample(consumer);
         const asset = [named.account, named.name, sample.name];
-        yield* checkConsumer(named, sample, this.#clock.wallMillis());
+        yield* checkConsumer(named, sample, clock.wallMillis());
         yield* checkMetadata("consumer", asset, consumer.config.metadata);
       }
       yield null;

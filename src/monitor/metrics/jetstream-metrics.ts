@@ -2,11 +2,12 @@
 // times.
 
 import { readableText } from "../../base/byte-text.ts";
-import { nanosPerSecond } from "../../base/time-units.ts";
+import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import type {
   ApiAccount,
   ApiConsumer,
   ApiStream,
+  ClusterStatus,
   ConsumerPosition,
   ConsumerStatus,
   IntegrityCounts,
@@ -77,6 +78,7 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   yield* storageMetrics(scrape, jetStream);
   if (status !== null) {
     yield* groupMetrics(scrape, status.groupCount, meta, labels);
+    yield clockMetric(scrape, status, labels);
   }
   if (options.accounts) {
     yield* accountMetrics(scrape, enabled, labels);
@@ -326,6 +328,17 @@ function* below<Item>(
 type Replica = readonly [replica: ReplicaStatus, group: Labels];
 
 /** Meta group replicas have their own metrics, because they belong to no stream. */
+function clockMetric({ view, exposition }: Scrape, status: ClusterStatus, labels: Labels): string {
+  const own = status.registeredName(status.identity.peer) ?? view.identity().name;
+  const wrong = status.members().find((one) => one.name === own && one.clockOffsetMillis !== 0);
+  return exposition.single(
+    labels,
+    "midge_clock_offset_seconds",
+    "How far the server's clock is ahead of a majority of the servers; 0 if they agree",
+    Math.round((wrong?.clockOffsetMillis ?? 0) / millisPerSecond),
+  );
+}
+
 function* groupMetrics(
   scrape: Scrape,
   count: number,

@@ -47,9 +47,15 @@ export class SessionTimers implements Disposable {
     this.#scanAt(dueAtMillis(session, this.#defaultSeconds));
   }
 
+  /** The time that has certainly been reached. */
+  get #nowMillis(): number {
+    const { clock } = this.#deps;
+    return Math.max(0, clock.wallMillis() - (clock.maxAheadMillis ?? 0));
+  }
+
   #scanAt(atMillis: number): void {
-    const { clock, timers } = this.#deps;
-    const now = clock.wallMillis();
+    const { timers } = this.#deps;
+    const now = this.#nowMillis;
     const at = Math.max(atMillis, now + scanMillis);
     if (at < this.#armedForMillis && !this.#isScanning) {
       this.#armedForMillis = at;
@@ -76,8 +82,8 @@ export class SessionTimers implements Disposable {
   }
 
   #scan(): void {
-    const { clock, writer } = this.#deps;
-    const now = clock.wallMillis();
+    const { writer } = this.#deps;
+    const now = this.#nowMillis;
     this.#armedForMillis = Number.POSITIVE_INFINITY;
     this.#isScanning = true;
     const isDue = (session: StoredSession): boolean =>
@@ -108,6 +114,11 @@ export class SessionTimers implements Disposable {
     const { reader, writer, server } = this.#deps;
     if (this.#defaultSeconds !== writer.defaultExpirySeconds) {
       this.expectAll();
+    }
+    // The timer is late if the clock has stepped forward.
+    if (this.#armedForMillis < this.#nowMillis - tickMillis && !this.#isScanning) {
+      this.#timer.stop();
+      this.#scan();
     }
     const others = (): string[] =>
       [...reader.state.activeServers].filter((owner) => owner !== server);

@@ -21,7 +21,7 @@ class Member {
 
   constructor(id: PeerId) {
     const host = new Simulation(1).machine("10.0.0.1").begin();
-    const clock = { monotonicMillis: () => this.#now };
+    const clock = { monotonicMillis: () => this.#now, wallMillis: () => 0, wallNanos: () => 0n };
     const after = (millis: number, action: () => void): Disposable => {
       this.#timer = { millis: this.#now + millis, action };
       return new DisposableStack();

@@ -53,6 +53,11 @@ export class MessageClock {
     return this.#lastMicros;
   }
 
+  /** Notices a step of the wall clock now, instead of at the next reading that is due. */
+  refresh(): void {
+    this.#calibrate(this.#clock.monotonicMillis());
+  }
+
   #calibrate(monotonic: number): void {
     const isFirst = this.#calibratedMillis === Number.NEGATIVE_INFINITY;
     const wall = Number(this.#clock.wallNanos() / bigNanosPerMicro);

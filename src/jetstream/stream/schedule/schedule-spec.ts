@@ -5,6 +5,11 @@ import { goTime, parseGoDuration, parseGoTime } from "../../../formats/go-time.t
 import { type Cron, nextCronSecond, parseCron } from "./cron.ts";
 import { ScheduleZone } from "./schedule-zone.ts";
 
+/** A firing time may be this much too late before it is attributed to a wrong clock. */
+const skewNanos: bigint = 10n * bigNanosPerSecond;
+/** After the clock has gone back by less than this, a cron schedule's last firing still counts. */
+const shortStepNanos: bigint = 3600n * bigNanosPerSecond;
+
 export type ScheduleSpec =
   | { readonly kind: "at"; readonly nanos: bigint }
   | { readonly kind: "every"; readonly intervalNanos: bigint }
@@ -36,6 +41,20 @@ export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigi
   }
   const next = following(spec, lastNanos);
   return next !== null && next < nowNanos ? following(spec, wholeSecond(nowNanos)) : next;
+}
+
+/** Returns `dueNanos`, or the next firing from now if a clock that was ahead computed that time. */
+export function plausibleFiring(spec: ScheduleSpec, dueNanos: bigint, nowNanos: bigint): bigint {
+  if (spec.kind === "at" || dueNanos <= nowNanos + skewNanos) {
+    return dueNanos;
+  }
+  const next = following(spec, nowNanos);
+  if (next === null || dueNanos <= next + skewNanos) {
+    return dueNanos;
+  }
+  const hasFired =
+    spec.kind === "cron" && next - nowNanos < shortStepNanos && following(spec, next) === dueNanos;
+  return hasFired ? dueNanos : next;
 }
 
 /** Formats a firing time as RFC 3339 in the schedule's time zone, for the Nats-Schedule-Next header. */

@@ -3,19 +3,20 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
-import { bigNanosPerMicro } from "../../../base/time-units.ts";
+import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
+import { maxSkewMicros } from "../message-ages.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { unknownDue } from "./schedule-recovery.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
-import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
+import { firingText, nextFiring, plausibleFiring, type ScheduleSpec } from "./schedule-spec.ts";
 import type { ScheduleTimes } from "./schedule-times.ts";
 
 /** The most schedules fired at once, which takes a few milliseconds. The rest follow immediately. */
@@ -26,6 +27,8 @@ const verifyShare = 1 / 8;
 const seekBatchSize = 1000;
 /** The longest timer, because the wall clock may be adjusted in the meantime. */
 const maxSleepMillis = 30_000;
+/** The longest timer while the cluster has not confirmed the clock. */
+const unconfirmedSleepMillis = 250;
 /** The delay before retrying a firing that could not be stored. */
 const retryMicros = 5_000_000;
 /** Headers that belong to the schedule and are not copied to the messages it publishes. */
@@ -44,10 +47,16 @@ export class ScheduleTable {
   readonly #timer = new Timer();
   #wakesAtMicros = Number.POSITIVE_INFINITY;
   #isStarted = false;
+  /** The latest time from which a due time may have been computed, by any server's clock. */
+  #latestMicros = 0;
+  /** The sequence from which due times remain to be reviewed after the clock went back, or 0. */
+  #reviewFrom = 0;
 
   constructor(core: StreamCore, times: ScheduleTimes) {
     this.#core = core;
     this.times = times;
+    // Recovery has planned its attempts by this time.
+    this.#latestMicros = microsFrom(core.clock.wallNanos());
   }
 
   // --- stream events
@@ -57,6 +66,7 @@ export class ScheduleTable {
     if ((draft.tags & messageTag.schedule) !== 0) {
       // Its rollup has removed any earlier schedule on the subject.
       this.#add(draft);
+      this.#noteTime(draft);
     } else if (this.times.size > 0 && !headers.hasValue(natsHeader.scheduler)) {
       // Any other message on the subject replaces the schedule.
       this.times.remove(this.#scheduleOn(draft.subject));
@@ -67,9 +77,15 @@ export class ScheduleTable {
     } else if (next !== "") {
       const nanos = parseGoTime(next);
       if (nanos !== null) {
+        this.#noteTime(draft);
         this.#await(this.#scheduleOn(headers.text(natsHeader.scheduler)), microsFrom(nanos));
       }
     }
+  }
+
+  #noteTime({ timeMicros }: MessageDraft): void {
+    const micros = this.#isStarted ? microsFrom(this.#now()) : timeMicros;
+    this.#latestMicros = Math.max(this.#latestMicros, micros);
   }
 
   removed(sequence: number): void {
@@ -115,8 +131,13 @@ export class ScheduleTable {
   // --- lifecycle
 
   start(): void {
+    if (!this.#isStarted) {
+      const { state, index } = this.#core.store;
+      const newest = Math.max(state.lastTimeMicros, index.times.newestFrom(state.firstSequence));
+      this.#latestMicros = Math.max(this.#latestMicros, newest);
+    }
     this.#isStarted = true;
-    this.#wakeAt(this.times.earliestMicros);
+    this.#wakeAt(this.times.size > 0 ? 0 : Number.POSITIVE_INFINITY);
   }
 
   stop(): void {
@@ -139,10 +160,32 @@ export class ScheduleTable {
     }
     const published = this.#publishedNext(sequence, subject);
     if (due !== unknownDue) {
-      return Math.max(-due, published === null ? 0 : microsFrom(published));
+      const saved = plausibleFiring(spec, BigInt(-due) * bigNanosPerMicro, now);
+      const isLater =
+        published !== null &&
+        published > saved &&
+        plausibleFiring(spec, published, now) === published;
+      return microsFrom(isLater ? published : saved);
     }
     const nanos = published ?? nextFiring(spec, timeNanos, now);
-    return nanos === null ? null : microsFrom(nanos);
+    return nanos === null ? null : microsFrom(plausibleFiring(spec, nanos, now));
+  }
+
+  /** If the clock has gone back, marks the future due times as unverified, one batch per call. */
+  #reviewDueTimes(nowMicros: number): void {
+    if (nowMicros < this.#latestMicros - maxSkewMicros) {
+      this.#reviewFrom = 1;
+      this.#latestMicros = 0;
+    }
+    this.#latestMicros = Math.max(this.#latestMicros, nowMicros);
+    for (let left = seekBatchSize; left > 0 && this.#reviewFrom > 0; left--) {
+      const sequence = this.times.firstFrom(this.#reviewFrom);
+      const due = this.times.dueOf(sequence) ?? 0;
+      if (due < 0 || due > nowMicros) {
+        this.times.update(sequence, nowMicros, -Math.abs(due));
+      }
+      this.#reviewFrom = sequence === 0 ? 0 : sequence + 1;
+    }
   }
 
   /** Returns the next firing time from the last message on the target of the schedule that was just read, if it published that. */
@@ -158,9 +201,11 @@ export class ScheduleTable {
 
   #add(draft: MessageDraft): void {
     const spec = readSchedule(draft.headers);
-    const nanos = isSpec(spec) ? nextFiring(spec, this.#timeOf(draft), this.#now()) : null;
-    if (nanos !== null) {
-      const due = microsFrom(nanos);
+    const [stored, now] = [this.#timeOf(draft), this.#now()];
+    const nanos = isSpec(spec) ? nextFiring(spec, stored, now) : null;
+    if (isSpec(spec) && nanos !== null) {
+      const isAhead = this.#isStarted && stored > now;
+      const due = microsFrom(isAhead ? plausibleFiring(spec, nanos, now) : nanos);
       this.times.add(draft.sequence, due, due);
       this.#wakeAt(due);
     }
@@ -177,7 +222,8 @@ export class ScheduleTable {
     }
     const wait = Math.ceil((micros - microsFrom(this.#now())) / 1000);
     this.#wakesAtMicros = micros;
-    const sleepMillis = Math.min(Math.max(wait, 1), maxSleepMillis);
+    const maxMillis = this.#core.clock.maxAheadMillis ? unconfirmedSleepMillis : maxSleepMillis;
+    const sleepMillis = this.#awaitsClock ? maxMillis : Math.min(Math.max(wait, 1), maxMillis);
     this.#timer.start(this.#core.timers, sleepMillis, () => this.#wake());
   }
 
@@ -187,10 +233,16 @@ export class ScheduleTable {
   }
 
   #wake(): void {
+    if (this.#awaitsClock) {
+      this.#sleep();
+      this.#wakeAt(0);
+      return;
+    }
     const now = this.#now();
     const nowMicros = microsFrom(now);
     // No timer is set until the batch is done.
     this.#wakesAtMicros = 0;
+    this.#reviewDueTimes(nowMicros);
     for (let left = fireBatchSize; left > 0 && this.#isStarted && this.#core.failure === null; ) {
       const sequence = this.times.firstAttempt(nowMicros);
       const due = this.times.dueOf(sequence);
@@ -206,7 +258,7 @@ export class ScheduleTable {
     }
     this.#sleep();
     if (this.#core.failure === null) {
-      this.#wakeAt(this.times.earliestMicros);
+      this.#wakeAt(this.#reviewFrom > 0 ? 0 : this.times.earliestMicros);
     }
   }
 
@@ -294,8 +346,16 @@ export class ScheduleTable {
     return BigInt(draft.timeMicros) * bigNanosPerMicro + BigInt(draft.restNanos);
   }
 
+  /** No schedule fires before the clock has been compared with those of the other servers. */
+  get #awaitsClock(): boolean {
+    return this.#core.clock.maxAheadMillis === Number.POSITIVE_INFINITY;
+  }
+
+  /** If the servers disagree and have no majority, this is the earliest of their times. */
   #now(): bigint {
-    return this.#core.clock.wallNanos();
+    const { clock } = this.#core;
+    const aheadMillis = this.#awaitsClock ? 0 : (clock.maxAheadMillis ?? 0);
+    return clock.wallNanos() - BigInt(aheadMillis) * bigNanosPerMilli;
   }
 }
 

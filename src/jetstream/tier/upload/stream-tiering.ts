@@ -100,6 +100,12 @@ export class StreamTiering implements Disposable {
     return this.#config !== null || this.#deps.tier.objects.length > 0 || isUploading;
   }
 
+  /** Whether this server uploads for the stream, and the bucket may be why its attempts fail. */
+  get isFailing(): boolean {
+    const uploader = this.#uploader;
+    return Boolean(uploader?.keeper && uploader.problem !== null && !uploader.isAtLimit);
+  }
+
   configure(config: TierConfig | null): void {
     this.#config = config;
     this.#setLimits(config && { ...config, maxLocalBytes: this.#maxLocalBytes(config) });
