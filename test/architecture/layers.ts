@@ -16,6 +16,7 @@ const outside: readonly string[] = [
   "@noble/ciphers/chacha.js",
   "@peculiar/asn1-schema",
   "@peculiar/asn1-x509",
+  "asn1js",
   "aws4fetch",
   "hpke",
   "jose/errors",

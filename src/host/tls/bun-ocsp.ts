@@ -1,6 +1,7 @@
 // Implements the OCSP port with PKI.js. This file is imported only when a configuration enables `ocsp_peer`.
 
 import { createHash, X509Certificate } from "node:crypto";
+import { fromBER, Integer, Sequence } from "asn1js";
 import {
   BasicOCSPResponse,
   CertID,
@@ -8,6 +9,7 @@ import {
   getCrypto,
   OCSPRequest,
   OCSPResponse,
+  Request,
   type SingleResponse,
 } from "pkijs";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -26,6 +28,8 @@ import { isCurrent } from "./certificate-chain.ts";
 
 /** The size of an OCSP response. One that includes its signer's chain has a few kilobytes. */
 const maxOcspResponseBytes = 64 * 1024;
+/** The CAs whose parsed certificates are kept for OCSP checks. The oldest is evicted first. */
+const maxParsedIssuers = 64;
 const basicResponseId = "1.3.6.1.5.5.7.48.1.1";
 const ocspSigningId = "1.3.6.1.5.5.7.3.9";
 const responderPrefix = "OCSP - URI:";
@@ -34,6 +38,9 @@ const statuses: readonly OcspStatus[] = ["good", "revoked", "unknown"];
 
 export class BunOcsp implements Ocsp {
   readonly #http: BunHttpClient = new BunHttpClient();
+  /** By fingerprint. Parsing a certificate costs more than a TLS handshake. */
+  readonly #issuers: Map<string, Issuer> = new Map();
+  readonly #serialNumbers: WeakMap<OcspCertificate, Integer> = new WeakMap();
 
   describe(der: Uint8Array): OcspCertificate {
     const { subject, issuer, infoAccess, ca } = new X509Certificate(der);
@@ -60,10 +67,7 @@ export class BunOcsp implements Ocsp {
   ): Promise<Result<Uint8Array, string>> {
     const request = new OCSPRequest();
     // The hash only identifies the issuer, and SHA-1 is the one that every responder supports.
-    await request.createForCertificate(parseCertificate(link.certificate), {
-      hashAlgorithm: "SHA-1",
-      issuerCertificate: parseCertificate(link.issuer),
-    });
+    request.tbsRequest.requestList.push(new Request({ reqCert: await this.#idOf(link, "SHA-1") }));
     const encoded = new Uint8Array(request.toSchema(true).toBER()).toBase64();
     const url = `${responder.replace(/\/$/, "")}/${encodeURIComponent(encoded)}`;
     try {
@@ -81,18 +85,64 @@ export class BunOcsp implements Ocsp {
   async verify(bytes: Uint8Array, link: ChainLink): Promise<Result<OcspAssertion, OcspError>> {
     try {
       const response = parseResponse(bytes);
-      const issuer = parseCertificate(link.issuer);
-      if (!(await isSignedBy(response, issuer))) {
+      if (!(await isSignedBy(response, this.#issuerOf(link).certificate))) {
         const delegate = await findDelegate(response, new X509Certificate(link.issuer.der));
         if (!(isCurrent(delegate) && delegate.keyUsage?.includes(ocspSigningId))) {
           return refused({ kind: "delegation" });
         }
       }
-      const entry = await findEntry(response, parseCertificate(link.certificate), issuer);
-      return accepted(assertionOf(entry));
+      return accepted(assertionOf(await this.#findEntry(response, link)));
     } catch (failure) {
       return refused({ kind: "invalid", message: messageOf(failure) });
     }
+  }
+
+  async #findEntry(response: BasicOCSPResponse, link: ChainLink): Promise<SingleResponse> {
+    for (const entry of response.tbsResponseData.responses) {
+      const hash = getCrypto(true).getAlgorithmByOID(entry.certID.hashAlgorithm.algorithmId, true);
+      if (entry.certID.isEqual(await this.#idOf(link, hash.name))) {
+        return entry;
+      }
+    }
+    throw new Error("the response is for another certificate");
+  }
+
+  #idOf(link: ChainLink, hashName: string): Promise<CertID> {
+    const { certificate } = link;
+    const serialNumber = this.#serialNumbers.get(certificate) ?? serialNumberOf(certificate);
+    this.#serialNumbers.set(certificate, serialNumber);
+    return this.#issuerOf(link).idOf(serialNumber, hashName);
+  }
+
+  #issuerOf({ issuer: { fingerprint, der } }: ChainLink): Issuer {
+    const issuer = this.#issuers.get(fingerprint) ?? new Issuer(der);
+    this.#issuers.set(fingerprint, issuer);
+    if (this.#issuers.size > maxParsedIssuers) {
+      const [oldest = ""] = this.#issuers.keys();
+      this.#issuers.delete(oldest);
+    }
+    return issuer;
+  }
+}
+
+/** A CA's parsed certificate, and the hashes by which OCSP messages refer to the CA. */
+class Issuer {
+  readonly certificate: Certificate;
+  /** By the name of the hash algorithm. Their serial numbers are not used. */
+  readonly #ids: Map<string, Promise<CertID>> = new Map();
+
+  constructor(der: Uint8Array) {
+    this.certificate = Certificate.fromBER(new Uint8Array(der));
+  }
+
+  async idOf(serialNumber: Integer, hashName: string): Promise<CertID> {
+    const { certificate } = this;
+    const id =
+      this.#ids.get(hashName) ??
+      CertID.create(certificate, { hashAlgorithm: hashName, issuerCertificate: certificate });
+    this.#ids.set(hashName, id);
+    const { hashAlgorithm, issuerNameHash, issuerKeyHash } = await id;
+    return new CertID({ hashAlgorithm, issuerNameHash, issuerKeyHash, serialNumber });
   }
 }
 
@@ -100,8 +150,18 @@ function linesOf(text: string | undefined): readonly string[] {
   return text ? text.split("\n") : [];
 }
 
-function parseCertificate({ der }: OcspCertificate): Certificate {
-  return Certificate.fromBER(new Uint8Array(der));
+/** The serial number is the only untagged integer among the signed fields (RFC 5280, 4.1). */
+function serialNumberOf({ der }: OcspCertificate): Integer {
+  const [signed] = fieldsOf(fromBER(new Uint8Array(der)).result);
+  const serialNumber = fieldsOf(signed).find((field) => field instanceof Integer);
+  if (serialNumber === undefined) {
+    throw new Error("the certificate has no serial number");
+  }
+  return serialNumber;
+}
+
+function fieldsOf(element: unknown): readonly unknown[] {
+  return element instanceof Sequence ? element.valueBlock.value : [];
 }
 
 function parseResponse(bytes: Uint8Array): BasicOCSPResponse {
@@ -145,24 +205,6 @@ async function findDelegate(
     }
   }
   throw new Error("bad OCSP signature");
-}
-
-async function findEntry(
-  response: BasicOCSPResponse,
-  certificate: Certificate,
-  issuerCertificate: Certificate,
-): Promise<SingleResponse> {
-  for (const entry of response.tbsResponseData.responses) {
-    const hash = getCrypto(true).getAlgorithmByOID(entry.certID.hashAlgorithm.algorithmId, true);
-    const wanted = await CertID.create(certificate, {
-      hashAlgorithm: hash.name,
-      issuerCertificate,
-    });
-    if (entry.certID.isEqual(wanted)) {
-      return entry;
-    }
-  }
-  throw new Error("the response is for another certificate");
 }
 
 function assertionOf(entry: SingleResponse): OcspAssertion {
