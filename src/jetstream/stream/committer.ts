@@ -34,6 +34,8 @@ export interface Committer {
   endEvictions(): void;
   /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */
   whenApplied(onDone: () => void): void;
+  /** Reports that a reply waits for the proposed entries, so they must not wait for later ones. */
+  expedite?(): void;
   /** The ticket of the last proposed entry. A reply that depends on the entry waits until this ticket is settled. */
   readonly proposed: number;
   /** All entries up to this ticket are committed, applied and durable. */

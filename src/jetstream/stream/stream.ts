@@ -544,6 +544,7 @@ export class Stream implements StreamCore {
       this.timers.endOfTurn(() => onDone(null));
     } else {
       this.#visibility.whenDurable(proposed, onDone);
+      this.committer.expedite?.();
     }
   }
 

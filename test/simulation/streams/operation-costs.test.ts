@@ -125,6 +125,25 @@ test("a steady publisher with 3 replicas keeps only a quorum busy", async () => 
   });
 });
 
+test("a busy leader does not delay a message deletion until its next entry", async () => {
+  const cluster = clusterFor(3);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    cluster.delayAll(0.2);
+    cluster.limitSyncs(1);
+    const clock = cluster.simulation.time;
+    const simulatedMillis = async (subject: string): Promise<number> => {
+      const start = clock.monotonicMillis();
+      for (let seq = 1; seq <= 100; seq++) {
+        await cluster.ask(leader, subject, { seq, no_erase: true }, success);
+      }
+      return clock.monotonicMillis() - start;
+    };
+    const publishing = await simulatedMillis("k.a");
+    expect(await simulatedMillis("$JS.API.STREAM.MSG.DELETE.S")).toBeLessThan(2 * publishing);
+  });
+});
+
 test("an API request in a cluster leaves no pending response behind", async () => {
   const cluster = clusterFor(3);
   await cluster.play(async () => {

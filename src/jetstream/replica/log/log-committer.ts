@@ -155,7 +155,14 @@ export class LogCommitter implements Committer {
       onDone();
     } else {
       this.#awaitingApply.add(this.proposed, onDone);
-      this.#appendThisTurn();
+      this.expedite();
+    }
+  }
+
+  expedite(): void {
+    if (!this.#isAwaited && this.#changes.length > 0) {
+      this.#isAwaited = true;
+      this.#log.wantAppend();
     }
   }
 
@@ -254,7 +261,7 @@ export class LogCommitter implements Committer {
     this.#view.addChange(change);
     this.proposed = ++this.#last;
     if (change.kind === "append") {
-      this.#appendThisTurn();
+      this.expedite();
     }
   }
 
@@ -269,13 +276,6 @@ export class LogCommitter implements Committer {
       this.appendChanges();
     }
     if (this.#changes.length === 0) {
-      this.#log.wantAppend();
-    }
-  }
-
-  #appendThisTurn(): void {
-    if (!this.#isAwaited && this.#changes.length > 0) {
-      this.#isAwaited = true;
       this.#log.wantAppend();
     }
   }
@@ -335,7 +335,7 @@ export class LogCommitter implements Committer {
       onDone();
     } else {
       this.#waiting.add(this.#last, { onDone, onLate });
-      this.#appendThisTurn();
+      this.expedite();
     }
   }
 }

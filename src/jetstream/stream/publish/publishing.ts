@@ -438,6 +438,8 @@ export class Publishing implements Backlog {
     const { proposed, settled } = this.#stream.committer;
     if (settled >= proposed) {
       this.#queue.release(settled);
+    } else {
+      this.#stream.committer.expedite?.();
     }
   }
 }
