@@ -1,18 +1,27 @@
 // Builds a single executable that contains Bun and the WASM modules, and runs from any directory and under any name. The result
 // is dist/midge for this machine, or dist/midge-TARGET with --target. --outfile sets another path.
 // Where possible, the code is compiled ahead of time (decision 0102). With --jit, it is always compiled at run time.
+// --emulator names a program that runs the compiler of another architecture, such as qemu-aarch64.
 
 import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { commitDefinition } from "../src/host/build-commit.ts";
-import { canCompileAheadOfTime, installCompiler, installRuntime, targetNamed } from "./targets.ts";
+import {
+  canCompileAheadOfTime,
+  executableName,
+  installCompiler,
+  installRuntime,
+  ownTarget,
+  targetNamed,
+} from "./targets.ts";
 
 const root: string = resolve(import.meta.dir, "..");
 
-function aheadOfTimeCommand(): readonly string[] {
+function aheadOfTimeCommand(target: string, emulator: string | undefined): readonly string[] {
   return [
-    installCompiler(),
+    ...(emulator === undefined ? [] : [emulator]),
+    installCompiler(target),
     "build",
     "--aot",
     // The server parses untrusted input, so it keeps the bounds checks that the compiler believes unnecessary.
@@ -41,13 +50,23 @@ function jitCommand(target: string | null): readonly string[] {
   ];
 }
 
+interface CompileOptions {
+  readonly jit?: boolean | undefined;
+  readonly emulator?: string | undefined;
+}
+
 /** A null target builds for this machine. Throws if the build fails. */
-export function compile(target: string | null, path: string, forcesJit = false): void {
-  const isAheadOfTime = !forcesJit && canCompileAheadOfTime(target);
-  const command = isAheadOfTime ? aheadOfTimeCommand() : jitCommand(target);
+export function compile(
+  target: string | null,
+  path: string,
+  { jit, emulator }: CompileOptions = {},
+): void {
+  const platform = target ?? ownTarget();
+  const isAheadOfTime = !jit && canCompileAheadOfTime(platform, emulator !== undefined);
+  const command = isAheadOfTime ? aheadOfTimeCommand(platform, emulator) : jitCommand(target);
   // Build in a temporary directory and then rename, because a running executable cannot be overwritten.
   const directory = join(dirname(path), `.aside-${process.pid}`);
-  const aside = join(directory, "midge");
+  const aside = join(directory, executableName("midge", platform));
   mkdirSync(directory, { recursive: true });
   const done = Bun.spawnSync(
     [
@@ -79,13 +98,15 @@ if (import.meta.main) {
       options: {
         target: { type: "string" },
         outfile: { type: "string" },
+        emulator: { type: "string" },
         jit: { type: "boolean" },
       },
     });
     const target = values.target === undefined ? null : targetNamed(values.target);
-    const name = target === null ? "midge" : `midge-${target}`;
+    const name =
+      target === null ? executableName("midge") : executableName(`midge-${target}`, target);
     const path = resolve(values.outfile ?? join(root, "dist", name));
-    compile(target, path, values.jit);
+    compile(target, path, values);
     const megabytes = (statSync(path).size / 1e6).toFixed(1);
     process.stdout.write(`compiled ${relative(root, path)} (${megabytes} MB)\n`);
   } catch (failure) {

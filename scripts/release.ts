@@ -6,7 +6,7 @@ import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "
 import { basename, join, resolve } from "node:path";
 import { version } from "../package.json";
 import { compile } from "./compile.ts";
-import { targetNamed, targets } from "./targets.ts";
+import { executableName, targetNamed, targets } from "./targets.ts";
 
 const root: string = resolve(import.meta.dir, "..");
 const directory: string = join(root, "dist", "release");
@@ -25,7 +25,7 @@ function run(cwd: string, ...command: string[]): void {
 
 function buildArchive(target: string): void {
   const name = `midge-${version}-${target}`;
-  compile(target, join(directory, name, "midge"));
+  compile(target, join(directory, name, executableName("midge", target)));
   for (const path of enclosed) {
     copyFileSync(join(root, path), join(directory, name, basename(path)));
   }

@@ -36,10 +36,15 @@ export function installDependencies(): void {
   writeFileSync(installedStamp, digest);
 }
 
-if (import.meta.main) {
+/** Exits the process if the clone cannot run. */
+export function setUp(): void {
   installDependencies();
   if (!areModulesCurrent()) {
     say(`wasm/ is not what assembly/ gives: run "bun run build", then commit wasm/`);
-    process.exitCode = 1;
+    process.exit(1);
   }
+}
+
+if (import.meta.main) {
+  setUp();
 }

@@ -12,10 +12,23 @@ export const targets: readonly string[] = [
   "linux-arm64-musl",
   "darwin-x64",
   "darwin-arm64",
+  "windows-x64",
 ];
 
-/** The only platform on which the tests run against an executable that was compiled ahead of time. */
-const aheadOfTimeTarget = "linux-x64";
+/** The platforms on which the tests run against an executable that was compiled ahead of time. */
+const aheadOfTimeTargets: readonly string[] = ["linux-x64", "linux-arm64"];
+
+/** The target of this machine. */
+export function ownTarget(): string {
+  const isMusl =
+    process.platform === "linux" && readFileSync("/proc/self/maps", "latin1").includes("/ld-musl-");
+  return `${process.platform.replace("win32", "windows")}-${process.arch}${isMusl ? "-musl" : ""}`;
+}
+
+/** Appends the extension that an executable needs on the target. */
+export function executableName(name: string, target: string = ownTarget()): string {
+  return target.startsWith("windows-") ? `${name}.exe` : name;
+}
 
 /** Also accepts the spellings of Bun (`bun-linux-x64`), Docker (`amd64`) and uname (`aarch64`). Throws for an unknown target. */
 export function targetNamed(text: string): string {
@@ -34,19 +47,15 @@ export function installRuntime(target: string): string {
   return installBun(root, target, join(root, "build", "runtimes", target));
 }
 
-/** Whether this machine can build the target, or its own executable for null, ahead of time. That compiler cannot cross-compile. */
-export function canCompileAheadOfTime(target: string | null): boolean {
-  return (
-    (target ?? aheadOfTimeTarget) === aheadOfTimeTarget &&
-    `${process.platform}-${process.arch}` === aheadOfTimeTarget &&
-    !readFileSync("/proc/self/maps", "latin1").includes("/ld-musl-")
-  );
+/** That compiler cannot cross-compile, so it runs on the target itself or in an emulator. */
+export function canCompileAheadOfTime(target: string, hasEmulator: boolean): boolean {
+  return aheadOfTimeTargets.includes(target) && (hasEmulator || target === ownTarget());
 }
 
 /** Returns the path of the Bun release that scripts/compiler names. It is large, so it is not a dependency of the project. */
-export function installCompiler(): string {
+export function installCompiler(target: string): string {
   const project = join(root, "scripts", "compiler");
-  return installBun(project, aheadOfTimeTarget, join(root, "build", "compiler"));
+  return installBun(project, target, join(root, "build", "compiler"));
 }
 
 /** Installs the dependencies of `project` for the target in `directory`, and returns the path of Bun among them. */
@@ -63,13 +72,13 @@ function installBun(project: string, target: string, directory: string): string 
   }
   const [os, cpu, libc = "glibc"] = target.split("-");
   const options = ["--frozen-lockfile", "--production", "--ignore-scripts", "--no-summary"];
-  const platform = [`--os=${os}`, `--cpu=${cpu}`, `--libc=${libc}`];
+  const platform = [`--os=${os === "windows" ? "win32" : os}`, `--cpu=${cpu}`, `--libc=${libc}`];
   const done = Bun.spawnSync([process.execPath, "install", ...options, ...platform], {
     cwd: directory,
     stdio: ["ignore", 2, 2],
   });
   const name = `@oven/bun-${target.replace("arm64", "aarch64")}`;
-  const runtime = join(directory, "node_modules", name, "bin", "bun");
+  const runtime = join(directory, "node_modules", name, "bin", executableName("bun", target));
   if (!done.success || !existsSync(runtime)) {
     throw new Error(`could not install ${name} from the npm registry`);
   }

@@ -84,10 +84,11 @@ function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
   }
   // Tests of real processes restart servers on fixed ports and wait in real time, so they run one at a time. The other tests
   // use the remaining CPU time, at a lower priority.
+  const nice = Bun.which("nice") === null ? [] : ["nice", "-n", "5"];
   const others = files.filter((path) => !usesRealProcesses(path));
   return [
     [...bunTest, ...argumentsFor(files.filter(usesRealProcesses))],
-    ["nice", "-n", "5", ...bunTest, ...inParallel(others), ...argumentsFor(others)],
+    [...nice, ...bunTest, ...inParallel(others), ...argumentsFor(others)],
   ];
 }
 

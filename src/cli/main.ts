@@ -18,13 +18,20 @@ import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
 import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
+import { system } from "../host/system/system.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
 import { loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import type { Command } from "./command.ts";
-import { handleSignals, type ProcessTable, sendSignal } from "./signals.ts";
+import {
+  handleConsoleEvents,
+  handleSignals,
+  noSignalsMessage,
+  type ProcessTable,
+  sendSignal,
+} from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
 
 const host: BunHost = new BunHost("midge");
@@ -55,7 +62,7 @@ async function* inputLines(): AsyncIterable<string> {
 
 function interrupted(): Promise<void> {
   return new Promise((resolve) => {
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK"]) {
       process.on(signal, () => resolve());
     }
   });
@@ -183,10 +190,10 @@ async function serve(flags: Flags): Promise<number> {
   }
   host.disk.queuesChanges = true;
   loneClient.isEnabled = loaded.options.cluster === null;
-  if (loaded.options.cluster !== null && process.platform === "linux") {
+  if (loaded.options.cluster !== null && system.isLinux) {
     host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
   }
-  handleSignals(process, server, host.log);
+  (system.hasSignals ? handleSignals : handleConsoleEvents)(process, server, host.log);
   try {
     await server.start();
   } catch (failure) {
@@ -212,6 +219,9 @@ function runRequest(request: Request, commands: readonly Command[]): number | Pr
     case "refused":
       return fail(request.message);
     case "signal": {
+      if (!system.hasSignals) {
+        return fail(noSignalsMessage);
+      }
       const sent = sendSignal(request.command, processes);
       return sent.ok ? 0 : fail(sent.refusal);
     }

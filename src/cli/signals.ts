@@ -29,7 +29,7 @@ const names: Readonly<Record<Handled, string>> = {
 
 /** The source of signals: the process, or a fake in tests. */
 export interface SignalSource {
-  on(signal: Handled, action: () => void): unknown;
+  on(signal: Handled | "SIGBREAK", action: () => void): unknown;
 }
 
 export function handleSignals(source: SignalSource, server: SignalTarget, log: Log): void {
@@ -45,6 +45,16 @@ export function handleSignals(source: SignalSource, server: SignalTarget, log: L
     source.on(signal, () => {
       log.notice(`Trapped "${names[signal]}" signal`);
       void actions[signal]();
+    });
+  }
+}
+
+/** On Windows, the runtime reports Ctrl-C, Ctrl-Break and a closed console as these signals. */
+export function handleConsoleEvents(source: SignalSource, server: SignalTarget, log: Log): void {
+  for (const signal of ["SIGINT", "SIGBREAK", "SIGHUP"] as const) {
+    source.on(signal, () => {
+      log.notice(`Trapped "${names.SIGINT}" signal`);
+      void server.stop();
     });
   }
 }
@@ -65,6 +75,9 @@ const commands: Readonly<Record<string, string>> = {
   reload: "SIGHUP",
   ldm: "SIGUSR2",
 };
+
+export const noSignalsMessage =
+  "--signal needs Unix signals, which Windows does not have: stop the server with Ctrl-C, and reload it with a request to $SYS.REQ.SERVER.<id>.RELOAD";
 
 /** The operations on running processes that -sl needs. */
 export interface ProcessTable {

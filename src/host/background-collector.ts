@@ -1,8 +1,8 @@
 // Requests full garbage collections that run beside the program. The runtime has no call for that, but WebKit starts one whenever a new
 // WASM memory brings their number to half of its limit. This class therefore keeps empty memories, which take only address space.
 
-import { readFileSync } from "node:fs";
 import { isAheadOfTime } from "./build-kind.ts";
+import { kernelText } from "./system/kernel-files.ts";
 
 /** WebKit's limit on WASM memories with guard pages. Each reserves 4 GiB of address space. */
 const maxFastMemories: number = isAheadOfTime ? 4096 : 8;
@@ -58,15 +58,13 @@ function emptyMemory(): WebAssembly.Memory {
 
 /** Whether reserved address space counts towards no limit of the process or the system. */
 function isAddressSpaceFree(): boolean {
-  try {
-    const limits = readFileSync("/proc/self/limits", "latin1");
-    const strictOvercommit = 2;
-    return (
-      /^Max address space +unlimited/m.test(limits) &&
-      /^Max data size +unlimited/m.test(limits) &&
-      Number(readFileSync("/proc/sys/vm/overcommit_memory", "latin1")) !== strictOvercommit
-    );
-  } catch {
-    return false;
-  }
+  const limits = kernelText("/proc/self/limits");
+  const overcommit = kernelText("/proc/sys/vm/overcommit_memory");
+  const strictOvercommit = 2;
+  return (
+    /^Max address space +unlimited/m.test(limits) &&
+    /^Max data size +unlimited/m.test(limits) &&
+    overcommit !== "" &&
+    Number(overcommit) !== strictOvercommit
+  );
 }

@@ -5,6 +5,7 @@ import { FFIType, ptr } from "bun:ffi";
 import type { Memory } from "../ports/memory.ts";
 import { BackgroundCollector } from "./background-collector.ts";
 import { cFunctions } from "./c-library.ts";
+import { system } from "./system/system.ts";
 
 /** MADV_DONTNEED of Linux: private anonymous pages are freed at once. */
 const dontNeed = 4;
@@ -25,13 +26,12 @@ export interface Pages {
 
 function systemPages(): Pages | null {
   const { u64, i32 } = FFIType;
-  const found =
-    process.platform === "linux"
-      ? cFunctions({
-          madvise: { args: [u64, u64, i32], returns: i32 },
-          getpagesize: { args: [], returns: i32 },
-        })
-      : null;
+  const found = system.isLinux
+    ? cFunctions({
+        madvise: { args: [u64, u64, i32], returns: i32 },
+        getpagesize: { args: [], returns: i32 },
+      })
+    : null;
   return found && { pageBytes: found.getpagesize(), advise: found.madvise };
 }
 

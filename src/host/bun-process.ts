@@ -8,6 +8,8 @@ import type { ProcessInfo } from "../ports/host.ts";
 import { buildCommit } from "./build-commit.ts";
 import { isAheadOfTime } from "./build-kind.ts";
 import { ownCgroup } from "./cgroup.ts";
+import { kernelText } from "./system/kernel-files.ts";
+import { system } from "./system/system.ts";
 
 /** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
 const minSampleMillis = 500;
@@ -99,17 +101,12 @@ export class BunProcess implements ProcessInfo {
   }
 
   addressSpaceLimit(): number | null {
-    try {
-      const soft = /^Max address space +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"));
-      return soft === null ? null : Number(soft[1]);
-    } catch {
-      // This system has no /proc.
-      return null;
-    }
+    const soft = /^Max address space +(\d+)/m.exec(kernelText("/proc/self/limits"));
+    return soft === null ? null : Number(soft[1]);
   }
 
   environment(name: string): string | undefined {
-    return process.env[name];
+    return system.environment(name);
   }
 }
 
@@ -122,11 +119,7 @@ function memoryBytes(): number {
 
 /** Reads a size in KiB from a file in /proc, and returns it in bytes. Returns 0 if it is missing. */
 function sizeInProc(name: string, pattern: RegExp): number {
-  try {
-    return Number(pattern.exec(readFileSync(`/proc/${name}`, "latin1"))?.[1] ?? 0) * 1024;
-  } catch {
-    return 0;
-  }
+  return Number(pattern.exec(kernelText(`/proc/${name}`))?.[1] ?? 0) * 1024;
 }
 
 /** Returns a warning if the system denies the runtime memory for generated machine code. */
@@ -134,14 +127,10 @@ export function jitWarning(): string | null {
   if (isAheadOfTime) {
     return null;
   }
-  try {
-    return readFileSync("/proc/self/maps", "latin1").includes(" rwxp ")
-      ? null
-      : "The JIT compiler is disabled, so the server is many times slower, cannot lock its store and cannot release idle buffers: allow executable memory (MemoryDenyWriteExecute=no in systemd, execmem in SELinux)";
-  } catch {
-    // This system has no /proc.
-    return null;
-  }
+  const maps = kernelText("/proc/self/maps");
+  return maps === "" || maps.includes(" rwxp ")
+    ? null
+    : "The JIT compiler is disabled, so the server is many times slower, cannot lock its store and cannot release idle buffers: allow executable memory (MemoryDenyWriteExecute=no in systemd, execmem in SELinux)";
 }
 
 function usedMicros(): number {
@@ -156,7 +145,7 @@ function usedMicros(): number {
  * listed.
  */
 export function findProcesses(name: string, script: string | null): number[] {
-  const listed = existsSync("/proc/self/cmdline") ? listFromProc() : listFromPs();
+  const listed = system.isLinux && existsSync("/proc/self/cmdline") ? listFromProc() : listFromPs();
   return listed
     .filter(({ pid, words: [program = "", ...args] }) => {
       // npm replaces its whole command line with one word, which may end in a path: "npm exec midge -sd /var/lib/midge".

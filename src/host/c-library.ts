@@ -4,15 +4,16 @@ import { dlopen, type FFIFunction, FFIType, type Library, read } from "bun:ffi";
 
 const isDarwin: boolean = process.platform === "darwin";
 /** The loader of musl resolves the name of glibc to itself. */
-const libraryName: string = isDarwin ? "libSystem.dylib" : "libc.so.6";
-const errnoFunction: string = isDarwin ? "__error" : "__errno_location";
+export const libraryName: string = isDarwin ? "libSystem.dylib" : "libc.so.6";
+export const errnoFunction: string = isDarwin ? "__error" : "__errno_location";
 
 /** Returns null if the library or one of the functions is missing. */
 export function cFunctions<Functions extends Record<string, FFIFunction>>(
   functions: Functions,
 ): Library<Functions>["symbols"] | null {
   try {
-    return dlopen(libraryName, functions).symbols;
+    // Windows has no such library, and would search for it in the working directory.
+    return process.platform === "win32" ? null : dlopen(libraryName, functions).symbols;
   } catch {
     return null;
   }

@@ -1,7 +1,7 @@
 // Reads the memory limit of the process's control group, in version 1 and 2, and the socket buffers that count towards it.
 
-import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { kernelText } from "./system/kernel-files.ts";
 
 /** Version 1 shows the absence of a limit as a number near 2^63. */
 const unlimitedBytes: number = 2 ** 60;
@@ -18,7 +18,7 @@ export class MemoryCgroup {
     for (const directory of groupDirectories(root)) {
       // Above memory.high the kernel stalls the process instead of killing it, which is no better for a server.
       for (const name of ["memory.max", "memory.high", "memory.limit_in_bytes"]) {
-        const bytes = Number.parseInt(textOf(join(directory, name)), 10);
+        const bytes = Number.parseInt(kernelText(join(directory, name)), 10);
         if (bytes < Math.min(limitBytes, unlimitedBytes)) {
           limitBytes = bytes;
           this.#directory = directory;
@@ -30,14 +30,14 @@ export class MemoryCgroup {
 
   /** Only version 2 charges socket buffers to the limit, and lists them. */
   socketBytes(): number {
-    const listed = this.#directory === "" ? "" : textOf(join(this.#directory, "memory.stat"));
+    const listed = this.#directory === "" ? "" : kernelText(join(this.#directory, "memory.stat"));
     return Number(/^sock (\d+)/m.exec(listed)?.[1] ?? 0);
   }
 }
 
 /** A container may see only its own group, at the top of the hierarchy, although /proc shows its whole path. */
 function* groupDirectories(root: string): Iterable<string> {
-  for (const line of textOf(join(root, "proc/self/cgroup")).split("\n")) {
+  for (const line of kernelText(join(root, "proc/self/cgroup")).split("\n")) {
     const [, controllers, ...path] = line.split(":");
     if (controllers === "" || controllers?.split(",").includes("memory")) {
       const top = join(root, "sys/fs/cgroup", controllers === "" ? "" : "memory");
@@ -46,14 +46,6 @@ function* groupDirectories(root: string): Iterable<string> {
       }
       yield top;
     }
-  }
-}
-
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, "latin1");
-  } catch {
-    return "";
   }
 }
 

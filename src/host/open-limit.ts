@@ -4,9 +4,12 @@
 
 import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
+import { system } from "./system/system.ts";
 
 /** Used if the limit cannot be read. Most systems allow at least this many. */
 const defaultLimit = 256;
+/** Where sockets need no descriptors, the C runtime still has only this many for files. */
+const runtimeFileLimit = 8192;
 
 /** These also serve the monitoring port and outgoing connections. */
 const spareDescriptors = 16;
@@ -23,7 +26,7 @@ export function descriptorLimit(): number {
 
 /** Whether all descriptors but the spare ones are in use. The system always assigns the lowest free number. */
 export function isSpare(descriptor: number): boolean {
-  if (descriptor < descriptorLimit() - spareDescriptors) {
+  if (!system.hasDescriptorLimit || descriptor < descriptorLimit() - spareDescriptors) {
     return false;
   }
   if (known !== null && performance.now() - known.atMillis > limitValidMillis) {
@@ -34,6 +37,9 @@ export function isSpare(descriptor: number): boolean {
 
 /** Opens /dev/null. Returns null if that fails or would take a spare descriptor. */
 function openPlaceholder(): number | null {
+  if (!system.hasDescriptorLimit) {
+    return null;
+  }
   try {
     const descriptor = openSync(devNull, "r");
     if (!isSpare(descriptor)) {
@@ -48,6 +54,9 @@ function openPlaceholder(): number | null {
 
 /** Whether a descriptor other than the spare ones is free. */
 export function hasFreeDescriptor(): boolean {
+  if (!system.hasDescriptorLimit) {
+    return true;
+  }
   const free = openPlaceholder();
   if (free !== null) {
     closeSync(free);
@@ -160,6 +169,9 @@ function isReached(failure: unknown): boolean {
 
 /** Returns the soft limit (`ulimit -n`), which Bun raises to the hard limit at start-up. */
 function limitOfProcess(): number {
+  if (!system.hasDescriptorLimit) {
+    return runtimeFileLimit;
+  }
   const report: unknown = process.report?.getReport();
   const soft = fieldOf(fieldOf(fieldOf(report, "userLimits"), "open_files"), "soft");
   if (soft === "unlimited") {

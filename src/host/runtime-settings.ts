@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
 import { cFunctions } from "./c-library.ts";
 import script from "./runtime-settings.sh" with { type: "text" };
+import { system } from "./system/system.ts";
 
 const jitThreshold = "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp";
 
@@ -24,7 +25,7 @@ const runtimeFile = /^(?:anon_inode:|\/dev\/urandom$|\/proc\/\d+\/)/;
 
 /** Returns only if the process continues with the settings that it has. Setting the JIT threshold prevents the restart. */
 export function restartWithRuntimeSettings(): void {
-  if (!Bun.isStandaloneExecutable || process.platform !== "linux" || jitThreshold in process.env) {
+  if (!Bun.isStandaloneExecutable || !system.isLinux || jitThreshold in process.env) {
     return;
   }
   try {

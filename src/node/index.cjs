@@ -90,9 +90,11 @@ class Child {
 /** Returns the child, and the public object of the server or cluster that it runs. */
 async function launch(kind, options) {
   const request = JSON.stringify({ kind, options });
-  const program = spawn("/bin/sh", [join(__dirname, "bun.sh"), "child"], {
-    stdio: ["pipe", "pipe", "inherit"],
-  });
+  const stdio = ["pipe", "pipe", "inherit"];
+  const program =
+    process.platform === "win32"
+      ? require("./windows-bun.cjs").spawnBun("child", [], stdio)
+      : spawn("/bin/sh", [join(__dirname, "bun.sh"), "child"], { stdio });
   await once(program, "spawn");
   const child = new Child(program);
   const stop = () => child.stop();

@@ -46,7 +46,6 @@ const warnedShareOfLimit = 0.75;
 const progressMillis = 5000;
 const collectMillis = 1000;
 const maxNamedChanges = 5;
-const lockName = ".lock";
 const standaloneNote =
   "the store was once part of a cluster, but the configuration is standalone, so no other server takes part in the import";
 const mqttNote =
@@ -200,21 +199,22 @@ export class StoreImport {
         `"${this.imported}" exists already: move or delete it to import again`,
       );
     }
-    disk.makeDirectory(staging);
-    using _lock = disk.lock(`${staging}/${lockName}`);
+    // The lock is outside the directory, because Windows cannot rename one that has an open file.
+    const lockPath = `${this.imported}.lock`;
+    using _lock = disk.lock(lockPath);
     try {
-      for (const leftover of disk.list(staging).filter((name) => name !== lockName)) {
-        disk.removeDirectory(`${staging}/${leftover}`);
-      }
+      disk.removeDirectory(staging);
+      disk.makeDirectory(staging);
       await this.#build(staging, skipsDamaged);
       disk.syncVolumeNow(staging);
       disk.rename(staging, this.imported);
     } catch (failure) {
       failureOf(() => disk.removeDirectory(staging));
       throw failure;
+    } finally {
+      failureOf(() => disk.remove(lockPath));
     }
     disk.syncDirectoryNow(this.#deps.directory);
-    disk.remove(`${this.imported}/${lockName}`);
   }
 
   async #build(staging: string, skipsDamaged: boolean): Promise<void> {

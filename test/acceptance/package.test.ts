@@ -66,7 +66,7 @@ beforeAll(() => {
     symlinkSync(join(modules, name), link);
   }
   mkdirSync(join(project, "node_modules", ".bin"));
-  symlinkSync("../midge/src/node/midge.sh", join(project, "node_modules", ".bin", "midge"));
+  symlinkSync("../midge/src/node/midge", join(project, "node_modules", ".bin", "midge"));
   write("package.json", "{}");
 });
 afterAll(() => rmSync(project, { recursive: true, force: true }));

@@ -21,6 +21,7 @@ export function filesBelow(directory: string, ending: string): readonly SourceFi
   }
   return names
     .filter((name) => name.endsWith(ending))
+    .map((name) => name.replaceAll("\\", "/"))
     .sort()
     .map((name) => ({
       path: `${directory}/${name}`,

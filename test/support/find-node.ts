@@ -1,12 +1,12 @@
 // Finds the real Node.js. `bun run` puts its own `node`, which is Bun, first in the PATH.
 
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 
 function findNode(): string | null {
   const found = (process.env["PATH"] ?? "")
-    .split(":")
-    .map((directory) => join(directory, "node"))
+    .split(delimiter)
+    .map((directory) => join(directory, process.platform === "win32" ? "node.exe" : "node"))
     .filter((path) => existsSync(path))
     .find((path) => {
       const { stdout } = Bun.spawnSync([path, "-p", "process.versions.bun"], { stderr: "ignore" });

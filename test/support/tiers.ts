@@ -2,7 +2,7 @@
 // processes or simulations, and every other file that is not listed here as slow.
 
 import { readFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { join, posix, resolve } from "node:path";
 
 /** "rest" is what the full tier adds to the fast tier. */
 export type Tier = "fast" | "full" | "rest";
@@ -110,7 +110,7 @@ function importsOf(path: string): readonly string[] {
     transpiler
       .scanImports(readFileSync(join(root, path)))
       .filter(({ path: name }) => name.startsWith(".") && name.endsWith(".ts"))
-      .map(({ path: name }) => join(dirname(path), name))
+      .map(({ path: name }) => posix.join(posix.dirname(path), name))
       .filter((imported) => imported.startsWith("test/")),
   );
 }
@@ -128,7 +128,9 @@ function isScaled(path: string): boolean {
 
 /** Returns paths relative to the repository's root. */
 export function filesOfTier(tier: Tier): readonly string[] {
-  const all = [...new Bun.Glob("test/**/*.test.ts").scanSync(root)].sort();
+  const all = [...new Bun.Glob("test/**/*.test.ts").scanSync(root)]
+    .map((path) => path.replaceAll("\\", "/"))
+    .sort();
   if (tier === "full") {
     return all;
   }

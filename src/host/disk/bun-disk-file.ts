@@ -4,7 +4,6 @@
 import {
   closeSync,
   constants,
-  fdatasyncSync,
   fstatSync,
   ftruncateSync,
   openSync,
@@ -18,10 +17,12 @@ import type { DiskError } from "../../base/server-error.ts";
 import type { DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import type { OpenLimit } from "../open-limit.ts";
+import { system } from "../system/system.ts";
 import type { ChangeQueue } from "./change-queue.ts";
 import { bypassesCache, directFlags, overwritesInPlace } from "./direct-writes.ts";
 import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
 import { startFileCall } from "./disk-threads.ts";
+import { syncBlocking } from "./file-sync.ts";
 import { type DirectWrite, type KernelSyncs, kernelSyncs, type OnResult } from "./kernel-syncs.ts";
 import { type LoneClient, loneClient } from "./lone-client.ts";
 import { pageCache } from "./page-cache.ts";
@@ -32,7 +33,7 @@ export const openFlags: Readonly<Record<FileAccess, number>> = {
   create: constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC,
 };
 /** O_NOATIME. Recording the time of a read changes the file system's journal, which blocks on a stalled disk. */
-export const noAccessTime: number = process.platform === "linux" ? 0o1000000 : 0;
+export const noAccessTime: number = system.isLinux ? 0o1000000 : 0;
 /** Message data is readable only by the file's owner. */
 export const fileMode = 0o600;
 /**
@@ -186,7 +187,7 @@ export class BunDiskFile implements DiskFile {
   }
 
   syncNow(): void {
-    attempt("sync", this.path, () => fdatasyncSync(this.descriptor));
+    attempt("sync", this.path, () => syncBlocking("fdatasync", this.descriptor));
   }
 
   canOverwrite(): boolean | null {
@@ -276,7 +277,7 @@ export class BunDiskFile implements DiskFile {
 
   #syncBlocking(descriptor: number): DiskError | null {
     try {
-      fdatasyncSync(descriptor);
+      syncBlocking("fdatasync", descriptor);
       return null;
     } catch (cause) {
       return failureOf("sync", this.path, cause);

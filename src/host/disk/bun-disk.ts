@@ -1,23 +1,19 @@
 // Implements the disk port with node:fs, mostly with its synchronous calls.
 
-import { FFIType } from "bun:ffi";
 import {
   closeSync,
   existsSync,
   fstatSync,
-  fsyncSync,
   mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statfsSync,
   statSync,
   writeFileSync,
   writeSync,
 } from "node:fs";
-import { constants } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import type { DiskError } from "../../base/server-error.ts";
 import { decodeText } from "../../formats/decode-text.ts";
@@ -29,21 +25,20 @@ import type {
   FileAccess,
   FileLock,
   OnSynced,
-  Preallocation,
 } from "../../ports/disk.ts";
-import { cFunctions, errnoReader } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { hasReader, PipeWriter } from "../logging/pipe-writer.ts";
 import { OpenLimit } from "../open-limit.ts";
+import { system } from "../system/system.ts";
 import { BunDiskFile } from "./bun-disk-file.ts";
 import { openCallThread } from "./call-thread.ts";
 import { ChangeQueue } from "./change-queue.ts";
 import { alignedBytes } from "./direct-writes.ts";
-import { attempt, diskFailure, errnoName, failureOf } from "./disk-failure.ts";
+import { attempt, failureOf, isDirectorySyncDone } from "./disk-failure.ts";
 import { startFileCall } from "./disk-threads.ts";
 import { BunFileLock, type LockOptions } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
-import { preallocation } from "./preallocation.ts";
+import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
 
@@ -56,8 +51,6 @@ interface Sync {
   readonly begin: Begin;
   readonly callbacks: OnSynced[];
 }
-
-const { errno } = constants;
 
 class BunAppendFile implements AppendFile {
   readonly #path: string;
@@ -110,9 +103,7 @@ export class BunDisk implements Disk {
   lockOptions: LockOptions = {};
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
-  /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
-  readonly syncsReachDisk: boolean = process.platform !== "darwin";
-  readonly preallocation: Preallocation | null = preallocation;
+  readonly syncsReachDisk: boolean = syncsReachDisk();
   readonly #limit: OpenLimit = new OpenLimit();
   readonly #directorySyncs: SharedSyncs = new SharedSyncs();
   readonly #removal: FileRemoval = new FileRemoval(this.#limit.max);
@@ -153,7 +144,7 @@ export class BunDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => renameSync(from, to));
+    attempt("rename", from, () => system.rename(from, to));
   }
 
   exists(path: string): boolean {
@@ -178,11 +169,11 @@ export class BunDisk implements Disk {
   }
 
   resolveFrom(first: string, second: string): string {
-    return isAbsolute(second) ? second : join(dirname(first), second);
+    return system.withSlashes(isAbsolute(second) ? second : join(dirname(first), second));
   }
 
   absolute(path: string): string {
-    return resolve(path);
+    return system.withSlashes(resolve(path));
   }
 
   openFile(path: string, access: FileAccess): DiskFile {
@@ -197,6 +188,11 @@ export class BunDisk implements Disk {
   }
 
   syncDirectory(path: string, onDone: OnSynced): void {
+    if (!system.syncsDirectories) {
+      this.syncDirectoryNow(path);
+      setImmediate(exitingOnError, () => onDone(null));
+      return;
+    }
     const descriptor = this.#open(path, () => openSync(path, "r"));
     // The path alone does not identify the directory, which may have been replaced. Nor does the inode number, which some FUSE file
     // systems do not report. On overlayfs and CephFS it needs all 64 bits.
@@ -204,7 +200,7 @@ export class BunDisk implements Disk {
     const begin = (onSynced: OnSynced): void =>
       startFileCall("fsync", [descriptor], (cause) => {
         this.#close(descriptor);
-        onSynced(isSyncDone(cause) ? null : failureOf("sync", path, cause));
+        onSynced(isDirectorySyncDone(cause) ? null : failureOf("sync", path, cause));
       });
     if (!this.#directorySyncs.join(`${dev} ${ino} ${path}`, begin, onDone)) {
       this.#close(descriptor);
@@ -212,11 +208,15 @@ export class BunDisk implements Disk {
   }
 
   syncDirectoryNow(path: string): void {
+    if (!system.syncsDirectories) {
+      attempt("open", path, () => statSync(path));
+      return;
+    }
     const descriptor = this.#open(path, () => openSync(path, "r"));
     try {
-      fsyncSync(descriptor);
+      syncBlocking("fsync", descriptor);
     } catch (cause) {
-      if (!isSyncDone(cause)) {
+      if (!isDirectorySyncDone(cause)) {
         throw failureOf("sync", path, cause);
       }
     } finally {
@@ -225,7 +225,7 @@ export class BunDisk implements Disk {
   }
 
   syncVolumeNow(path: string): void {
-    this.#limit.within(() => syncVolume(path));
+    this.#limit.within(() => system.syncVolume(path));
   }
 
   removeDirectory(path: string): void {
@@ -290,49 +290,6 @@ export function spaceOf(volume: {
   return volume.blocks === 0
     ? unknownSpace
     : { free: volume.bavail * unit, total: volume.blocks * unit };
-}
-
-/** The errors of file systems that cannot sync a directory. */
-const noDirectorySync: ReadonlySet<unknown> = new Set([
-  "EINVAL",
-  "ENOTSUP",
-  "EOPNOTSUPP",
-  "ENOSYS",
-  "EBADF",
-]);
-
-/** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
-function isSyncDone(cause: unknown): boolean {
-  const code = cause instanceof Error && "code" in cause ? cause.code : null;
-  return cause === null || cause === undefined || noDirectorySync.has(code);
-}
-
-/** Syncs a whole volume with syncfs. Where that is missing or forbidden, syncs all volumes. */
-function syncVolume(path: string): void {
-  const descriptor = attempt("open", path, () => openSync(path, "r"));
-  try {
-    const lastError = errnoReader();
-    const library = cFunctions({ syncfs: { args: [FFIType.i32], returns: FFIType.i32 } });
-    if (library?.syncfs(descriptor) === 0) {
-      return;
-    }
-    const code = (library && lastError?.()) ?? errno.ENOSYS;
-    if (code !== errno.ENOSYS && code !== errno.EPERM) {
-      throw diskFailure("sync", path, errnoName(code));
-    }
-    syncAllVolumes(path);
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-function syncAllVolumes(path: string): void {
-  const library = cFunctions({ sync: { args: [], returns: FFIType.void } });
-  if (library !== null) {
-    library.sync();
-  } else if (!attempt("sync", path, () => Bun.spawnSync(["sync"]).success)) {
-    throw diskFailure("sync", path, "EIO");
-  }
 }
 
 /** Coalesces syncs of the same object. Requests that arrive while a sync is running all share the next sync. */

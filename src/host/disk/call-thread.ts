@@ -3,6 +3,7 @@
 import { FFIType, ptr } from "bun:ffi";
 import { assert } from "../../base/assert.ts";
 import { cFunctions, errnoReader } from "../c-library.ts";
+import { system } from "../system/system.ts";
 import { mayHaveJournal } from "./journal-detection.ts";
 
 /** The numbers of the system calls on x64 and arm64. */
@@ -19,7 +20,7 @@ const callNumbers = {
   ioSubmit: [209, 2],
   futex: [202, 98],
 } as const;
-const column: number = process.platform === "linux" ? ["x64", "arm64"].indexOf(process.arch) : -1;
+const column: number = system.isLinux ? ["x64", "arm64"].indexOf(process.arch) : -1;
 
 /** A buffer is passed by its address. The result of a call is the negated errno value after a failure. */
 export type SystemCall = readonly [keyof typeof callNumbers, ...(number | Uint8Array)[]];

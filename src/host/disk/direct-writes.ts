@@ -2,6 +2,7 @@
 
 import { ptr } from "bun:ffi";
 import { constants, readSync, statfsSync } from "node:fs";
+import { system } from "../system/system.ts";
 
 const alignment = 4096;
 /** ext4 and XFS. Other file systems copy on write, or may accept O_DIRECT and then block the thread that submits a write. */
@@ -17,7 +18,7 @@ export function alignedBytes(length: number): Uint8Array {
 export function overwritesInPlace(path: string): boolean {
   try {
     const { type, bsize } = statfsSync(path);
-    return process.platform === "linux" && overwritingTypes.has(type) && bsize <= alignment;
+    return system.isLinux && overwritingTypes.has(type) && bsize <= alignment;
   } catch {
     return false;
   }

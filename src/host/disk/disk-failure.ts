@@ -59,3 +59,23 @@ export function errnoName(code: number): string {
   }
   return Object.entries(errno).find(([, number]) => number === code)?.[0] ?? `error ${code}`;
 }
+
+/** Creates an error like those of node:fs. */
+export function systemError(code: string): Error {
+  return Object.assign(new Error(code), { code });
+}
+
+/** The errors of file systems that cannot sync a directory. */
+const noDirectorySync: ReadonlySet<unknown> = new Set([
+  "EINVAL",
+  "ENOTSUP",
+  "EOPNOTSUPP",
+  "ENOSYS",
+  "EBADF",
+]);
+
+/** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
+export function isDirectorySyncDone(cause: unknown): boolean {
+  const code = cause instanceof Error && "code" in cause ? cause.code : null;
+  return cause === null || cause === undefined || noDirectorySync.has(code);
+}

@@ -3,8 +3,14 @@
 
 import { ptr } from "bun:ffi";
 import fs from "node:fs";
+import { constants } from "node:os";
+import { errnoFunction, libraryName } from "../c-library.ts";
 import { hasFreeDescriptor } from "../open-limit.ts";
 import { poolHasStorageThreads } from "../shared-pool.ts";
+import { noFullSync } from "../system/macos.ts";
+import { system } from "../system/system.ts";
+import { errnoName, systemError } from "./disk-failure.ts";
+import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
 
 /** The threads for disk I/O outside the runtime's pool. */
 const maxDiskThreads = 8;
@@ -40,11 +46,28 @@ interface Job {
 
 /** Its first message says that it is ready. A buffer is passed by address, because a copy would lose the alignment of a direct write. */
 const threadSource = `
-  import { toArrayBuffer } from "bun:ffi";
+  import { dlopen, read, toArrayBuffer } from "bun:ffi";
   const fs = require("node:fs");
   const decode = (value) => value?.address ? new Uint8Array(toArrayBuffer(value.address, 0, value.length)) : value;
-  self.onmessage = ({ data: [name, values] }) => {
+  let library, errnoAddress;
+  const tryFullSync = (descriptor, command) => {
+    library ??= dlopen("${libraryName}", {
+      fcntl: { args: ["i32", "i32"], returns: "i32" },
+      ${errnoFunction}: { args: [], returns: "ptr" },
+    }).symbols;
+    errnoAddress ??= library.${errnoFunction}();
+    while (library.fcntl(descriptor, command) === -1) {
+      const code = read.i32(errnoAddress, 0);
+      if ([${noFullSync}].includes(code)) return false;
+      if (code !== ${constants.errno.EINTR}) throw { code };
+    }
+    return true;
+  };
+  self.onmessage = ({ data: [name, values, fullSyncCommand] }) => {
     try {
+      if (fullSyncCommand !== null && tryFullSync(values[0], fullSyncCommand)) {
+        return postMessage([null]);
+      }
       const result = fs[name + "Sync"](...values.map(decode));
       postMessage([null, name === "stat" ? { size: result.size, mode: result.mode } : result]);
     } catch ({ code = "EIO" }) {
@@ -72,7 +95,7 @@ class DiskThreads {
       if (job !== undefined) {
         this.#threads.set(thread, job);
         thread.ref();
-        thread.postMessage([job.name, job.values.map(encode)]);
+        thread.postMessage([job.name, job.values.map(encode), fullSyncCommandOf(job)]);
       }
     }
     clearTimeout(this.#timer);
@@ -89,7 +112,7 @@ class DiskThreads {
       this.#timer = setTimeout(() => this.#dispatch(), leftMillis);
     } else if (!this.#startThread() && this.#threads.size === 0) {
       for (const { job } of this.#waiting.splice(0)) {
-        runInPool(job);
+        runWithoutThread(job);
       }
     }
   }
@@ -111,7 +134,7 @@ class DiskThreads {
     return this.#state === "starting";
   }
 
-  #onReply(thread: Worker, code: string | null, result: unknown): void {
+  #onReply(thread: Worker, code: string | number | null, result: unknown): void {
     const job = this.#threads.get(thread);
     if (job === undefined) {
       this.#state = "steady";
@@ -119,7 +142,8 @@ class DiskThreads {
     this.#threads.set(thread, null);
     thread.unref();
     this.#dispatch();
-    job?.onDone(code === null ? null : systemError(code), result as never);
+    const name = typeof code === "number" ? errnoName(code) : code;
+    job?.onDone(name === null ? null : systemError(name), result as never);
   }
 
   /** The running call is not repeated, because a second sync would not report the failure of the first. */
@@ -136,8 +160,24 @@ function encode(value: unknown): unknown {
   return value instanceof Uint8Array ? { address: ptr(value), length: value.length } : value;
 }
 
-function systemError(code: string): Error {
-  return Object.assign(new Error(code), { code });
+/** The runtime's pool cannot run a job that has such a command. */
+function fullSyncCommandOf({ name }: Job): number | null {
+  const isSync = name === "fsync" || name === "fdatasync";
+  return isSync && syncsReachDisk() ? system.fullSyncCommand : null;
+}
+
+function runWithoutThread(job: Job): void {
+  if (fullSyncCommandOf(job) === null) {
+    runInPool(job);
+    return;
+  }
+  let failure: unknown = null;
+  try {
+    syncBlocking("fsync", Number(job.values[0]));
+  } catch (cause) {
+    failure = cause;
+  }
+  setImmediate(job.onDone, failure, undefined as never);
 }
 
 function runInPool({ name, values, onDone }: Job): void {
@@ -154,7 +194,7 @@ export function startFileCall<Name extends keyof Calls>(
   onDone: (cause: unknown, result: ReturnType<Calls[Name]>) => void,
 ): void {
   const job = { name, values, onDone };
-  if (poolHasStorageThreads()) {
+  if (poolHasStorageThreads() && fullSyncCommandOf(job) === null) {
     runInPool(job);
   } else {
     threads.add(job);

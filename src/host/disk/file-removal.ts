@@ -3,7 +3,8 @@
 // remains available for syncs.
 
 import { closeSync, constants, openSync, rmSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { join, sep } from "node:path";
+import { system } from "../system/system.ts";
 import { fileCall, startFileCall } from "./disk-threads.ts";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
@@ -51,7 +52,7 @@ export class FileRemoval {
    * target of a rename, because an SMB share refuses to replace an open file.
    */
   hold(path: string): number | null {
-    return this.#waiting.length < this.#max ? openLarge(path) : null;
+    return system.unlinksOpenFiles && this.#waiting.length < this.#max ? openLarge(path) : null;
   }
 
   release(descriptor: number | null): void {
@@ -106,7 +107,7 @@ export async function emptyInBackground(directory: string): Promise<void> {
       await Bun.sleep(found.size / bytesAMilli);
     }
   }
-  for (const entry of entries.filter((path) => !path.includes("/"))) {
+  for (const entry of entries.filter((path) => !path.includes(sep))) {
     await fileCall("rm", join(directory, entry), { recursive: true, force: true });
   }
 }

@@ -7,6 +7,7 @@ import { writeSync } from "node:fs";
 import { constants } from "node:os";
 import { cFunctions } from "../c-library.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
+import { system } from "../system/system.ts";
 import type { SystemCall } from "./call-thread.ts";
 import type { ChangeQueue } from "./change-queue.ts";
 
@@ -218,7 +219,7 @@ const eventFlags = 0o2004000;
 
 /** Returns null on other systems than Linux, and where a sandbox or `fs.aio-max-nr` denies a queue. */
 export function openSyncQueue(): SyncQueue | null {
-  const numbers = process.platform === "linux" ? callNumbers[process.arch] : undefined;
+  const numbers = system.isLinux ? callNumbers[process.arch] : undefined;
   const library = numbers && openLibrary();
   if (!numbers || !library) {
     return null;

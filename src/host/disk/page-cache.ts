@@ -6,6 +6,7 @@ import { closeSync } from "node:fs";
 import { constants } from "node:os";
 import { cFunctions, errnoReader } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
+import { system } from "../system/system.ts";
 import { startFileCall } from "./disk-threads.ts";
 
 /** The numbers of preadv2, which older C libraries lack, fadvise64 and fcntl. */
@@ -214,7 +215,7 @@ let shared: PageCache | null | undefined;
 /** All servers in a process share one instance. Returns null on other systems than Linux. */
 export function pageCache(): PageCache | null {
   if (shared === undefined) {
-    const numbers = process.platform === "linux" ? callNumbers[process.arch] : undefined;
+    const numbers = system.isLinux ? callNumbers[process.arch] : undefined;
     const library = numbers && openLibrary();
     const lastError = library && errnoReader();
     shared = numbers && library && lastError ? new PageCache(library, lastError, numbers) : null;

@@ -5,6 +5,7 @@ import { FFIType } from "bun:ffi";
 import { closeSync, constants, openSync, statSync, truncateSync } from "node:fs";
 import type { Preallocation } from "../../ports/disk.ts";
 import { cFunctions } from "../c-library.ts";
+import { system } from "../system/system.ts";
 import { fileMode } from "./bun-disk-file.ts";
 import { attempt } from "./disk-failure.ts";
 
@@ -39,5 +40,4 @@ class LinuxPreallocation implements Preallocation {
   }
 }
 
-export const preallocation: Preallocation | null =
-  process.platform === "linux" ? new LinuxPreallocation() : null;
+export const preallocation: Preallocation | null = system.isLinux ? new LinuxPreallocation() : null;

@@ -4,6 +4,7 @@
 import { failureOf } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AppendFile, Disk } from "../../ports/disk.ts";
+import { system } from "../system/system.ts";
 
 /** Formats the log lines about rotation. The owner implements it, because it defines the line format. */
 export interface RotationNotes {
@@ -99,7 +100,7 @@ export class LogFile implements Disposable {
   }
 
   #purge(): void {
-    const separatorAt = this.path.lastIndexOf("/");
+    const separatorAt = system.withSlashes(this.path).lastIndexOf("/");
     const directory = separatorAt < 0 ? "." : this.path.slice(0, separatorAt + 1);
     const stem = `${this.path.slice(separatorAt + 1)}.`;
     const backups = this.#disk

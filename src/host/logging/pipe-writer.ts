@@ -4,6 +4,7 @@
 import { FFIType } from "bun:ffi";
 import { closeSync, constants, fstatSync, openSync, writeSync } from "node:fs";
 import { cFunctions } from "../c-library.ts";
+import { system } from "../system/system.ts";
 
 /** The limit on log text that waits for the reader of a pipe. */
 const maxUnreadLogBytes: number = 4 * 1024 * 1024;
@@ -11,7 +12,7 @@ const retryMillis = 10;
 /** An exiting process waits this long for the reader to take the queued text. */
 const exitMillis = 1000;
 /** PIPE_BUF: a pipe that poll reports as writable takes this many bytes without blocking. */
-const atomicBytes: number = process.platform === "linux" ? 4096 : 512;
+const atomicBytes: number = system.isLinux ? 4096 : 512;
 /** POLLOUT. */
 const writable = 4;
 
@@ -123,7 +124,9 @@ export class PipeWriter implements Disposable {
 function reopenNonBlocking(descriptor: number): number | null {
   const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = constants;
   try {
-    return openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_NONBLOCK | O_NOCTTY);
+    return system.isLinux
+      ? openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_NONBLOCK | O_NOCTTY)
+      : null;
   } catch {
     // It is a socket or belongs to another user, or there is no /proc.
     return null;

@@ -11,6 +11,7 @@ import { DiskError, failureOf } from "../../base/server-error.ts";
 import { parseSyslogAddress, type SyslogAddress } from "../../formats/syslog-address.ts";
 import { cFunctions, errnoReader } from "../c-library.ts";
 import { diskFailure } from "../disk/disk-failure.ts";
+import { system } from "../system/system.ts";
 import { localOffsetMinutes } from "./local-time.ts";
 import { writeToStandardError } from "./pipe-writer.ts";
 
@@ -41,7 +42,7 @@ export interface SyslogNames {
 const unixFamily = 1;
 const datagrams = 2;
 /** MSG_DONTWAIT, so that a stalled receiver does not block the server. */
-const dontWait = process.platform === "darwin" ? 0x80 : 0x40;
+const dontWait = system.dontWaitFlag;
 const maxPathBytes = 104;
 
 interface Calls {
@@ -304,7 +305,7 @@ function addressOf(path: string): Uint8Array {
     throw new DiskError("ENAMETOOLONG", `connect ${path}: the path is too long for a socket`);
   }
   const address = new Uint8Array(2 + maxPathBytes);
-  address.set(process.platform === "darwin" ? [address.length, unixFamily] : [unixFamily, 0]);
+  address.set(system.hasAddressLength ? [address.length, unixFamily] : [unixFamily, 0]);
   address.set(bytes, 2);
   return address;
 }

@@ -2,6 +2,7 @@
 
 import { FFIType, type Pointer, read } from "bun:ffi";
 import { cFunctions } from "../c-library.ts";
+import { system } from "../system/system.ts";
 import { listenFailure } from "./network-failure.ts";
 
 type Find = (name: Uint8Array) => Pointer | null;
@@ -62,7 +63,7 @@ export function ipv4OfName(host: string): string | null {
   lookup ??= findLookup();
   const found = lookup?.(Buffer.from(`${host}\0`)) ?? null;
   if (found === null) {
-    return null;
+    return lookup === null && host === "localhost" ? "127.0.0.1" : null;
   }
   const list = read.ptr(found, addressListOffset) as Pointer;
   const first = read.ptr(list, 0) as Pointer;
@@ -79,7 +80,7 @@ export function ipv4OfName(host: string): string | null {
  * there, for which the cgroup is charged. Bytes in flight are not limited, so distant clients keep their throughput.
  */
 export function prepareForMany(listener: object, memoryLimitBytes: number): void {
-  if (process.platform !== "linux" || !("fd" in listener) || typeof listener.fd !== "number") {
+  if (!system.isLinux || !("fd" in listener) || typeof listener.fd !== "number") {
     return;
   }
   const { i32, ptr } = FFIType;

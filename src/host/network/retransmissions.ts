@@ -4,6 +4,7 @@
 import { FFIType } from "bun:ffi";
 import { cFunctions } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
+import { system } from "../system/system.ts";
 
 const tcpLevel = 6;
 /** TCP_NODELAY, TCP_INFO, TCP_USER_TIMEOUT, and TCP_RTO_MAX_MS of Linux 6.15. */
@@ -55,7 +56,7 @@ let calls: ReturnType<typeof loadCalls> = null;
 
 /** `descriptor` must return -1 after the socket has closed, because its number may be reused. */
 export function tcpOptionsOf(descriptor: () => number): TcpOptions {
-  calls ??= process.platform === "linux" ? loadCalls() : null;
+  calls ??= system.isLinux ? loadCalls() : null;
   const size = Int32Array.BYTES_PER_ELEMENT;
   return {
     get: (name, { buffer, byteLength }) =>

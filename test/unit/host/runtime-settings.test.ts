@@ -1,10 +1,11 @@
 // Compiles a small executable that restarts itself as the server does, and checks that only the runtime's settings differ afterwards.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runtimeSettings } from "../../../src/host/runtime-settings.ts";
+import { lacks } from "../../support/system-features.ts";
 
 const root = join(import.meta.dir, "../../..");
 const settings = Object.fromEntries(runtimeSettings);
@@ -18,8 +19,22 @@ test("a shell exports the settings that the executable reads, and the runtime ac
   expect(exported).toEqual({ ...settings, ...env });
 });
 
-test.each(["package.json", "src/node/bun.sh"])("%s sources the settings", (file) => {
-  expect(readFileSync(join(root, file), "utf8")).toMatch(/\. \S+\/runtime-settings\.sh/);
+test.skipIf(lacks("exec")).each([
+  ["bun run server", [process.execPath, "scripts/server.ts"]],
+  ["the package's command", ["src/node/midge"]],
+])("%s runs the program with the settings, under its own process ID", (_, command) => {
+  const directory = mkdtempSync(join(tmpdir(), "midge-launch-"));
+  const probe = join(directory, "probe.js");
+  const report = "console.log(JSON.stringify({ ...process.env, pid: process.pid }))";
+  writeFileSync(probe, `if (/main\\.[jt]s$/.test(Bun.main)) { ${report}; process.exit(7); }`);
+  const env = {
+    PATH: process.env["PATH"],
+    BUN_OPTIONS: `--preload=${probe.replaceAll(" ", "\\ ")}`,
+  };
+  const done = Bun.spawnSync([...command, "--version"], { cwd: root, env });
+  rmSync(directory, { recursive: true });
+  expect(done.exitCode).toBe(7);
+  expect(JSON.parse(done.stdout.toString())).toMatchObject({ ...settings, pid: done.pid });
 });
 
 test("a sync completes while other jobs of the thread pool hang", () => {

@@ -1,0 +1,42 @@
+// Starts the program, or the child process of midge/node, on Windows. bun.sh does that on Unix.
+"use strict";
+
+const { spawn } = require("node:child_process");
+const { existsSync, readFileSync, statSync } = require("node:fs");
+const { dirname, join } = require("node:path");
+
+const sources = { main: "../cli/main.ts", child: "child.ts" };
+/** If install scripts were not run, the package's bun.exe is only a small stub. */
+const maxStubBytes = 100_000;
+
+/** Returns the Bun that the `bun` package has installed, or else the machine's Bun. */
+function findBun() {
+  try {
+    const directory = dirname(require.resolve("bun/package.json"));
+    const installed = join(directory, "bin", "bun.exe");
+    const build = `@oven/bun-windows-${process.arch.replace("arm64", "aarch64")}/bin/bun.exe`;
+    return statSync(installed).size > maxStubBytes
+      ? installed
+      : require.resolve(build, { paths: [directory] });
+  } catch {
+    return "bun.exe";
+  }
+}
+
+function environment() {
+  const env = { ...process.env, BUN_BE_BUN: "1" };
+  const settings = readFileSync(join(__dirname, "../host/runtime-settings.sh"), "utf8");
+  for (const [, name, value] of settings.matchAll(/^export (\w+)="\$\{\w+:-(\d+)\}"$/gm)) {
+    env[name] ||= value;
+  }
+  return env;
+}
+
+/** `entry` is "main" or "child". A packed package has a bundle for each. */
+exports.spawnBun = (entry, args, stdio) => {
+  const bundle = join(__dirname, `../../dist/package/${entry}.js`);
+  const script = existsSync(bundle) ? bundle : join(__dirname, sources[entry]);
+  // Files in the working directory (.env, bunfig.toml) must not change the program's behaviour.
+  const flags = ["--no-env-file", `--config=${join(__dirname, "empty.toml")}`];
+  return spawn(findBun(), [...flags, script, ...args], { stdio, env: environment() });
+};
