@@ -3,7 +3,6 @@
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
-import { byteTextOf } from "../base/byte-text.ts";
 import type { AccountLimits, AccountOptions } from "../config/options/options.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
@@ -82,13 +81,13 @@ export class Account {
     return this.#streamImports;
   }
 
-  /** Returns the service imports that forward this subject, which is byte text. */
+  /** Returns the service imports that forward this subject. */
   serviceImportsOn(subject: string): readonly ServiceImport[] {
     const { serviceImports } = this.importsAndExports;
     if (this.#serviceImports === null && serviceImports.length > 0) {
       this.#serviceImports = new PatternTrie();
       for (const one of serviceImports) {
-        this.#serviceImports.add(byteTextOf(one.from), one);
+        this.#serviceImports.add(one.from, one);
       }
     }
     return this.#serviceImports?.match(subject) ?? [];

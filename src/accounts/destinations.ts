@@ -1,6 +1,5 @@
 // Follows a subject through service imports and the mappings of their exporters, to predict where a message can arrive.
 
-import { byteTextOf } from "../base/byte-text.ts";
 import { matches } from "../subjects/overlap.ts";
 import type { Account } from "./account.ts";
 import type { AccountRegistry } from "./account-registry.ts";
@@ -11,13 +10,12 @@ export const maxDestinations = 256;
 
 export interface Destination {
   readonly account: Account;
-  /** Byte text. */
   readonly subject: string;
 }
 
 /** Returns the subject in the exporting account, before that account's mappings. */
 export function exportedSubject(one: ServiceImport, subject: string): string {
-  return one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : byteTextOf(one.to));
+  return one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : one.to);
 }
 
 /** `start` has the subject after mappings, and is part of the result. Returns null if there are too many destinations. */
@@ -84,11 +82,10 @@ export function subjectsLeadingTo(
 
 function importedSubjects(importer: Account, { account, subject }: Destination): string[] {
   return importer.importsAndExports.serviceImports
-    .filter((one) => one.exporter === account.name && matches(byteTextOf(one.to), subject))
+    .filter((one) => one.exporter === account.name && matches(one.to, subject))
     .map(
       (one) =>
-        one.transform?.reversed()?.rewrite(subject) ??
-        (one.keepsSubject ? subject : byteTextOf(one.from)),
+        one.transform?.reversed()?.rewrite(subject) ?? (one.keepsSubject ? subject : one.from),
     );
 }
 
@@ -101,10 +98,7 @@ export function subjectsArrivingFrom(
   const { account, subject } = source;
   const forwarded = destinationsFrom(accounts, source)?.filter((one) => one.account === home) ?? [];
   return home.streamImports
-    .filter((one) => one.exporter === account.name && matches(byteTextOf(one.from), subject))
-    .map(
-      ({ from, to, transform }) =>
-        transform?.rewrite(subject) ?? (from === to ? subject : byteTextOf(to)),
-    )
+    .filter((one) => one.exporter === account.name && matches(one.from, subject))
+    .map(({ from, to, transform }) => transform?.rewrite(subject) ?? (from === to ? subject : to))
     .concat(forwarded.map((one) => one.subject));
 }

@@ -39,7 +39,7 @@ export interface Answers extends Disposable {
     headers: Uint8Array,
     body: Uint8Array,
   ): void;
-  /** The subjects of the numbered replies among the oldest `maxCount`, as byte text, by their numbers. */
+  /** The subjects of the numbered replies among the oldest `maxCount`, by their numbers. */
   subjectsByNumber(maxCount: number): ReadonlyMap<number, string>;
   /** Sends all replies up to this ticket. Delivery to subscribers inside the server is deferred. */
   release(ticket: number): void;

@@ -1,13 +1,17 @@
 // Provides small helpers that encode, copy, concatenate, compare and free byte arrays.
 
-const encoder: TextEncoder = new TextEncoder();
+import { encodeText } from "./text.ts";
+
 const decoder: TextDecoder = new TextDecoder();
 
 export function utf8Bytes(text: string): Uint8Array {
-  return encoder.encode(text);
+  return encodeText(text);
 }
 
-/** Bytes that are not UTF-8 become the replacement character. */
+/**
+ * Decodes a document, such as JSON. Invalid bytes become U+FFFD and a byte order mark is dropped,
+ * so subjects, names and headers need `textOfBytes` instead.
+ */
 export function utf8Text(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }

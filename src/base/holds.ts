@@ -1,5 +1,7 @@
 // Defines the terms that the fabric and JetStream share for holding a stream's messages while it has no leader.
 
+import { bytesAsLatin1 } from "./latin1-text.ts";
+
 /** The part that a plain internal subscription plays. */
 export const holdRole = {
   /** It belongs to the stream with its key. It skips the messages that a gate has taken, and receives them when they are released. */
@@ -45,10 +47,10 @@ export function holdHashOf(text: string): number {
 
 /**
  * Converts between a stream's key in its leaf cluster and its key at the hub, in either direction. Streams of the hub, and streams with
- * the same name in other leaf clusters, are therefore not affected. `cluster` is byte text.
+ * the same name in other leaf clusters, are therefore not affected.
  */
 export function leafHoldKey(key: number, cluster: string): number {
-  return key ^ minLeafHoldKey ^ (holdHashOf(cluster) % minLeafHoldKey);
+  return key ^ minLeafHoldKey ^ (holdHashOf(bytesAsLatin1(cluster)) % minLeafHoldKey);
 }
 
 /** Under load, the traffic log keeps between one and two times this many bytes of the latest messages. */
@@ -75,7 +77,7 @@ export function isDirectGet(subject: string): boolean {
   return subject.startsWith("$JS.") && (hasGetAt(3) || hasGetAt(subject.indexOf(".", 4)));
 }
 
-/** A request or acknowledgement that was forwarded to another server, or a response from one. Strings are byte text. */
+/** A request or acknowledgement that was forwarded to another server, or a response from one. */
 export interface LoggedMessage {
   readonly position: number;
   /** The monotonic time of the last input before the message. */

@@ -1,7 +1,8 @@
 // Holds a subject or message ID as a range of bytes, so that the publish path needs no string for it. The object is reused: it
 // either points into a buffer of its owner or holds a copy, and a receiver must not keep it beyond the call.
 
-import { byteTextAt } from "./byte-text.ts";
+import { utf8Bytes } from "./bytes.ts";
+import { textAt, writeAscii } from "./text.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const minCapacity = 32;
@@ -15,9 +16,9 @@ export class TextBytes {
   #text: string | null = "";
   #own: Uint8Array = noBytes;
 
-  /** The text as byte text (byte-text.ts). The first use after `point` or `copy` allocates a string. */
+  /** The first use after `point` or `copy` allocates a string. */
   get text(): string {
-    this.#text ??= byteTextAt(this.bytes, this.start, this.length);
+    this.#text ??= textAt(this.bytes, this.start, this.length);
     return this.#text;
   }
 
@@ -39,14 +40,16 @@ export class TextBytes {
     return this.point(own, 0, length);
   }
 
-  set(byteText: string): this {
-    if (byteText !== this.#text || this.bytes !== this.#own) {
-      const own = this.#reserve(byteText.length);
-      for (let at = 0; at < byteText.length; at++) {
-        own[at] = byteText.charCodeAt(at);
+  set(text: string): this {
+    if (text !== this.#text || this.bytes !== this.#own) {
+      const own = this.#reserve(text.length);
+      if (writeAscii(text, own, 0)) {
+        this.point(own, 0, text.length);
+      } else {
+        const bytes = utf8Bytes(text);
+        this.copy(bytes, 0, bytes.length);
       }
-      this.point(own, 0, byteText.length);
-      this.#text = byteText;
+      this.#text = text;
     }
     return this;
   }

@@ -6,7 +6,6 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import { destinationsFrom } from "../accounts/destinations.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { assert } from "../base/assert.ts";
-import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { RecentRejections } from "../base/recent-rejections.ts";
 import type { JobQueue } from "../base/scheduler.ts";
@@ -296,7 +295,7 @@ export class Broker {
   openAccount(account: Account): void {
     const index = this.fabric.openAccount();
     account.open(index);
-    this.fabric.links.nameAccount(index, byteTextOf(accountField(account.name)));
+    this.fabric.links.nameAccount(index, accountField(account.name));
     this.#accountByIndex.set(index, account);
     for (const listener of this.accountListeners) {
       listener.onAccountOpened?.(account);
@@ -467,9 +466,8 @@ export class Broker {
       sendTrace: (account, subject, destination) =>
         this.traces.survey(account, subject, destination),
       mayPublish: (slot, subject) =>
-        this.connections
-          .clientAt(slot)
-          ?.session.permissionSet?.permissions.mayPublish(readableText(subject)) !== false,
+        this.connections.clientAt(slot)?.session.permissionSet?.permissions.mayPublish(subject) !==
+        false,
       log,
       isClient: (slot) => this.connections.clientAt(slot) !== undefined,
       onDisconnected: (cid) => this.connections.setDisconnected(cid),

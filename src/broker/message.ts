@@ -1,9 +1,9 @@
 // Represents a message delivered to a receiver inside the server. PassingMessage reads a handoff row in place and is valid only
 // until the delivering call returns. KeptMessage is a copy that may be retained.
 
-import { byteTextAt } from "../base/byte-text.ts";
-import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { textAt } from "../base/text.ts";
+import { TextCache } from "../base/text-cache.ts";
 import type { HandoffRows, PublishOptions } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "../wasm/fabric-handles.ts";
 
@@ -17,7 +17,7 @@ export class PassingMessage {
   round = 0;
   /** All rows being delivered, for receivers that process several at once. */
   readonly rows: HandoffRows;
-  readonly #subjects: ByteTextCache = new ByteTextCache();
+  readonly #subjects: TextCache = new TextCache();
   #row = 0;
   #subject: string | null = null;
   #isSubjectOverridden = false;
@@ -51,7 +51,7 @@ export class PassingMessage {
     return this.textAt(this.rows.subjectStart(row), this.rows.subjectLength(row));
   }
 
-  /** A range of `bytes` as byte text. Text that repeats is not allocated again. */
+  /** A range of `bytes` as text. Text that repeats is not allocated again. */
   textAt(start: number, length: number): string {
     return this.#subjects.at(this.rows.bytes, start, length);
   }
@@ -79,15 +79,14 @@ export class PassingMessage {
     return this.rows.subscription(this.#row);
   }
 
-  /** The subject as byte text (one character per byte), which can be passed back to the fabric without loss. */
   get subject(): string {
     this.#subject ??= this.subjectAt(this.#row);
     return this.#subject;
   }
 
-  /** The reply subject as byte text; "" if there is none. */
+  /** The reply subject; "" if there is none. */
   get reply(): string {
-    this.#reply ??= byteTextAt(
+    this.#reply ??= textAt(
       this.rows.bytes,
       this.rows.replyStart(this.#row),
       this.rows.replyLength(this.#row),
@@ -104,7 +103,7 @@ export class PassingMessage {
     const length = this.rows.displayLength(this.#row);
     return length === 0
       ? this.subject
-      : byteTextAt(this.rows.bytes, this.rows.displayStart(this.#row), length);
+      : textAt(this.rows.bytes, this.rows.displayStart(this.#row), length);
   }
 
   // --- the same fields as ranges of `bytes`, for receivers that avoid creating strings

@@ -1,6 +1,7 @@
 // Parses the server-to-client side of the NATS protocol into lines and messages, from chunks of any size.
 
-import { concatBytes, freeBuffer, utf8Text } from "../base/bytes.ts";
+import { concatBytes, freeBuffer } from "../base/bytes.ts";
+import { textAt } from "../base/text.ts";
 
 export type ServerLine =
   | { readonly kind: "info"; readonly json: string }
@@ -53,7 +54,7 @@ export class WireReader {
         this.#neededBytes = bytes.length - at + 1;
         break;
       }
-      const words = utf8Text(bytes.subarray(at, end)).trimEnd();
+      const words = textAt(bytes, at, end - at).trimEnd();
       const size = sizeOf(words);
       if (size > this.#maxBytes) {
         return null;

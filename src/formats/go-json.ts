@@ -1,5 +1,8 @@
 // Encodes JSON like Go's encoding/json, with the same escapes, `omitempty` and sorted map keys.
 
+import { compareText } from "../base/text.ts";
+import { withoutLoneSurrogates } from "./json-surrogates.ts";
+
 const escaped = /[<>&\u2028\u2029]/g;
 const longNumber = /\d{16}/;
 const maxInt64 = 2n ** 63n - 1n;
@@ -11,7 +14,7 @@ export function goJson(value: unknown, indent = ""): string {
   const mayBeRounded = longNumber.test(plain) || plain.includes("e+");
   const text = mayBeRounded ? JSON.stringify(value, asInt64, indent) : plain;
   // In JSON these characters can only occur inside strings, so replacing them everywhere is safe.
-  return text.replace(escaped, escapeOf);
+  return withoutLoneSurrogates(text).replace(escaped, escapeOf);
 }
 
 /** The double that is nearest to the largest int64 is 2^63, and clients reject a whole response that contains it. */
@@ -36,7 +39,7 @@ function isEmpty(value: object): boolean {
 
 /** A map with its keys in order, as Go's encoder writes maps. */
 export function sortedMap<T>(map: Readonly<Record<string, T>>): Record<string, T> {
-  const keys = Object.keys(map).sort((first, second) => (first < second ? -1 : 1));
+  const keys = Object.keys(map).sort(compareText);
   return Object.fromEntries(keys.map((key) => [key, map[key] as T]));
 }
 

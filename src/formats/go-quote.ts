@@ -1,6 +1,7 @@
 // Quotes text like Go's %q, which is the format that clients expect inside error messages.
 
-const decoder: TextDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+import { escapedByte, isSurrogate, textOfBytes } from "../base/text.ts";
+
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
 
 const shortEscapes: ReadonlyMap<number, string> = new Map([
@@ -37,18 +38,7 @@ export function goQuoteCharacter(character: string): string {
 
 /** Bytes that are not UTF-8 become \xhh, one by one. */
 export function goQuoteBytes(bytes: Uint8Array): string {
-  let quoted = '"';
-  for (let at = 0; at < bytes.length; ) {
-    const character = characterAt(bytes, at);
-    if (character === null) {
-      quoted += `\\x${hex(bytes[at] ?? 0, 2)}`;
-      at++;
-    } else {
-      quoted += escaped(character.text);
-      at += character.length;
-    }
-  }
-  return `${quoted}"`;
+  return goQuote(textOfBytes(bytes));
 }
 
 function escaped(character: string): string {
@@ -58,7 +48,8 @@ function escaped(character: string): string {
     return short;
   }
   if (isSurrogate(code)) {
-    return "\uFFFD";
+    const byte = escapedByte(code);
+    return byte < 0 ? "\uFFFD" : `\\x${hex(byte, 2)}`;
   }
   if (printable.test(character)) {
     return character;
@@ -69,40 +60,6 @@ function escaped(character: string): string {
   return code > 0xffff ? `\\U${hex(code, 8)}` : `\\u${hex(code, 4)}`;
 }
 
-function isSurrogate(code: number): boolean {
-  return code >= 0xd800 && code <= 0xdfff;
-}
-
 function hex(value: number, digits: number): string {
   return value.toString(16).padStart(digits, "0");
-}
-
-/** Decodes the UTF-8 character at offset `at`. Returns null if the bytes there are invalid. */
-function characterAt(
-  bytes: Uint8Array,
-  at: number,
-): { readonly text: string; readonly length: number } | null {
-  const first = bytes[at] ?? 0;
-  const length = lengthFrom(first);
-  if (length === 0 || at + length > bytes.length) {
-    return null;
-  }
-  try {
-    return { text: decoder.decode(bytes.subarray(at, at + length)), length };
-  } catch {
-    return null;
-  }
-}
-
-function lengthFrom(first: number): number {
-  if (first < 0x80) {
-    return 1;
-  }
-  if (first >= 0xc2 && first <= 0xdf) {
-    return 2;
-  }
-  if (first >= 0xe0 && first <= 0xef) {
-    return 3;
-  }
-  return first >= 0xf0 && first <= 0xf4 ? 4 : 0;
 }

@@ -1,7 +1,8 @@
 // Formats and parses times and durations in Go's notation, which the configuration and the JSON of nats-server use.
 
-import { byteTextAt, byteTextBytes } from "../base/byte-text.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { textAt } from "../base/text.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
 import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";
@@ -50,7 +51,7 @@ export function goTime(nanos: bigint): string {
   const minutes = Math.floor(seconds / 60);
   const { bytes } = lastTime;
   if (minutes !== lastTime.minutes) {
-    const text = byteTextBytes(minuteText(minutes));
+    const text = utf8Bytes(minuteText(minutes));
     bytes.set(text);
     lastTime.minutes = minutes;
     lastTime.secondsAt = text.length;
@@ -65,7 +66,7 @@ export function goTime(nanos: bigint): string {
     end--;
   }
   bytes[end] = utcZone;
-  return byteTextAt(bytes, 0, end + 1);
+  return textAt(bytes, 0, end + 1);
 }
 
 function minuteText(sinceEpoch: number): string {

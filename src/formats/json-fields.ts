@@ -3,6 +3,7 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { maxJsonDepth, parseJsonText, syntaxErrorText } from "./exact-json.ts";
+import { withoutLoneSurrogates } from "./json-surrogates.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -12,7 +13,7 @@ export function parseJson(text: string): Result<unknown, string> {
     return refused("exceeded max depth");
   }
   try {
-    return accepted(JSON.parse(text));
+    return accepted(JSON.parse(withoutLoneSurrogates(text)));
   } catch {
     const { error } = parseJsonText(text);
     return refused(error === null ? "invalid JSON" : syntaxErrorText(error));
@@ -66,7 +67,9 @@ export function parseRelayedObject(text: string): Result<JsonObject, string> {
     typeof value === "number" && !Number.isSafeInteger(value) && context
       ? JSON.rawJSON(context.source)
       : value;
-  return parsed.ok && /\d{16}/.test(text) ? accepted(JSON.parse(text, keepExact)) : parsed;
+  return parsed.ok && /\d{16}/.test(text)
+    ? accepted(JSON.parse(withoutLoneSurrogates(text), keepExact))
+    : parsed;
 }
 
 export function isJsonObject(value: unknown): value is JsonObject {

@@ -1,7 +1,6 @@
 // Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's decoder. Kinds combine into the
 // shapes of whole messages. The first error in text order is the one reported. A `record` also encodes, from the same table.
 
-import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { guardedRead } from "../base/input-guard.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import {
@@ -149,16 +148,6 @@ export const plainText: Kind<string> = {
   read(value, state): string {
     return typeof value === "string" ? value : refusedType(value, state, this);
   },
-};
-
-/** Text that is part of a subject. It is converted to the internal form of one character per byte. */
-export const subjectText: Kind<string> = {
-  zero: "",
-  typeName: "string",
-  read(value, state): string {
-    return typeof value === "string" ? byteTextOf(value) : refusedType(value, state, this);
-  },
-  write: readableText,
 };
 
 export const flag: Kind<boolean> = {

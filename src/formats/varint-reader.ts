@@ -1,7 +1,7 @@
 // Decodes the output of formats/varint-writer.ts. Malformed input sets `isBroken` and never throws.
 
 import type { BufferPool } from "../base/buffer-pool.ts";
-import { byteTextAt, isByteTextAt } from "../base/byte-text.ts";
+import { isTextAt, textAt } from "../base/text.ts";
 import { wholeNumber } from "../base/whole-number.ts";
 
 /** A number up to 2^53 needs at most eight 7-bit groups. */
@@ -138,8 +138,8 @@ export class VarintReader {
     }
     const start = this.skip(size);
     const length = this.#at - start;
-    const isSame = isByteTextAt(likely, this.#bytes, start, length);
-    return isSame ? likely : byteTextAt(this.#bytes, start, length);
+    const isSame = isTextAt(likely, this.#bytes, start, length);
+    return isSame ? likely : textAt(this.#bytes, start, length);
   }
 
   #checked(value: number): number {

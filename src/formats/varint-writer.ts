@@ -1,7 +1,8 @@
 // Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
 import type { BufferPool } from "../base/buffer-pool.ts";
-import { type CopyBytes, copyBytes } from "../base/bytes.ts";
+import { type CopyBytes, copyBytes, utf8Bytes } from "../base/bytes.ts";
+import { writeAscii } from "../base/text.ts";
 import type { TextBytes } from "../base/text-bytes.ts";
 
 const firstCapacity = 256;
@@ -198,15 +199,18 @@ export class VarintWriter {
     }
   }
 
-  /** Writes the length, followed by the byte text. */
-  text(byteText: string): void {
-    const { length } = byteText;
-    this.number(length);
-    this.reserve(length);
-    for (let at = 0; at < length; at++) {
-      this.#bytes[this.#length + at] = byteText.charCodeAt(at);
+  /** Writes the length in bytes, followed by the encoded text. */
+  text(text: string): void {
+    const start = this.#length;
+    this.number(text.length);
+    this.reserve(text.length);
+    if (writeAscii(text, this.#bytes, this.#length)) {
+      this.#length += text.length;
+    } else {
+      const bytes = utf8Bytes(text);
+      this.#length = start;
+      this.range(bytes, 0, bytes.length);
     }
-    this.#length += length;
   }
 
   /** Like `text`. */

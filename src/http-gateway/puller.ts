@@ -1,6 +1,6 @@
 // Sends pull requests to one consumer, one at a time, and separates its deliveries from its status messages.
 
-import { byteTextOf } from "../base/byte-text.ts";
+import { utf8Length } from "../base/text.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { ReceivedMessage } from "../client/client-connection.ts";
 import { goTime } from "../formats/go-time.ts";
@@ -107,7 +107,7 @@ export class Puller implements Disposable {
 
   #count({ subject, reply, header, payload }: ReceivedMessage): void {
     this.#received += 1;
-    this.#remainingBytes -= byteTextOf(subject + reply).length + header.length + payload.length;
+    this.#remainingBytes -= utf8Length(subject + reply) + header.length + payload.length;
     if (this.#received >= this.#batch || this.#remainingBytes <= 0) {
       this.state = "complete";
     }

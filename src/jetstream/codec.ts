@@ -2,6 +2,7 @@
 // the format on disk and on the wire.
 
 import { assert } from "../base/assert.ts";
+import { nameOfStored, storedName } from "../base/latin1-text.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 
@@ -76,6 +77,12 @@ export function text<T extends string>(pattern?: RegExp): Codec<T> {
     },
   };
 }
+
+/** The name of an account, server, cluster, tag or domain. */
+export const configuredName: Codec<string> = {
+  write: (writer, value) => writer.text(storedName(value)),
+  read: (reader) => nameOfStored(reader.text()),
+};
 
 export function list<T>(item: Codec<T>): Codec<readonly T[]> {
   return {

@@ -1,7 +1,6 @@
 // Finds the guarantees that an update removes, and those that the server requires and a stream lacks. They are chosen in metadata,
 // which a tool that does not know it drops from an update.
 
-import { readableText } from "../base/byte-text.ts";
 import { type StreamGuarantee, streamGuarantees } from "../base/stream-guarantee.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
 import { deadLetterSubjectOf } from "./consumer/config/dead-letter-config.ts";
@@ -86,7 +85,7 @@ export function unmetRequirement(
   config: StreamConfig,
   settings: EngineSettings,
 ): string | null {
-  const name = readableText(config.name);
+  const { name } = config;
   const unmet = settings.requiredGuarantees
     .filter((rule) => (rule.account ?? account) === account)
     .filter(({ streams }) => streams.some((pattern) => matches(pattern, name)))

@@ -1,7 +1,6 @@
 // Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
-import { byteTextOf } from "../base/byte-text.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -145,7 +144,7 @@ export class Gateways implements GatewayGossip, Disposable {
     }
     const { log, crypto } = host;
     const hashes = [gatewayHash(name, crypto), gatewayHash(id, crypto)] as const;
-    broker.fabric.links.nameGateway(...hashes, byteTextOf(name));
+    broker.fabric.links.nameGateway(...hashes, name);
     this.#listener.warnIfInsecure([this.#options, ...this.#options.gateways]);
     log.notice(`Gateway name is ${name}`);
     try {

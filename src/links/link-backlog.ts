@@ -1,8 +1,8 @@
 // Keeps the messages for an outbound gateway or a hub while the link moves, and sends them on the next link. Clients are paused
 // meanwhile, but streams continue to send acknowledgements and deliveries.
 
-import { byteTextAt } from "../base/byte-text.ts";
 import { concatBytes } from "../base/bytes.ts";
+import { textAt } from "../base/text.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { takeFinalWrites } from "../broker/connection/final-writes.ts";
@@ -22,7 +22,7 @@ export interface MovingLink {
   readonly linkOptions: LinkOptions;
   /** Writes all messages to this slot, or with null to the usual connections again. */
   divertAll(to: SlotIndex | null): void;
-  /** The connection for a frame with this first argument, which is byte text. Null if the frame must not be sent. */
+  /** The connection for a frame with this first argument. Null if the frame must not be sent. */
   carrierOf(accountOrSubject: string): Connection | null;
   log(level: "warn", text: string): void;
 }
@@ -104,7 +104,7 @@ export class LinkBacklog {
         return;
       }
       const payload = chunk.indexOf(lineFeed) + 1;
-      const words = byteTextAt(chunk, 0, payload).split(" ");
+      const words = textAt(chunk, 0, payload).split(" ");
       const end = payload + Number(words.at(-1)) + "\r\n".length;
       this.#latest.carrierOf(words[1] ?? "")?.write(chunk.subarray(0, end));
       left -= Math.max(minFrameBytes, end);

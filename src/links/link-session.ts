@@ -2,9 +2,9 @@
 // peer and closes the link. The route, gateway and leaf node sessions interpret INFO and CONNECT.
 
 import type { Account } from "../accounts/account.ts";
-import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { utf8Text } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
+import { textAt, textOfBytes } from "../base/text.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type ConnectionRecord, recordOf } from "../broker/connection/connection-record.ts";
@@ -166,7 +166,7 @@ export abstract class LinkSession implements Link {
   /** Receives the text of an -ERR, without its quotes. The connection is still open. */
   protected abstract onError(text: string): void;
   /**
-   * Handles, as byte text, interest that the fabric left undecided and lines specific to one kind of link. Returns false for an
+   * Handles interest that the fabric left undecided and lines specific to one kind of link. Returns false for an
    * unknown line.
    */
   protected abstract onLine(line: string): boolean;
@@ -264,8 +264,7 @@ export abstract class LinkSession implements Link {
   #pass(op: PendingOp, isTraced: boolean): void {
     const { broker } = this.deps;
     const named = originOf(op, this.account === null);
-    const account =
-      this.account ?? broker.accountNamed(accountOfField(readableText(named.account)));
+    const account = this.account ?? broker.accountNamed(accountOfField(named.account));
     if (account === null) {
       return;
     }
@@ -318,7 +317,7 @@ export abstract class LinkSession implements Link {
         this.onError(utf8Text(rest).trim().replace(/^'|'$/g, ""));
         return;
       default:
-        if (!(this.#takeMoveLine(verb) || this.onLine(byteTextAt(line, 0, line.length)))) {
+        if (!(this.#takeMoveLine(verb) || this.onLine(textOfBytes(line)))) {
           this.log("error", `parser ERROR, proto='${redactedInput(line)}...'`);
           this.end(violation.unknownOperation);
         }
@@ -656,7 +655,7 @@ export abstract class LinkSession implements Link {
   }
 }
 
-/** Parses the fields of a link message that precede the subject, as byte text. */
+/** Parses the fields of a link message that precede the subject. */
 function originOf(op: PendingOp, namesAccount: boolean): NamedOrigin {
   const words = wordsAt(op, op.sidStart, op.sidLength);
   const account = namesAccount ? (words.pop() ?? "") : "";
@@ -678,8 +677,8 @@ function messageOf(
     link,
     account,
     cluster,
-    subject: byteTextAt(op.bytes, op.subjectStart, op.subjectLength),
-    reply: byteTextAt(op.bytes, op.replyStart, op.replyLength),
+    subject: textAt(op.bytes, op.subjectStart, op.subjectLength),
+    reply: textAt(op.bytes, op.replyStart, op.replyLength),
     queues: wordsAt(op, op.queueStart, op.queueLength),
     headers: op.bytes.slice(op.headerStart, bodyStart),
     body: op.bytes.slice(bodyStart, op.headerStart + op.bodyLength),
@@ -687,7 +686,7 @@ function messageOf(
 }
 
 function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] {
-  return byteTextAt(bytes, start, length)
+  return textAt(bytes, start, length)
     .split(whitespace)
     .filter((word) => word !== "");
 }

@@ -1,8 +1,8 @@
 // Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
-import { byteTextAt, readableText } from "../base/byte-text.ts";
 import { utf8Bytes } from "../base/bytes.ts";
 import { NetworkError } from "../base/server-error.ts";
+import { textAt, utf8Length } from "../base/text.ts";
 import { Timer } from "../base/timer.ts";
 import type { LeafnodeProxy } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../formats/address.ts";
@@ -51,7 +51,7 @@ class Tunnel implements SocketHandlers {
   readonly #open: (socket: Socket) => SocketHandlers;
   readonly #fail: (error: NetworkError) => void;
   readonly #deadline = new Timer();
-  /** The response so far, as byte text. */
+  /** The response so far. */
   #text = "";
   #isOver = false;
 
@@ -77,8 +77,8 @@ class Tunnel implements SocketHandlers {
     if (this.#isOver) {
       return;
     }
-    const chunkStart = this.#text.length;
-    this.#text += byteTextAt(chunk, 0, Math.min(chunk.length, maxHeadBytes));
+    const chunkStart = utf8Length(this.#text);
+    this.#text += textAt(chunk, 0, Math.min(chunk.length, maxHeadBytes));
     const end = this.#text.indexOf(headEnd);
     if (end < 0) {
       if (this.#text.length >= maxHeadBytes) {
@@ -88,14 +88,14 @@ class Tunnel implements SocketHandlers {
     }
     const [, status = ""] = /^HTTP\/1\.[01] ([^\r]*)/.exec(this.#text) ?? [];
     if (!status.startsWith("200")) {
-      this.#giveUp(`proxy CONNECT failed: ${readableText(status)}`);
+      this.#giveUp(`proxy CONNECT failed: ${status}`);
       return;
     }
     this.#isOver = true;
     this.#deadline.stop();
     const handlers = this.#open(this.#socket);
     this.#socket.redirect(handlers);
-    const rest = chunk.slice(end + headEnd.length - chunkStart);
+    const rest = chunk.slice(utf8Length(this.#text.slice(0, end)) + headEnd.length - chunkStart);
     if (rest.length > 0) {
       handlers.data(rest);
     }

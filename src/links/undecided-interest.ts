@@ -5,14 +5,13 @@ import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { Permissions } from "../accounts/permissions.ts";
 import { assert } from "../base/assert.ts";
-import { readableText } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { accountOfField } from "../protocol/account-field.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 
 /**
- * The limit on buffered interest (byte text) for unknown accounts. A peer that exceeds it must resend its interest when an
+ * The limit on buffered interest for unknown accounts. A peer that exceeds it must resend its interest when an
  * account is opened.
  */
 const maxBufferedEntries = 1_000_000;
@@ -54,15 +53,14 @@ export class UndecidedInterest {
     this.#deps = deps;
   }
 
-  /** Handles a line in byte text. Returns false if the line is not about interest. */
+  /** Handles a line. Returns false if the line is not about interest. */
   take(route: InterestSender, line: string): boolean {
     const own = route.poolSlot?.account ?? null;
     const advertised = readInterest(line, own === null);
     if (advertised === null) {
       return false;
     }
-    const account =
-      own ?? this.#deps.accounts.find(accountOfField(readableText(advertised.account)));
+    const account = own ?? this.#deps.accounts.find(accountOfField(advertised.account));
     if (account?.isOpen) {
       this.#apply(route, account, advertised);
     } else {
@@ -87,9 +85,8 @@ export class UndecidedInterest {
     };
     if (!isWanted) {
       fabric.links.unsubscribe(interest);
-    } else if (permissions()?.maySubscribe(readableText(subject), readableText(queue)) === false) {
-      const what = readableText(subject);
-      route.log("debug", `Can not export "${what}", ignoring remote subscription request`);
+    } else if (permissions()?.maySubscribe(subject, queue) === false) {
+      route.log("debug", `Can not export "${subject}", ignoring remote subscription request`);
     } else {
       fabric.links.subscribe({ ...interest, weight });
     }

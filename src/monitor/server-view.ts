@@ -103,7 +103,7 @@ export interface LeafnodeRecord {
   readonly compression: string;
 }
 
-/** An account's interest in a remote cluster. Strings are byte text. */
+/** An account's interest in a remote cluster. */
 export interface AccountInterest {
   readonly name: string;
   readonly subscriptions: readonly SubscriptionRecord[];
@@ -209,7 +209,7 @@ export interface ServerView extends SystemView {
   throttling(): RateLimiterStatus;
   oidcIssuers(): readonly IssuerStatus[];
   closedConnections(): readonly ClosedConnectionRecord[];
-  /** The connection's subscriptions, or those it had when it closed, as byte text. May be iterated over several turns. */
+  /** The connection's subscriptions, or those it had when it closed. May be iterated over several turns. */
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;

@@ -1,6 +1,7 @@
 // Accepts MQTT connections for the broker, and keeps the MQTT state of each account that uses MQTT.
 
 import type { Account } from "../accounts/account.ts";
+import { textOfBytes } from "../base/text.ts";
 import type { AccountListener } from "../broker/broker.ts";
 import type { ConnectionOrigin } from "../broker/connection/connection-origin.ts";
 import { startHandshake } from "../broker/connection/handshake.ts";
@@ -11,7 +12,7 @@ import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { reservedQueue } from "../subjects/reserved.ts";
 import { isValidLiteral } from "../subjects/subject.ts";
 import type { PendingOp } from "../wasm/fabric-ops.ts";
-import { arrivedMessage, blockText } from "./message/message.ts";
+import { arrivedMessage } from "./message/message.ts";
 import { RowMessages } from "./message/row-messages.ts";
 import { internalPrefix } from "./message/topics.ts";
 import { reasonCode } from "./packet/codes.ts";
@@ -184,7 +185,7 @@ export class MqttBroker implements AccountListener {
 
   #retainFromNats(account: Account, subject: string, op: PendingOp): void {
     const bodyStart = op.headerStart + op.headerLength;
-    const block = blockText(op.bytes.subarray(op.headerStart, bodyStart));
+    const block = textOfBytes(op.bytes.subarray(op.headerStart, bodyStart));
     const payload = op.bytes.subarray(bodyStart, op.headerStart + op.bodyLength);
     // The reply subject is left out: it is usually the inbox of one request, and of no use to later subscribers.
     const message = arrivedMessage(subject, "", block, payload, this.#deps.clock.wallMillis());

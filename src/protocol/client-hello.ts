@@ -1,7 +1,7 @@
 // Extracts the server name (SNI) from a TLS ClientHello, so that the server can choose a certificate. A malformed hello yields no
 // name; the TLS handshake reports the error.
 
-import { byteTextAt } from "../base/byte-text.ts";
+import { textAt } from "../base/text.ts";
 
 const recordHeader = 5;
 const handshakeHeader = 4;
@@ -56,7 +56,7 @@ function nameIn(hello: Uint8Array): string | null {
       const start = at + 9;
       const end = start + numberAt(hello, at + 7, 2);
       return end <= hello.length && end > start
-        ? byteTextAt(hello, start, end - start).toLowerCase()
+        ? textAt(hello, start, end - start).toLowerCase()
         : null;
     }
     at += 4 + length;

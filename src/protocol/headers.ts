@@ -2,6 +2,8 @@
 // line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
 
 import { concatBytes, utf8Bytes } from "../base/bytes.ts";
+import { textOfBytes } from "../base/text.ts";
+import { trim } from "../base/trim.ts";
 export interface HeaderStatus {
   /** 0 if the block has no status. */
   readonly code: number;
@@ -14,7 +16,6 @@ const lineFeed = 0x0a;
 const colon = 0x3a;
 const space = 0x20;
 
-const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const empty: Uint8Array = new Uint8Array(0);
 
 interface Line {
@@ -38,7 +39,7 @@ export function headerBlock(
 /** Status and description of the first line, "503" or "408 Request Timeout". */
 export function statusOf(block: Uint8Array): HeaderStatus {
   const first = linesOf(block).next().value;
-  const text = first === undefined ? "" : decoder.decode(block.subarray(first.start, first.end));
+  const text = first === undefined ? "" : textOfBytes(block.subarray(first.start, first.end));
   const found = text.startsWith(versionLine)
     ? /^\s*(\d{3})(?:\s(.*))?$/.exec(text.slice(versionLine.length))
     : null;
@@ -62,7 +63,7 @@ export function headerEntries(block: Uint8Array): readonly (readonly [string, st
   for (const line of headerLinesOf(block)) {
     const at = block.subarray(line.start, line.end).indexOf(colon);
     if (at > 0) {
-      const key = decoder.decode(block.subarray(line.start, line.start + at));
+      const key = textOfBytes(block.subarray(line.start, line.start + at));
       entries.push([key, valueIn(block, line, at)]);
     }
   }
@@ -94,7 +95,7 @@ export function withoutHeaders(
 ): Uint8Array {
   return withoutLines(block, (line) => {
     const at = block.subarray(line.start, line.end).indexOf(colon);
-    return at > 0 && isUnwanted(decoder.decode(block.subarray(line.start, line.start + at)));
+    return at > 0 && isUnwanted(textOfBytes(block.subarray(line.start, line.start + at)));
   });
 }
 
@@ -117,7 +118,7 @@ function withoutLines(block: Uint8Array, isUnwanted: (line: Line) => boolean): U
 
 /** Replaces the separators in the key and the value, so that neither can inject a header line. */
 function headerLine(key: string, value: string): string {
-  return `${key.replace(/[\r\n:]/g, "_")}: ${oneLine(value).trim()}\r\n`;
+  return `${key.replace(/[\r\n:]/g, "_")}: ${trim(oneLine(value), " \t")}\r\n`;
 }
 
 /** Replaces CR and LF in text that becomes part of a header line. */
@@ -185,5 +186,5 @@ function valueIn(block: Uint8Array, line: Line, keyLength: number): string {
   while (start < line.end && block[start] === space) {
     start++;
   }
-  return decoder.decode(block.subarray(start, line.end));
+  return textOfBytes(block.subarray(start, line.end));
 }

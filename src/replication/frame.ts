@@ -1,10 +1,10 @@
 // Encodes and decodes the frames that servers exchange for replication. A frame holds typed items for many groups. Decoding stops
 // at the first invalid item.
 
-import { isByteTextAt } from "../base/byte-text.ts";
-import { ByteTextCache } from "../base/byte-text-cache.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { Spares } from "../base/spares.ts";
+import { isTextAt } from "../base/text.ts";
+import { TextCache } from "../base/text-cache.ts";
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 import { noBytes, type SnapshotPoint } from "../raft/entry.ts";
@@ -333,7 +333,7 @@ export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly 
 }
 
 /** Every item repeats the names of its group and members. The cache is created on first use, because only clusters need it. */
-let names: ByteTextCache | null = null;
+let names: TextCache | null = null;
 
 /** The names of the previous item, which usually repeat. The cache would need a new DataView for each frame. */
 const lastNames: string[] = ["", "", ""];
@@ -342,8 +342,8 @@ function readName(reader: VarintReader, bytes: Uint8Array, position: number): st
   const start = reader.skip(reader.number());
   const length = reader.offset - start;
   let name = lastNames[position] ?? "";
-  if (!isByteTextAt(name, bytes, start, length)) {
-    names ??= new ByteTextCache();
+  if (!isTextAt(name, bytes, start, length)) {
+    names ??= new TextCache();
     name = names.at(bytes, start, length);
     lastNames[position] = name;
   }

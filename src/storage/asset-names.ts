@@ -1,7 +1,7 @@
 // Converts account, stream and consumer names to directory names and back, escaping characters that a file system may reject. An
 // escaped name never starts with a dot, so such names are reserved for the server's own files.
 
-import { byteTextOf, readableText } from "../base/byte-text.ts";
+import { bytesAsLatin1, textOfLatin1 } from "../base/latin1-text.ts";
 
 /** The longest file name that common file systems accept, in bytes. The longest stream or consumer name has the same length. */
 const maxDirectoryBytes = 255;
@@ -14,13 +14,21 @@ const escapes = /%u([0-9A-F]{4})|%([0-9A-F]{2})/g;
  * If escaping makes a name too long, its bytes are used as they are, with `*` for `%`. Such a directory name has a character that
  * would have been escaped, so it cannot be taken for an escaped one.
  */
+function directoryOf(name: string, characters: string): string {
+  const directory = escapedName(characters);
+  return directory.length <= maxDirectoryBytes || needsEscapes.test(name) || !name.isWellFormed()
+    ? directory
+    : name.replaceAll("%", "*");
+}
+
+/** The directory of a stream or consumer, in which an escape represents one byte. */
 export function directoryName(name: string): string {
-  const directory = escapedName(name);
-  if (directory.length <= maxDirectoryBytes || needsEscapes.test(name)) {
-    return directory;
-  }
-  const text = readableText(name);
-  return byteTextOf(text) === name ? text.replaceAll("%", "*") : directory;
+  return directoryOf(name, bytesAsLatin1(name));
+}
+
+/** The directory of an account, in which an escape represents one UTF-16 code unit. */
+export function accountDirectoryName(account: string): string {
+  return directoryOf(account, account);
 }
 
 function escapedName(name: string): string {
@@ -35,13 +43,20 @@ function escapedName(name: string): string {
 
 /** Returns null for a name that `directoryName` cannot have produced. */
 export function nameOfDirectory(directory: string): string | null {
-  const name = directory.replace(
-    escapes,
-    (_, wide: string | undefined, narrow: string | undefined) =>
-      String.fromCharCode(Number.parseInt(wide ?? narrow ?? "0", 16)),
+  const names = [textOfLatin1(unescaped(directory)), directory.replaceAll("*", "%")];
+  return names.find((one) => directoryName(one) === directory) ?? null;
+}
+
+/** Returns null for a name that `accountDirectoryName` cannot have produced. */
+export function accountOfDirectory(directory: string): string | null {
+  const names = [unescaped(directory), directory.replaceAll("*", "%")];
+  return names.find((one) => accountDirectoryName(one) === directory) ?? null;
+}
+
+function unescaped(directory: string): string {
+  return directory.replace(escapes, (_, wide: string | undefined, narrow: string | undefined) =>
+    String.fromCharCode(Number.parseInt(wide ?? narrow ?? "0", 16)),
   );
-  const unescaped = byteTextOf(directory.replaceAll("*", "%"));
-  return [name, unescaped].find((one) => directoryName(one) === directory) ?? null;
 }
 
 function escaped(name: string, at: number): string {

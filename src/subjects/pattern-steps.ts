@@ -2,6 +2,8 @@
 // matcher state is a single number. Patterns with wildcards at the same positions share one byte trie and one state, so many
 // patterns cost little more than one.
 
+import { utf8Bytes } from "../base/bytes.ts";
+import { byteCharacter, utf8Length } from "../base/text.ts";
 import { anyTail, anyToken, separator, tokensOf } from "./tokens.ts";
 
 const dot = separator.charCodeAt(0);
@@ -33,9 +35,8 @@ export class PatternSteps {
   readonly #nodes: Int32Array;
   #nodeCount = 0;
 
-  /** The patterns are byte text (one character per byte). */
   constructor(patterns: readonly string[]) {
-    const max = patterns.reduce((sum, pattern) => sum + pattern.length + 1, 0);
+    const max = patterns.reduce((sum, pattern) => sum + utf8Length(pattern) + 1, 0);
     this.#nodes = new Int32Array(max * nodeWords);
     if (patterns.length === 1) {
       this.#write(patterns[0] ?? "", this.#newNode(0));
@@ -120,16 +121,17 @@ export class PatternSteps {
     return [...roots.values()].map((root) => root * 2);
   }
 
-  #write(pattern: string, root: number): void {
+  #write(text: string, root: number): void {
+    const pattern = utf8Bytes(text);
     let node = root;
     for (let at = 0; at < pattern.length; at++) {
+      const byte = pattern[at] ?? 0;
       const isLast = at === pattern.length - 1;
       const isWholeToken =
-        (at === 0 || pattern.charCodeAt(at - 1) === dot) &&
-        (isLast || pattern.charCodeAt(at + 1) === dot);
-      const wildcard = isWholeToken ? wildcardOf(pattern.charAt(at), isLast) : 0;
+        (at === 0 || pattern[at - 1] === dot) && (isLast || pattern[at + 1] === dot);
+      const wildcard = isWholeToken ? wildcardOf(byteCharacter(byte), isLast) : 0;
       if (wildcard === 0) {
-        node = this.#childFor(node, pattern.charCodeAt(at));
+        node = this.#childFor(node, byte);
       } else {
         this.#mark(node, wildcard);
       }

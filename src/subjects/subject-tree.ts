@@ -56,7 +56,7 @@ export class SubjectTree {
     return this.#records.arena.memoryBytes + this.#key.bytes.length + 128;
   }
 
-  /** Returns the handle of a subject, which is given as byte text. */
+  /** Returns the handle of a subject. */
   find(subject: string): number {
     return this.findBytes(this.#key.set(subject));
   }
@@ -148,7 +148,7 @@ export class SubjectTree {
     words[at] = ((words[at] ?? 0) & ~(staleFirst | staleLast)) | staleFlags;
   }
 
-  /** Returns whether the tree is non-empty and every subject starts with this byte text. Only the root is examined. */
+  /** Returns whether the tree is non-empty and every subject starts with this text. Only the root is examined. */
   allBegin(prefix: string | null): boolean {
     if (prefix === null || this.#root === 0) {
       return false;

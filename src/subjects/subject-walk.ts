@@ -1,7 +1,8 @@
 // Traverses a subject tree in byte order without modifying it, either completely or only along the branches that may match a set
 // of patterns.
 
-import { byteTextAt } from "../base/byte-text.ts";
+import { utf8Bytes } from "../base/bytes.ts";
+import { textAt } from "../base/text.ts";
 import { WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {
@@ -28,10 +29,10 @@ export class SubjectBytes {
   bytes: Uint8Array = new Uint8Array(64);
   length = 0;
   /** Only subjects that sort after this one are visited. Null once the walk has passed it. */
-  #after: string | null;
+  #after: Uint8Array | null;
 
   constructor(after: string) {
-    this.#after = after === "" ? null : after;
+    this.#after = after === "" ? null : utf8Bytes(after);
   }
 
   /** True if every subject with the current prefix sorts before `#after`, so that the branch can be skipped. */
@@ -52,10 +53,10 @@ export class SubjectBytes {
   }
 
   /** Compares only up to the length of the shorter of the two. */
-  #compareWith(text: string): number {
+  #compareWith(text: Uint8Array): number {
     const shared = Math.min(this.length, text.length);
     for (let at = 0; at < shared; at++) {
-      const difference = (this.bytes[at] ?? 0) - text.charCodeAt(at);
+      const difference = (this.bytes[at] ?? 0) - (text[at] ?? 0);
       if (difference !== 0) {
         return difference;
       }
@@ -63,9 +64,8 @@ export class SubjectBytes {
     return 0;
   }
 
-  /** The subject as byte text. */
   get text(): string {
-    return byteTextAt(this.bytes, 0, this.length);
+    return textAt(this.bytes, 0, this.length);
   }
 
   add(page: Uint8Array, start: number, count: number): void {
@@ -94,7 +94,7 @@ export class SubjectBytes {
 
 /** Where a walk has stopped. The next one continues there, even if the tree has changed. */
 export class WalkPosition {
-  /** All subjects up to this byte text have been passed. It need not be a subject itself. */
+  /** All subjects up to this text have been passed. It need not be a subject itself. */
   after: string;
   /** The walk stops when it has visited this many more nodes, matching or not. */
   nodesLeft: number = Number.POSITIVE_INFINITY;

@@ -2,8 +2,10 @@
 // Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { textAt } from "../base/text.ts";
 import {
   type CutName,
   looksLikeFunction,
@@ -32,8 +34,6 @@ interface SubjectShape {
 
 const invalidSubject = "invalid subject";
 const space = /[\t\n\f\r ]/;
-const utf8Encoder: TextEncoder = new TextEncoder();
-const utf8Decoder: TextDecoder = new TextDecoder();
 
 export class SubjectTransform {
   readonly source: string;
@@ -210,7 +210,7 @@ export function partitionOf(key: string, buckets: number): number {
     return 0;
   }
   let hash = 0x811c9dc5;
-  for (const byte of utf8Encoder.encode(key)) {
+  for (const byte of utf8Bytes(key)) {
     hash = Math.imul(hash ^ byte, 0x01000193);
   }
   return (hash >>> 0) % (buckets >>> 0);
@@ -308,14 +308,11 @@ function mappingDestinationError(destination: string): string | null {
 
 /** `size` is in bytes. The token is returned unchanged unless the size is positive and less than its length. */
 function cut(token: string, name: CutName, size: number): string {
-  const bytes = utf8Encoder.encode(token);
+  const bytes = utf8Bytes(token);
   if (size <= 0 || size >= bytes.length) {
     return token;
   }
-  const part = (from: number, to: number): string =>
-    bytes.length === token.length
-      ? token.slice(from, to)
-      : utf8Decoder.decode(bytes.subarray(from, to));
+  const part = (from: number, to: number): string => textAt(bytes, from, to - from);
   switch (name) {
     case "left":
       return part(0, size);

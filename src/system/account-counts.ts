@@ -2,7 +2,6 @@
 // request. The global account's count is not announced.
 
 import { globalAccountName } from "../accounts/account-registry.ts";
-import { byteTextOf } from "../base/byte-text.ts";
 import { PendingTable } from "../base/pending-table.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
@@ -31,8 +30,8 @@ export class AccountCounts implements Disposable {
   announceChange(account: string): void {
     if (account !== globalAccountName) {
       this.announce(account, [
-        byteTextOf(`$SYS.SERVER.ACCOUNT.${account}.CONNS`),
-        byteTextOf(`$SYS.ACCOUNT.${account}.SERVER.CONNS`),
+        `$SYS.SERVER.ACCOUNT.${account}.CONNS`,
+        `$SYS.ACCOUNT.${account}.SERVER.CONNS`,
       ]);
     }
   }
@@ -40,7 +39,7 @@ export class AccountCounts implements Disposable {
   /** Makes older servers in other clusters switch the account to interest-only mode. */
   announceLeafnode(account: string): void {
     const { channel, stamps } = this.#deps;
-    const subject = byteTextOf(`$SYS.ACCOUNT.${account}.LEAFNODE.CONNECT`);
+    const subject = `$SYS.ACCOUNT.${account}.LEAFNODE.CONNECT`;
     channel.publish(subject, goJson({ server: stamps.next(), acc: account }));
   }
 

@@ -1,7 +1,6 @@
 // Serves the system account requests that update, list and delete account JWTs. It defines the subjects and the reply format, and
 // leaves the JWTs to the ClaimsStore. Every server sends its own reply.
 
-import { readableText } from "../base/byte-text.ts";
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { SystemParts } from "./replies.ts";
@@ -110,7 +109,7 @@ export class ClaimsRequests implements Disposable {
 }
 
 function tokenOf({ subject }: PassingMessage, position: number): string {
-  return readableText(subject.split(".")[position] ?? "");
+  return subject.split(".")[position] ?? "";
 }
 
 function textOf({ body }: PassingMessage): string {

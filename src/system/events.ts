@@ -1,7 +1,6 @@
 // Publishes system events for client connects, disconnects and authentication failures, and for this server's lame duck mode and
 // shutdown.
 
-import { byteTextOf } from "../base/byte-text.ts";
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
@@ -39,7 +38,7 @@ export class SystemEvents implements ConnectionListener {
   onConnected(connection: ConnectionRecord): void {
     const { channel, counts } = this.#deps;
     counts.announceChange(connection.account);
-    const subject = byteTextOf(`$SYS.ACCOUNT.${connection.account}.CONNECT`);
+    const subject = `$SYS.ACCOUNT.${connection.account}.CONNECT`;
     if (channel.hasInterest(subject)) {
       const head = this.#head(connectType, this.#deps.clock.wallNanos());
       channel.publish(subject, goJson({ ...head, client: clientBody(connection, null) }));
@@ -70,7 +69,7 @@ export class SystemEvents implements ConnectionListener {
 
   /** Called when a connection that never authenticated has closed. */
   onRefusedClosed(connection: ClosedConnectionRecord): void {
-    const subject = byteTextOf(`$SYS.ACCOUNT.${connection.account}.DISCONNECT`);
+    const subject = `$SYS.ACCOUNT.${connection.account}.DISCONNECT`;
     this.#sendDisconnect(subject, connection, connection.stopNanos, connection.reason);
   }
 

@@ -1,6 +1,5 @@
 // Serves the simple system requests: user info, and the number of subscribers of a subject.
 
-import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -31,10 +30,7 @@ export class InfoRequests implements Disposable {
   constructor(deps: InfoRequestDeps) {
     this.#deps = deps;
     this.#onHere("$SYS.REQ.USER.*.INFO", (message) =>
-      this.#replyWithUserInfo(
-        message,
-        readableText(message.subject.split(".")[accountToken] ?? ""),
-      ),
+      this.#replyWithUserInfo(message, message.subject.split(".")[accountToken] ?? ""),
     );
     this.#onHere("$SYS.REQ.USER.INFO", (message) =>
       this.#replyWithUserInfo(message, deps.systemAccount),
@@ -117,10 +113,9 @@ export class InfoRequests implements Disposable {
     const { view, replies } = this.#deps;
     const interest = hasWildcard(subject)
       ? withinPattern(view, account, subject)
-      : view.matching(account, byteTextOf(subject));
+      : view.matching(account, subject);
     const counted = interest.filter(
-      (found) =>
-        found.connectionId !== 0 && (queue === null || readableText(found.queue) === queue),
+      (found) => found.connectionId !== 0 && (queue === null || found.queue === queue),
     );
     replies.sendBare(request, String(counted.length));
   }
@@ -147,7 +142,7 @@ function withinPattern(
   pattern: string,
 ): readonly InterestStats[] {
   return Array.from(view.interestIn(account, Number.MAX_SAFE_INTEGER)).filter((found) =>
-    isSubset(readableText(found.subject), pattern),
+    isSubset(found.subject, pattern),
   );
 }
 

@@ -37,8 +37,7 @@ export interface SystemParts extends Pick<Host, "clock" | "timers"> {
 }
 
 /**
- * Defines access to the system account: an internal client in it, and a check for subscription interest. Subjects are byte text,
- * as in messages.
+ * Defines access to the system account: an internal client in it, and a check for subscription interest.
  */
 export interface SystemChannel {
   /** Returns the number of receivers; each remote server counts as one. */

@@ -1,7 +1,6 @@
 // Serves $SYS.REQ.SERVER and $SYS.REQ.ACCOUNT requests: maps subjects to monitoring endpoints, applies the server filters and
 // wraps the replies. The content comes from the PageSource.
 
-import { readableText } from "../base/byte-text.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goJson } from "../formats/go-json.ts";
@@ -163,7 +162,7 @@ export class SystemRequests implements Disposable {
 }
 
 function accountOf(request: Request): string {
-  return readableText(request.subject.split(".")[accountToken] ?? "");
+  return request.subject.split(".")[accountToken] ?? "";
 }
 
 /** Returns null for an action that succeeded, whose reply has no data. */

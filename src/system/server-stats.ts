@@ -65,7 +65,7 @@ export interface AccountTraffic
   readonly carriedBy?: (links: LinkGroup) => Pick<TrafficStats, "received" | "sent">;
 }
 
-/** A subscription in an account. Its strings are byte text. */
+/** A subscription in an account. */
 export interface InterestStats extends SubscriptionRecord {
   /** The connection's account, which for a stream import differs from the account that holds the subscription. */
   readonly account: string;

@@ -38,7 +38,7 @@ export interface SystemView {
   requester(slot: PassingMessage["origin"]): RequesterDetails | undefined;
   /** The client with this connection id; undefined if the connection is not open. */
   requesterOf(connectionId: number): RequesterDetails | undefined;
-  /** The account's subscriptions that match this subject (byte text), including all queue group members. */
+  /** The account's subscriptions that match this subject, including all queue group members. */
   matching(account: string, subject: string): readonly InterestStats[];
   /** Up to `limit` of an account's subscriptions, in no particular order, each read lazily. */
   interestIn(account: string, limit: number): Iterable<InterestStats>;

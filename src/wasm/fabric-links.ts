@@ -1,4 +1,4 @@
-// Defines the part of the fabric's interface (fabric.ts) that serves routes, gateways and leaf nodes. Strings are byte text.
+// Defines the part of the fabric's interface (fabric.ts) that serves routes, gateways and leaf nodes.
 
 import type {
   AccountIndex,
@@ -84,7 +84,7 @@ export interface AccountShare {
   readonly of: number;
 }
 
-/** Interest advertised by a link. Strings are byte text. */
+/** Interest advertised by a link. */
 export interface LinkInterest {
   readonly link: SlotIndex;
   readonly account: AccountIndex;

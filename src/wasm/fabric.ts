@@ -1,8 +1,7 @@
 // Defines the interface of the fabric, the server's hot path: slots (connections), accounts, interest, permissions, outboxes
 // (per-connection output buffers) and handoff rows (messages passed to TypeScript). WasmFabric implements it over assembly/, and
 // the plain TypeScript twin in test/reference must produce the same bytes.
-// The fabric has no access to sockets, JSON, configuration or a clock. Strings passed to and from it are byte text, one character
-// per byte (base/byte-text.ts), which preserves bytes that are not valid UTF-8.
+// The fabric has no access to sockets, JSON, configuration or a clock.
 
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";

@@ -1,9 +1,9 @@
 // Publishes messages that originate inside the server: each is staged in WASM memory, then published with one call. Accounts are
 // identified by the module's handles.
 
-import { byteTextAt } from "../base/byte-text.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
+import { textAt } from "../base/text.ts";
 import type { PublishOptions } from "./fabric.ts";
 import { noSlot, type SlotIndex } from "./fabric-handles.ts";
 import { type FieldGuard, refusedField } from "./field-guard.ts";
@@ -70,8 +70,8 @@ export class InternalMessages {
     this.#stage.clear();
     if (receivers === refusedField) {
       this.#admits(
-        byteTextAt(message.toBytes, message.toStart, message.toLength),
-        byteTextAt(message.replyBytes, message.replyStart, message.replyLength),
+        textAt(message.toBytes, message.toStart, message.toLength),
+        textAt(message.replyBytes, message.replyStart, message.replyLength),
       );
       return 0;
     }

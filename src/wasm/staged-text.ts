@@ -1,9 +1,10 @@
 // Copies strings and messages into the WASM module's staging area, one after another, and returns their addresses.
 
 import { assert } from "../base/assert.ts";
-import { untruncated } from "../base/byte-text.ts";
 import type { CopyBytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/bytes.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
+import { writeAscii } from "../base/text.ts";
 import type { PendingOp } from "./fabric-ops.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
@@ -44,21 +45,22 @@ export class Stage {
     return allocated(this.#exports.stage(length));
   }
 
-  /** Stages byte text, one character per byte. */
   text(text: string): StagedRange {
     return { start: this.textStart(text), length: this.textLength };
   }
 
   /** Like `text`, without creating an object. */
-  textStart(given: string): number {
-    const text = untruncated(given);
-    const { length } = text;
-    this.textLength = length;
-    const start = this.allocate(length);
-    for (let index = 0; index < length; index++) {
-      this.#bytes[start + index] = text.charCodeAt(index);
+  textStart(text: string): number {
+    const start = this.allocate(text.length);
+    if (writeAscii(text, this.#bytes, start)) {
+      this.textLength = text.length;
+      return start;
     }
-    return start;
+    const bytes = utf8Bytes(text);
+    const longer = this.allocate(bytes.length);
+    this.put(longer, bytes);
+    this.textLength = bytes.length;
+    return longer;
   }
 
   /** Stages the header block, the body with any further parts, and a CRLF contiguously. Links send a large payload with parts from here. */

@@ -1,6 +1,6 @@
 // Reads subscriptions and interest changes from the WASM module's memory.
 
-import { byteTextAt } from "../base/byte-text.ts";
+import { textAt } from "../base/text.ts";
 import type {
   InterestChange,
   InterestSource,
@@ -56,7 +56,7 @@ export class SubscriptionReader {
   }
 
   #text(start: number, length: number): string {
-    return byteTextAt(this.#bytes, start, length);
+    return textAt(this.#bytes, start, length);
   }
 
   describe(ref: SubscriptionRef): SubscriptionDetail {

@@ -3,7 +3,7 @@
 
 import type { AnswerFate, Answers, ReplyRows } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
-import { byteTextAt } from "../base/byte-text.ts";
+import { textAt } from "../base/text.ts";
 import type { AccountIndex } from "./fabric-handles.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
@@ -128,7 +128,7 @@ class WasmAnswers implements Answers {
       at = unsigned(this.#exports.nextAnswer(this.#handle, at | 0));
       if (view.getUint32(at + answerOffset.fate, true) === 0) {
         const length = view.getUint32(at + answerOffset.toLength, true);
-        const subject = byteTextAt(this.#bytes, at + answerOffset.to, length);
+        const subject = textAt(this.#bytes, at + answerOffset.to, length);
         subjects.set(view.getFloat64(at + answerOffset.number, true), subject);
       }
     }

@@ -1,7 +1,7 @@
 // Stages a consumer's delivery batch in WASM memory, delivers it with one call, and reads back the result.
 
-import { byteTextAt } from "../base/byte-text.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
+import { textOfBytes } from "../base/text.ts";
 import { type FieldGuard, refusedField } from "./field-guard.ts";
 import type { FabricExports } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
@@ -79,7 +79,7 @@ export class WasmBatches {
     stage.clear();
     if (sent === refusedField) {
       for (const field of [ackPrefix, ...targets.slice(0, targetCount)]) {
-        this.#guard.admits(byteTextAt(field, 0, field.length));
+        this.#guard.admits(textOfBytes(field));
       }
       return 0;
     }

@@ -1,5 +1,4 @@
-// Implements the fabric over the WASM module, owning its memory and handles. Strings are passed as staged bytes, one per
-// character.
+// Implements the fabric over the WASM module, owning its memory and handles.
 
 import type { Answers } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";

@@ -1,6 +1,5 @@
 // Implements the Holds interface over the WASM module, and reads the traffic log and the tallies of assembly/delivery/.
 
-import { byteTextAt } from "../base/byte-text.ts";
 import { concatBytes } from "../base/bytes.ts";
 import {
   type HoldRole,
@@ -8,6 +7,7 @@ import {
   maxLoggedPayloadBytes,
   type Tally,
 } from "../base/holds.ts";
+import { textAt } from "../base/text.ts";
 import type { Holds, PublishOptions } from "./fabric.ts";
 import type { AccountIndex, SubscriptionRef } from "./fabric-handles.ts";
 import type { InternalMessages } from "./internal-messages.ts";
@@ -167,7 +167,7 @@ class WasmTally implements Tally {
 
   get lastAck(): string {
     const length = this.#view.getUint32(this.#address + tallyOffset.ackLength, true);
-    return byteTextAt(this.#deps.bytes, this.#address + tallyOffset.ack, length);
+    return textAt(this.#deps.bytes, this.#address + tallyOffset.ack, length);
   }
 
   close(): void {
@@ -213,9 +213,9 @@ function* entriesOf(
         isResponse: kind === responseKind || kind === statusKind,
         isStatus: kind === statusKind,
         link: kind >>> kindBits,
-        subject: byteTextAt(bytes, subject, reply - subject),
-        reply: byteTextAt(bytes, reply, body - reply),
-        body: kind === payloadKind ? "" : byteTextAt(bytes, body, view.getUint32(at + 16, true)),
+        subject: textAt(bytes, subject, reply - subject),
+        reply: textAt(bytes, reply, body - reply),
+        body: kind === payloadKind ? "" : textAt(bytes, body, view.getUint32(at + 16, true)),
         payload: kind === payloadKind ? payloadAt(view, body) : null,
       };
     }

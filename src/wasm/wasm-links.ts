@@ -1,6 +1,6 @@
 // Implements the Links interface over the WASM module: each method stages its strings and calls the module.
 
-import { byteTextAt } from "../base/byte-text.ts";
+import { textAt } from "../base/text.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric-handles.ts";
 import {
   type AccountShare,
@@ -162,7 +162,7 @@ export class WasmLinks implements Links {
   clusterOf(interest: SubscriptionRef): string {
     const length = this.#exports.subscriptionField(interest | 0, clusterLengthField);
     const start = unsigned(this.#exports.subscriptionCluster(interest | 0));
-    return byteTextAt(this.#bytes, start, length);
+    return textAt(this.#bytes, start, length);
   }
 
   follow({ headers, hops, isOnly }: LinkTrace, send: () => number): LinkedDelivery {

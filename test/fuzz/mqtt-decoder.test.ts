@@ -83,29 +83,16 @@ function decode(chunks: readonly string[], level: Level): Result {
   }
 }
 
-function byteText(text: string | undefined): string | undefined {
-  return text === undefined ? undefined : Buffer.from(text).toString("latin1");
-}
-
 function fieldsOf(parsed: Packet): Result {
   switch (parsed.cmd) {
     case "publish":
-      return [
-        byteText(parsed.topic),
-        parsed.qos,
-        parsed.messageId ?? 0,
-        Buffer.from(parsed.payload).toHex(),
-      ];
+      return [parsed.topic, parsed.qos, parsed.messageId ?? 0, Buffer.from(parsed.payload).toHex()];
     case "connect":
-      return [
-        byteText(parsed.clientId),
-        byteText(parsed.username) ?? null,
-        byteText(parsed.will?.topic),
-      ];
+      return [parsed.clientId, parsed.username ?? null, parsed.will?.topic];
     case "subscribe":
-      return parsed.subscriptions.map(({ topic, qos }) => [byteText(topic), qos]);
+      return parsed.subscriptions.map(({ topic, qos }) => [topic, qos]);
     case "unsubscribe":
-      return parsed.unsubscriptions.map(byteText);
+      return parsed.unsubscriptions;
     default:
       return [parsed.messageId, ("reasonCode" in parsed ? parsed.reasonCode : 0) ?? 0];
   }

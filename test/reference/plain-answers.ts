@@ -6,8 +6,8 @@ import {
   answerFate,
   type ReplyRows,
 } from "../../src/base/answers.ts";
-import { byteTextAt } from "../../src/base/byte-text.ts";
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
+import { textAt, textOfBytes } from "../../src/base/text.ts";
 
 interface Waiting {
   readonly ticket: number;
@@ -79,10 +79,7 @@ export class PlainAnswers implements Answers {
   subjectsByNumber(maxCount: number): ReadonlyMap<number, string> {
     const numbered = this.#waiting.slice(0, maxCount).filter(({ isNumber }) => isNumber);
     return new Map(
-      numbered.map(({ body, to }) => [
-        Number(byteTextAt(body, 0, body.length - 1)),
-        byteTextAt(to, 0, to.length),
-      ]),
+      numbered.map(({ body, to }) => [Number(textAt(body, 0, body.length - 1)), textOfBytes(to)]),
     );
   }
 

@@ -3,7 +3,6 @@
 
 import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
-import { byteTextBytes } from "../../src/base/byte-text.ts";
 import type { DeliveryBatch } from "../../src/base/delivery-batch.ts";
 import { holdRole } from "../../src/base/holds.ts";
 import type { OutgoingMessage } from "../../src/base/outgoing-message.ts";
@@ -42,7 +41,7 @@ import type { PendingOp } from "../../src/wasm/fabric-ops.ts";
 import { FieldGuard, labelField } from "../../src/wasm/field-guard.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { deliverBatchPlainly } from "./plain-batches.ts";
-import { checkedText, textOf } from "./plain-bytes.ts";
+import { bytesOf, converted, inward, outward, textOf } from "./plain-bytes.ts";
 import { deliver, writeNoResponders } from "./plain-delivery.ts";
 import { plainHolds } from "./plain-holds.ts";
 import { PlainIngress } from "./plain-ingress.ts";
@@ -127,7 +126,7 @@ export class PlainFabric implements Fabric {
   }
 
   setMappedSubjects(account: AccountIndex, patterns: readonly string[]): void {
-    this.#state.account(account).mappedSubjects = patterns.map(checkedText);
+    this.#state.account(account).mappedSubjects = patterns.map(inward);
   }
 
   setInspectedSubjects(
@@ -136,8 +135,8 @@ export class PlainFabric implements Fabric {
     confined: readonly string[],
   ): void {
     this.#state.account(account).inspected = {
-      restricted: restricted.map(checkedText),
-      confined: confined.map(checkedText),
+      restricted: restricted.map(inward),
+      confined: confined.map(inward),
     };
   }
 
@@ -236,7 +235,7 @@ export class PlainFabric implements Fabric {
     record.input = "";
     record.stopsBeforePublish = false;
     this.#active = noSlot;
-    return byteTextBytes(input);
+    return bytesOf(input);
   }
 
   awaitPong(slot: SlotIndex, isAwaited: boolean): void {
@@ -313,7 +312,7 @@ export class PlainFabric implements Fabric {
   publishMapped(slot: SlotIndex, subject: string): number {
     return this.#ingress.publishMapped(
       this.#state.slot(slot),
-      checkedText(this.guard.admits(subject) ? subject : ""),
+      inward(this.guard.admits(subject) ? subject : ""),
     );
   }
 
@@ -327,7 +326,7 @@ export class PlainFabric implements Fabric {
     const block = headers && textOf(headers);
     return this.#ingress.publishTraced(
       this.#state.slot(slot),
-      checkedText(this.guard.admits(to) ? to : ""),
+      inward(this.guard.admits(to) ? to : ""),
       delivers,
       block,
       body && textOf(body),
@@ -340,7 +339,15 @@ export class PlainFabric implements Fabric {
     if (!(this.guard.admits(options.subject) && this.guard.admits(options.queue))) {
       return 0 as SubscriptionRef;
     }
-    const { slot, account, subject, queue, sid, filtersDenied, alsoDenied = [] } = options;
+    const {
+      slot,
+      account,
+      subject,
+      queue,
+      sid,
+      filtersDenied,
+      alsoDenied = [],
+    } = converted(options, inward);
     const record = this.#state.slot(slot);
     const present = record.subscriptions.get(sid);
     if (present !== undefined) {
@@ -378,8 +385,8 @@ export class PlainFabric implements Fabric {
     return this.#add({
       slot: noSlot,
       account,
-      subject,
-      queue,
+      subject: inward(subject),
+      queue: inward(queue),
       sid: "",
       filtersDenied: false,
       alsoDenied: [],
@@ -412,13 +419,13 @@ export class PlainFabric implements Fabric {
       ...(link && { link: { weight: link.weight, cluster: "" }, origin, importNumber }),
       slot,
       account,
-      subject,
+      subject: inward(subject),
       queue,
       sid,
       filtersDenied,
       alsoDenied,
       receiver,
-      show: show === null ? null : checkedText(show),
+      show: show === null ? null : inward(show),
       primary: original,
       source,
     }).ref;
@@ -437,7 +444,7 @@ export class PlainFabric implements Fabric {
   }
 
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef {
-    return this.#state.find(this.#state.slot(slot), sid);
+    return this.#state.find(this.#state.slot(slot), inward(sid));
   }
 
   describe(subscription: SubscriptionRef): SubscriptionDetail {
@@ -454,7 +461,7 @@ export class PlainFabric implements Fabric {
   }
 
   match(account: AccountIndex, subject: string): readonly SubscriptionDetail[] {
-    return this.#state.interest.match(account, checkedText(subject)).map(detailOf);
+    return this.#state.interest.match(account, inward(subject)).map(detailOf);
   }
 
   hasInterest(account: AccountIndex, subject: string): boolean {
@@ -462,15 +469,17 @@ export class PlainFabric implements Fabric {
   }
 
   awaitsResponse(account: AccountIndex, subject: string): boolean {
-    return this.#state.gatewayReplies.has(account, checkedText(subject));
+    return this.#state.gatewayReplies.has(account, inward(subject));
   }
 
   hasListener(account: AccountIndex, subject: string, queue: string): boolean {
-    const wanted = checkedText(subject);
+    const wanted = inward(subject);
     const all = this.#state.interest.ofAccount(account);
     return all.some(
       (one) =>
-        one.subject === wanted && one.queue === queue && one.hold?.role !== holdRole.observer,
+        one.subject === wanted &&
+        one.queue === inward(queue) &&
+        one.hold?.role !== holdRole.observer,
     );
   }
 
@@ -485,7 +494,8 @@ export class PlainFabric implements Fabric {
   }
 
   takeInterestChange(): InterestChange | null {
-    return this.#state.interest.feed.take();
+    const change = this.#state.interest.feed.take();
+    return change && converted(change, outward);
   }
 
   interestStatistics(): InterestStatistics {
@@ -497,7 +507,7 @@ export class PlainFabric implements Fabric {
   // --- messages from the server itself
 
   publish(options: PublishOptions): number {
-    const { account, subject, reply, headers, body, bodyParts = [] } = options;
+    const { account, subject, reply, headers, body, bodyParts = [] } = converted(options, inward);
     const text = [body, ...bodyParts].map((part) => textOf(part)).join("");
     const isRoute = this.#state.slots.get(options.origin)?.link?.kind === linkKind.route;
     const origin = isRoute ? noSlot : options.origin;
@@ -551,7 +561,14 @@ export class PlainFabric implements Fabric {
       headers === undefined && original.displaySubject !== undefined
         ? { displaySubject: original.displaySubject }
         : {};
-    const address = { account, origin, subject, reply, skipsShadows: true, ...display };
+    const address = {
+      account,
+      origin,
+      subject: inward(subject),
+      reply: inward(reply),
+      skipsShadows: true,
+      ...display,
+    };
     const link = this.#state.slots.get(via)?.link;
     const from =
       link?.kind === linkKind.hub
@@ -563,7 +580,7 @@ export class PlainFabric implements Fabric {
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void {
     const record = this.#state.slot(slot);
     if (this.guard.admits(subject) && this.guard.admits(reply)) {
-      writeNoResponders(this.#state, record, checkedText(reply), checkedText(subject));
+      writeNoResponders(this.#state, record, inward(reply), inward(subject));
     }
   }
 
@@ -657,14 +674,12 @@ export class PlainFabric implements Fabric {
 
   #add(fields: NewSubscription): PlainSubscription {
     this.#state.account(fields.account);
-    assert(isSubscribable(checkedText(fields.subject)), "a subscription has a valid subject");
-    checkedText(fields.queue + fields.sid);
+    assert(isSubscribable(fields.subject), "a subscription has a valid subject");
     return this.#state.interest.add(fields);
   }
 
   #deliver(address: Address, headers: string, body: string, from?: Source): number {
     this.#state.account(address.account);
-    checkedText(address.subject + address.reply);
     if (!(this.guard.admits(address.subject) && this.guard.admits(address.reply))) {
       return 0;
     }

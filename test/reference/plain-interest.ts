@@ -14,6 +14,7 @@ import type {
   SubscriptionDetail,
   SubscriptionRef,
 } from "../../src/wasm/fabric-handles.ts";
+import { outward } from "./plain-bytes.ts";
 import { type Interest, PlainInterestFeed } from "./plain-interest-feed.ts";
 import { captures, fillTemplate, matches } from "./plain-subject.ts";
 
@@ -93,7 +94,8 @@ export function detailOf(subscription: PlainSubscription): SubscriptionDetail {
   const { delivered, max: limit } = primaryOf(subscription);
   const max = subscription.link?.weight ?? limit;
   const isShadow = subscription.primary !== null;
-  return { ref, slot, account, subject, queue, sid, delivered, max, isShadow };
+  const texts = { subject: outward(subject), queue: outward(queue), sid: outward(sid) };
+  return { ref, slot, account, ...texts, delivered, max, isShadow };
 }
 
 export class PlainInterest {

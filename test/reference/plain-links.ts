@@ -20,7 +20,7 @@ import {
 } from "../../src/wasm/fabric-links.ts";
 import { type FieldGuard, labelField } from "../../src/wasm/field-guard.ts";
 import { PlainAdvertising } from "./plain-advertising.ts";
-import { checkedText, textOf } from "./plain-bytes.ts";
+import { converted, inward, outward, textOf } from "./plain-bytes.ts";
 import { HeldMessage, heldKeysIn, isHoldName } from "./plain-held-message.ts";
 import {
   detailOf,
@@ -586,14 +586,14 @@ export class PlainLinks implements Links {
     this.advertising.end(slot);
     this.#state.slot(slot).link = {
       ...options,
-      cluster: labelField(options.cluster),
-      importGroup: labelField(options.importGroup ?? ""),
+      cluster: labelField(inward(options.cluster)),
+      importGroup: labelField(inward(options.importGroup ?? "")),
     };
   }
 
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
     this.#state.gatewayReplies.name = [clusterHash, serverHash];
-    this.advertising.introduction = accountIntroduction(cluster);
+    this.advertising.introduction = inward(accountIntroduction(cluster));
   }
 
   divert(slot: SlotIndex, account: LinkMessage["account"] | null, to: SlotIndex): void {
@@ -605,11 +605,11 @@ export class PlainLinks implements Links {
   }
 
   nameAccount(account: LinkMessage["account"], name: string): void {
-    this.#state.account(account).name = checkedText(name);
+    this.#state.account(account).name = inward(name);
   }
 
   setRemoteAccountName(account: LinkMessage["account"], name: string): void {
-    this.#state.account(account).setRemoteAccountName = checkedText(name);
+    this.#state.account(account).setRemoteAccountName = inward(name);
   }
 
   setDedicatedRoute(account: LinkMessage["account"], isDedicated: boolean): void {
@@ -626,7 +626,7 @@ export class PlainLinks implements Links {
 
   advertiseMapping(slot: SlotIndex, subject: string): void {
     if (this.#guard.admits(subject)) {
-      this.advertising.advertiseMapping(slot, checkedText(subject));
+      this.advertising.advertiseMapping(slot, inward(subject));
     }
   }
 
@@ -639,7 +639,7 @@ export class PlainLinks implements Links {
   }
 
   #find(interest: Omit<LinkInterest, "weight">): PlainSubscription | undefined {
-    const { link, account, subject, queue, cluster } = interest;
+    const { link, account, subject, queue, cluster } = converted(interest, inward);
     return this.#state.interest
       .ofSlot(link)
       .find(
@@ -653,7 +653,7 @@ export class PlainLinks implements Links {
   }
 
   subscribe(interest: LinkInterest): PlainSubscription["ref"] {
-    const { link: slot, account, subject, queue, cluster } = interest;
+    const { link: slot, account, subject, queue, cluster } = converted(interest, inward);
     const weight = Math.min(interest.weight, maxWeight);
     const link = this.#linkAt(slot);
     const known = this.#find(interest);
@@ -692,7 +692,7 @@ export class PlainLinks implements Links {
   }
 
   clusterOf(interest: PlainSubscription["ref"]): string {
-    return this.#state.interest.get(interest).link?.cluster ?? "";
+    return outward(this.#state.interest.get(interest).link?.cluster ?? "");
   }
 
   follow({ headers, hops: before, isOnly }: LinkTrace, send: () => number): LinkedDelivery {
@@ -712,7 +712,7 @@ export class PlainLinks implements Links {
     }
     const texts = { headers: textOf(headers), body: textOf(body) };
     const slot = this.#state.slot(link);
-    const found = arrived(this.#state, slot, account, { ...parsed, ...texts });
+    const found = arrived(this.#state, slot, account, { ...converted(parsed, inward), ...texts });
     if (found === null) {
       return 0;
     }

@@ -2,11 +2,11 @@
 // proves that the fast path and the general path write the same bytes.
 
 import { subjectOfTopic, topicOfSubject } from "../../src/mqtt/message/topics.ts";
-import { variableInteger, withLength } from "../../src/mqtt/packet/properties.ts";
+import { twoBytes, variableInteger } from "../../src/mqtt/packet/properties.ts";
 import { type Fabric, type MqttPackets, type Outcome, outcome } from "../../src/wasm/fabric.ts";
 import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { maxChunkBytes } from "../../src/wasm/ingress.ts";
-import { bytesOf, textOf } from "./plain-bytes.ts";
+import { bytesOf, inward, textOf } from "./plain-bytes.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 
 const plainHeader = "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n";
@@ -89,6 +89,7 @@ export function packetFor(state: PlainState, slot: PlainSlot, message: Message):
   if (topic === null || !takesPackets) {
     return null;
   }
-  const content = withLength(topic) + (slot.mqttVersion === 5 ? "\0" : "") + body;
-  return `0${variableInteger(content.length)}${content}`;
+  const content =
+    inward(twoBytes(topic.length)) + topic + (slot.mqttVersion === 5 ? "\0" : "") + body;
+  return `0${inward(variableInteger(content.length))}${content}`;
 }

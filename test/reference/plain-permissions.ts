@@ -2,18 +2,14 @@
 // and subscribe permissions are handled outside the fabric.
 
 import type { PermissionsSpec } from "../../src/wasm/fabric.ts";
-import { checkedText } from "./plain-bytes.ts";
+import { converted, inward } from "./plain-bytes.ts";
 import { matches, overlap } from "./plain-subject.ts";
 
 export class PlainPermissions {
   readonly spec: PermissionsSpec;
 
   constructor(spec: PermissionsSpec) {
-    const { responses: _, ...lists } = spec;
-    Object.values(lists)
-      .flatMap((list) => list ?? [])
-      .forEach(checkedText);
-    this.spec = spec;
+    this.spec = converted(spec, inward);
   }
 
   /** Checks only the allow and deny lists, ignoring `allow_responses`. */

@@ -1,6 +1,7 @@
 // Counts what consumers on other servers still owe to the reply subjects of forwarded pull requests.
 
 import { maxTalliedAckBytes, type Tally } from "../../src/base/holds.ts";
+import { outward } from "./plain-bytes.ts";
 
 interface Arrived {
   readonly account: number;
@@ -47,7 +48,7 @@ export class PlainTallies {
       if (/^\$JS\.ACK\../s.test(reply)) {
         subtract(tally, 1, ((displaySubject || subject) + reply + headers + body).length);
         Object.assign(tally, {
-          lastAck: reply.slice(-maxTalliedAckBytes),
+          lastAck: outward(reply.slice(-maxTalliedAckBytes)),
           deliveredMillis: millis,
         });
       } else if (isFinalStatus(headers)) {

@@ -1,7 +1,6 @@
 // Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
 // entries take in the WASM fabric.
 
-import { byteTextBytes } from "../../src/base/byte-text.ts";
 import {
   isDirectGet,
   type LoggedMessage,
@@ -12,6 +11,7 @@ import {
   maxTrafficLogMillis,
 } from "../../src/base/holds.ts";
 import type { Holds } from "../../src/wasm/fabric.ts";
+import { bytesOf } from "./plain-bytes.ts";
 import { PlainTallies } from "./plain-tallies.ts";
 
 const entryHeadBytes = 24;
@@ -97,7 +97,7 @@ export class PlainTrafficLog {
 
   payloadOf({ payload }: LoggedMessage): ReturnType<Holds["payloadOf"]> {
     const kept = this.#payloads.get(payload?.position ?? -1);
-    return kept ? { headers: byteTextBytes(kept.headers), body: byteTextBytes(kept.body) } : null;
+    return kept ? { headers: bytesOf(kept.headers), body: bytesOf(kept.body) } : null;
   }
 
   #keep(message: Seen, millis: number): LoggedMessage["payload"] {

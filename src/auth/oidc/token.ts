@@ -63,8 +63,9 @@ export function readToken(given: string): Result<UnverifiedToken, string> {
 function objectIn(segment: string): JsonObject | null {
   try {
     const bytes = Uint8Array.fromBase64(segment, { alphabet: "base64url" });
-    const parsed = parseJsonObject(decoder.decode(bytes));
-    return parsed.ok ? parsed.value : null;
+    const text = decoder.decode(bytes);
+    // JSON.parse keeps lone surrogates, so that the rules reject such claims instead of merging them.
+    return parseJsonObject(text).ok ? JSON.parse(text) : null;
   } catch {
     return null;
   }

@@ -4,7 +4,6 @@
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
 import { redirectedSubjects } from "../../accounts/inspected-subjects.ts";
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type {
   AccountIndex,
@@ -126,8 +125,8 @@ export class AccountImports implements ImportRouting {
     for (const shadowSpec of shadowsFor(subject, imports)) {
       const exporter = this.#registry.find(shadowSpec.exporter);
       if (exporter?.isOpen) {
-        const show = shadowSpec.show === null ? null : byteTextOf(shadowSpec.show);
-        this.#fabric.addShadow(primary, exporter.index, byteTextOf(shadowSpec.subject), show);
+        const { show } = shadowSpec;
+        this.#fabric.addShadow(primary, exporter.index, shadowSpec.subject, show);
       }
     }
   }
@@ -138,7 +137,7 @@ export class AccountImports implements ImportRouting {
     if (imports.length === 0) {
       return [];
     }
-    return shadowsFor(readableText(subject), imports).flatMap((shadowSpec) => {
+    return shadowsFor(subject, imports).flatMap((shadowSpec) => {
       const exporter = this.#registry.find(shadowSpec.exporter);
       return exporter?.isOpen ? [{ account: exporter.index, shadowSpec }] : [];
     });
@@ -171,9 +170,9 @@ export class AccountImports implements ImportRouting {
     }
     const wanted = this.#fabric.describe(primary);
     const imports = this.#accountAt(wanted.account)?.streamImports ?? [];
-    const shadowSpecs = shadowsFor(readableText(wanted.subject), imports);
+    const shadowSpecs = shadowsFor(wanted.subject, imports);
     const isSame = (one: ShadowSpec): boolean =>
-      one.exporter === exporter.name && byteTextOf(one.subject) === subject;
+      one.exporter === exporter.name && one.subject === subject;
     return shadowSpecs.find(isSame) ?? null;
   }
 
@@ -195,13 +194,9 @@ export class AccountImports implements ImportRouting {
   }
 
   #mapSubjects(account: Account): void {
-    this.#fabric.setMappedSubjects(account.index, account.mappings.sources.map(byteTextOf));
+    this.#fabric.setMappedSubjects(account.index, account.mappings.sources);
     const { restricted, confined } = redirectedSubjects(account);
-    this.#fabric.setInspectedSubjects(
-      account.index,
-      restricted.map(byteTextOf),
-      confined.map(byteTextOf),
-    );
+    this.#fabric.setInspectedSubjects(account.index, restricted, confined);
     this.#fabric.setTracesParents(account.index, account.options.messageTrace !== null);
   }
 

@@ -1,7 +1,6 @@
 // Implements a subscription from inside the server. For stream imports it adds a shadow subscription in each exporting account,
 // whose messages are presented under the importer's subjects.
 
-import { byteTextOf } from "../../base/byte-text.ts";
 import { holdRole } from "../../base/holds.ts";
 import type { Fabric, InternalSource } from "../../wasm/fabric.ts";
 import type { AccountIndex, SubscriptionRef } from "../../wasm/fabric-handles.ts";
@@ -16,7 +15,7 @@ export interface InternalShadow {
   readonly shadowSpec: ShadowSpec;
 }
 
-/** Returns the shadow subscriptions that a subscription on this pattern needs. `subject` is byte text. */
+/** Returns the shadow subscriptions that a subscription on this pattern needs. */
 export type InternalShadowsOf = (
   account: AccountIndex,
   subject: string,
@@ -98,7 +97,7 @@ export class InternalSubscription implements Disposable {
     const receiver = router.register(
       shadowSpec.show === null ? subscriber : new ShowingSubscriber(shadowSpec, subscriber),
     );
-    const subject = byteTextOf(shadowSpec.subject);
+    const { subject } = shadowSpec;
     const isOfHold =
       subscriber.holding !== undefined && subscriber.holding.role !== holdRole.stream;
     const source = isOfHold ? this.#wanted.source : undefined;

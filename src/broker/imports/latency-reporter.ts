@@ -2,7 +2,6 @@
 // when a request ends.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { newNuid } from "../../base/ids.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
@@ -108,7 +107,7 @@ export class LatencyReporter {
     fabric.publish({
       account: exporter.index,
       origin: noSlot,
-      subject: byteTextOf(latency.subject),
+      subject: latency.subject,
       reply: "",
       headers: noBytes,
       body: utf8Bytes(metric),

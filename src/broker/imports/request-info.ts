@@ -2,7 +2,6 @@
 // connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
 import type { Identity } from "../../auth/identity.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -41,7 +40,7 @@ export type Publisher = "client" | "answerer" | "server";
 export interface Requesters {
   /** Null if the slot does not belong to a client or leaf node. Returns the same object as long as nothing changes. */
   requesterOf(slot: SlotIndex): Requester | null;
-  /** Classifies the slot (or noSlot) as a publisher on this subject, which is byte text. */
+  /** Classifies the slot (or noSlot) as a publisher on this subject. */
   publisherOf(slot: SlotIndex, subject: string): Publisher;
   /** Requests a measurement of the connection's round-trip time, which is not known yet. */
   wantRtt(slot: SlotIndex): void;
@@ -215,7 +214,7 @@ export class RequestInfo {
     }
     if (reply !== "") {
       const info = clientInfo(requester, disclosure, this.#names);
-      return withInfo(headers, prepare({ ...info, reply: readableText(reply) }));
+      return withInfo(headers, prepare({ ...info, reply }));
     }
     let known = this.#known.get(slot);
     const { cluster, alternates } = this.#names;

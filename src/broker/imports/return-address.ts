@@ -2,7 +2,8 @@
 // that applied the import, and the consumer's leader then uses the address to send the client a status.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import { type PendingResponse, tokenLength } from "./service-response.ts";
@@ -41,7 +42,7 @@ export function returnAddressOf(reply: string): ReturnAddress | null {
   }
   try {
     const encoded = reply.slice(reply.lastIndexOf(separator) + 1, -tokenLength);
-    const text = utf8Text(Uint8Array.fromBase64(encoded, { alphabet: "base64url" }));
+    const text = textOfBytes(Uint8Array.fromBase64(encoded, { alphabet: "base64url" }));
     const [inbox = "", ...name] = text.split(" ");
     return isInbox(inbox) && isValidLiteral(inbox) ? { account: name.join(" "), inbox } : null;
   } catch {

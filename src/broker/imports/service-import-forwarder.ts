@@ -3,7 +3,8 @@
 
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
-import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { textAt } from "../../base/text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectTransform } from "../../subjects/transform.ts";
@@ -177,8 +178,8 @@ export class ServiceImportForwarder implements Subscriber {
     this.taken = taken;
     this.#queue = queue;
     this.#isSingle = (taken.offer?.responseType ?? "stream") === "single";
-    this.#from = hasWildcard(taken.from) ? null : byteTextOf(taken.from);
-    this.#to = byteTextOf(taken.to);
+    this.#from = hasWildcard(taken.from) ? null : taken.from;
+    this.#to = taken.to;
     const namesServer = shared.isSystem(exporter);
     this.#disclosure = { isDetailed: taken.share, namesServer, service: "" };
   }
@@ -202,8 +203,8 @@ export class ServiceImportForwarder implements Subscriber {
     const origin = previous === null ? message.origin : previous.origin;
     const disclosure = this.#disclosureAfter(previous);
     const subject =
-      this.#from ?? byteTextAt(rows.bytes, rows.subjectStart(row), rows.subjectLength(row));
-    const reply = byteTextAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
+      this.#from ?? textAt(rows.bytes, rows.subjectStart(row), rows.subjectLength(row));
+    const reply = textAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
     const wentRound = previous !== null && this.#wasPassed(previous);
     const measurement = wentRound ? null : this.#measure(message, origin, disclosure);
     // An acknowledgement subject must be passed on unchanged.
@@ -270,7 +271,7 @@ export class ServiceImportForwarder implements Subscriber {
     const { headers, body, reply } = message.keep();
     const first = previous === null ? null : firstOf(previous);
     const subject =
-      first?.subject ?? byteTextAt(rows.bytes, rows.subjectStart(row), rows.subjectLength(row));
+      first?.subject ?? textAt(rows.bytes, rows.subjectStart(row), rows.subjectLength(row));
     const from = { account: first?.importer ?? this.importer, subject };
     const to = { account: this.exporter, subject: target };
     return guard.permits({ origin, from, to, reply, headers, body }) ? target : null;
@@ -518,7 +519,7 @@ export class ReplyForwarder implements Subscriber {
   /** Describes a trace-only response for a message trace, and drops the pending response. */
   giveUp(subject: string): TracedStep | null {
     const { pending } = this.#shared;
-    const token = Uint8Array.from(subject.slice(this.prefix.length), (one) => one.charCodeAt(0));
+    const token = utf8Bytes(subject.slice(this.prefix.length));
     const answered = pending.find(token, 0, token.length);
     if (answered === null || answered.host !== this.account) {
       return null;
@@ -542,7 +543,7 @@ export class ReplyForwarder implements Subscriber {
   #hopBack(message: PassingMessage, answered: PendingResponse, origin: SlotIndex): HopStart {
     const { rows } = this.#shared.fabric;
     const row = message.row;
-    const reply = byteTextAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
+    const reply = textAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
     const isKept = reply === "" || reply.startsWith(ackPrefix);
     const pending = isKept
       ? null

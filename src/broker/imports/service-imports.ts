@@ -4,7 +4,6 @@
 import type { Account } from "../../accounts/account.ts";
 import { defaultResponseThresholdMillis, type ServiceExport } from "../../accounts/exports.ts";
 import { compileSystemServiceImport, type ServiceImport } from "../../accounts/imports.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { type Fabric, interestSource } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex, type SubscriptionRef } from "../../wasm/fabric-handles.ts";
 import type { Subscriber } from "../subscriber.ts";
@@ -356,7 +355,7 @@ export class ServiceImports implements SharedServiceState {
     );
     forwarder.isOfSystem = isOfSystem;
     forwarder.receiver = this.#register(forwarder);
-    const from = byteTextOf(taken.from);
+    const { from } = taken;
     forwarder.subscription = this.#subscribe(account, from, forwarder.receiver, true);
     this.#opened(account).forwarders.push(forwarder);
     this.#forwarders.set(forwarder.subscription, forwarder);

@@ -2,7 +2,6 @@
 // under which the client sees their messages. The fabric does the delivery.
 
 import type { StreamImport } from "../../accounts/imports.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { parseMappingFunction } from "../../subjects/mapping-function.ts";
 import { isSubset, isSubsetOfTokens } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -76,19 +75,19 @@ function shadowFor(one: StreamImport, seen: string): ShadowSpec {
   };
 }
 
-/** Returns the subject that the client sees for a message that matches the shadow subscription. Both subjects are byte text. */
+/** Returns the subject that the client sees for a message that matches the shadow subscription. */
 export function displaySubject({ subject, show }: ShadowSpec, published: string): string {
   if (show === null) {
     return published;
   }
   const tokens = tokensOf(published);
-  const caught = tokensOf(byteTextOf(subject)).flatMap((token, at) => {
+  const caught = tokensOf(subject).flatMap((token, at) => {
     if (token === anyTail) {
       return [tokens.slice(at).join(".")];
     }
     return token === anyToken ? [tokens[at] ?? ""] : [];
   });
-  return tokensOf(byteTextOf(show))
+  return tokensOf(show)
     .map((token) => {
       const position = /^\$([1-9]\d*)$/.exec(token)?.[1];
       return position === undefined ? token : (caught[Number(position) - 1] ?? token);

@@ -3,10 +3,11 @@
 // subscription matches is dropped instead, because that subscription has received the original.
 
 import { assert } from "../../base/assert.ts";
-import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { maxOf } from "../../base/lists.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { PendingTable } from "../../base/pending-table.ts";
+import { textAt } from "../../base/text.ts";
 import type { Host } from "../../ports/host.ts";
 import { reservedQueue, standbyGroup, standbySubject } from "../../subjects/reserved.ts";
 import type { InterestChange } from "../../wasm/fabric.ts";
@@ -239,7 +240,7 @@ export class KeptInboxes implements Disposable {
       this.#end(inbox);
     }
     for (const message of messages) {
-      if (receiversOf(byteTextAt(message.toBytes, 0, message.toLength)) === "successor") {
+      if (receiversOf(textAt(message.toBytes, 0, message.toLength)) === "successor") {
         internals.of(inbox.account).deliver(message);
       }
     }
@@ -299,6 +300,6 @@ function sizeOf({ headerLength, bodyLength }: OutgoingMessage): number {
 function copyOf(message: PassingMessage): OutgoingMessage {
   const { subject, reply, headers, body } = message.keep();
   const hasDisplaySubject = message.rows.displayLength(message.row) > 0;
-  const shown = byteTextBytes(hasDisplaySubject ? message.displaySubject : "");
-  return OutgoingMessage.of(byteTextBytes(subject), headers, body, shown, byteTextBytes(reply));
+  const shown = utf8Bytes(hasDisplaySubject ? message.displaySubject : "");
+  return OutgoingMessage.of(utf8Bytes(subject), headers, body, shown, utf8Bytes(reply));
 }

@@ -1,6 +1,6 @@
 // Finds the boundaries and kinds of the operations of the NATS client protocol. The fabric validates them when their turn comes.
 
-import { byteTextAt } from "../../base/byte-text.ts";
+import { textAt } from "../../base/text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import { type FrameKind, type Framing, isForConsumer } from "./framing.ts";
 
@@ -91,7 +91,7 @@ export class ClientFraming implements Framing {
   }
 }
 
-/** The parts of a publish. The subjects are byte text. */
+/** The parts of a publish. */
 export interface PublishParts {
   readonly subject: string;
   readonly reply: string;
@@ -101,7 +101,7 @@ export interface PublishParts {
 /** `bytes` begins with a complete PUB or HPUB. */
 export function partsOfPublish(bytes: Uint8Array): PublishParts {
   const payload = bytes.indexOf(lineFeed) + 1;
-  const [verb, subject = "", ...rest] = byteTextAt(bytes, 0, payload)
+  const [verb, subject = "", ...rest] = textAt(bytes, 0, payload)
     .split(/[ \t\r\n]/)
     .filter((token) => token !== "");
   const size = Number(rest.pop());

@@ -1,7 +1,7 @@
 // Finds the acknowledgement subjects in the output to a NATS client, which the socket accepts in pieces of any size.
 
-import { byteTextAt } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { textAt } from "../../base/text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import { hasText, readSize } from "./client-framing.ts";
 
@@ -55,7 +55,7 @@ export class DeliveryScanner {
     for (let at = start; at < end; at++) {
       if (bytes[at] === space) {
         if (++tokens === 4 && hasText(bytes, token, ackPrefix)) {
-          this.#onDelivery(byteTextAt(bytes, token, at - token));
+          this.#onDelivery(textAt(bytes, token, at - token));
         }
         token = at + 1;
       }

@@ -2,7 +2,7 @@
 // stay in the backlog, because core NATS has no error that a client would not take for the reply.
 
 import type { Destination } from "../../accounts/destinations.ts";
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { type PublishParts, partsOfPublish, publishesIn } from "./client-framing.ts";
 import type { Framing } from "./framing.ts";
 import type { InputBacklog, Lane, Span } from "./input-backlog.ts";
@@ -146,7 +146,7 @@ export class LatePublishes {
       return false;
     }
     connection.write(
-      byteTextBytes(`MSG ${reply} ${listener.sid} ${rejection.length}\r\n${rejection}\r\n`),
+      utf8Bytes(`MSG ${reply} ${listener.sid} ${rejection.length}\r\n${rejection}\r\n`),
     );
     if (listener.max === listener.delivered + 1) {
       fabric.unsubscribe(listener.ref);

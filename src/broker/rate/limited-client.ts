@@ -1,6 +1,7 @@
 // Declares what the parts of a rate limit know about their client, and finds its subscription for a reply.
 
 import type { Account } from "../../accounts/account.ts";
+import { utf8Length } from "../../base/text.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { SlotIndex, SubscriptionDetail } from "../../wasm/fabric-handles.ts";
@@ -39,7 +40,7 @@ export function listenerOf(
   { account, connection }: LimitedClient,
   reply: string,
 ): SubscriptionDetail | undefined {
-  return reply.length > maxLookedUpLength
+  return utf8Length(reply) > maxLookedUpLength
     ? undefined
     : fabric
         .match(account.index, reply)

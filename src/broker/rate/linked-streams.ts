@@ -5,6 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { Destination } from "../../accounts/destinations.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { newNuid } from "../../base/ids.ts";
+import { utf8Length } from "../../base/text.ts";
 import { parseJsonObject } from "../../formats/json-fields.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -172,5 +173,7 @@ export class LinkedStreams {
 }
 
 function isLiteral(subject: string): boolean {
-  return subject.length <= maxLookedUpLength && isValidSubject(subject) && !hasWildcard(subject);
+  return (
+    utf8Length(subject) <= maxLookedUpLength && isValidSubject(subject) && !hasWildcard(subject)
+  );
 }

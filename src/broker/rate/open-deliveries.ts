@@ -2,7 +2,7 @@
 // It finds the deliveries in the client's output, and reports progress on them, which also works for a consumer on another server.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextAt } from "../../base/byte-text.ts";
+import { textAt } from "../../base/text.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -26,7 +26,6 @@ export interface OpenDeliveriesDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   internalClient(account: Account): InternalClient;
-  /** The subject is byte text. */
   mayPublish(slot: SlotIndex, subject: string): boolean;
 }
 
@@ -50,7 +49,7 @@ export class OpenDeliveries {
     for (const { subject, body } of this.#open.size > 0 ? publishes : []) {
       if (
         subject.startsWith(ackPrefix) &&
-        byteTextAt(body, 0, Math.min(body.length, progress.length)) !== progress
+        textAt(body, 0, Math.min(body.length, progress.length)) !== progress
       ) {
         this.#open.delete(subject);
       }

@@ -6,7 +6,6 @@ import type { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
-import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { parseJsonObject } from "../../formats/json-fields.ts";
@@ -457,12 +456,11 @@ function decideSubscription(deps: SessionDeps, session: ClientSession, op: Pendi
   const subject = textOf(op, op.subjectStart, op.subjectLength);
   const queue = textOf(op, op.queueStart, op.queueLength);
   const sid = textOf(op, op.sidStart, op.sidLength);
-  const sidInBytes = byteTextAt(op.bytes, op.sidStart, op.sidLength);
   if (!maySubscribe(deps, session, subject, queue, sid)) {
     return;
   }
   const { slot } = connection;
-  if (fabric.findSubscription(slot, sidInBytes) !== 0) {
+  if (fabric.findSubscription(slot, sid) !== 0) {
     accept(session);
     return;
   }
@@ -474,9 +472,9 @@ function decideSubscription(deps: SessionDeps, session: ClientSession, op: Pendi
   const subscription = fabric.subscribe({
     slot,
     account: account.index,
-    subject: byteTextAt(op.bytes, op.subjectStart, op.subjectLength),
-    queue: byteTextAt(op.bytes, op.queueStart, op.queueLength),
-    sid: sidInBytes,
+    subject,
+    queue,
+    sid,
     ...denials(permissions, subject, queue),
   });
   if (subscription === 0) {
@@ -501,14 +499,13 @@ function recheckSubscriptions(
   }
   const { fabric } = deps;
   for (const subscription of fabric.subscriptionsOf(session.connection.slot)) {
-    const subject = readableText(subscription.subject);
-    const queue = readableText(subscription.queue);
+    const { subject, queue } = subscription;
     if (subscription.isShadow) {
       continue;
     }
     if (!permissions.maySubscribe(subject, queue)) {
       fabric.unsubscribe(subscription.ref);
-      revoke(deps, session, subject, queue, readableText(subscription.sid));
+      revoke(deps, session, subject, queue, subscription.sid);
     } else if (hasOtherDenials(permissions, former?.permissions, subject, queue)) {
       const filter = denials(permissions, subject, queue);
       replaceDenyFilter(deps, subscription, filter);
@@ -559,7 +556,7 @@ function replaceDenyFilter(
   }
   deps.fabric.setDeliveryCount(made, delivered, max);
   if (deps.imports.hasStreamImports(account)) {
-    deps.imports.addShadows(made, account, readableText(subject));
+    deps.imports.addShadows(made, account, subject);
   }
 }
 

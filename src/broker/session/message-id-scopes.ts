@@ -18,7 +18,7 @@ export class MessageIdScopes {
     this.#crypto = crypto;
   }
 
-  /** Returns the header lines, which are byte text, as this client's message must have them. */
+  /** Returns the header lines as this client's message must have them. */
   apply({ identity, permissionSet }: Client, lines: string): string {
     const permissions = permissionSet?.permissions;
     if (

@@ -3,7 +3,6 @@
 
 import { Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
 import type { Fabric, PermissionsSpec } from "../../wasm/fabric.ts";
 import type { PermissionsRef } from "../../wasm/fabric-handles.ts";
@@ -78,16 +77,15 @@ export class PermissionSets {
   }
 }
 
-/** Converts the patterns to byte text, because the fabric compares bytes. */
 function inBytes(permissions: Permissions): PermissionsSpec {
   const lists = permissions.spec();
   const { inspected, inboxes } = permissions.inspection();
   return {
-    publishAllow: lists.publishAllow?.map(byteTextOf) ?? null,
-    publishDeny: lists.publishDeny.map(byteTextOf),
-    subscribeDeny: lists.subscribeDeny.map(byteTextOf),
+    publishAllow: lists.publishAllow,
+    publishDeny: lists.publishDeny,
+    subscribeDeny: lists.subscribeDeny,
     responses: lists.responses,
-    inspected: inspected.map(byteTextOf),
-    inboxes: inboxes?.map(byteTextOf) ?? null,
+    inspected: inspected,
+    inboxes: inboxes ?? null,
   };
 }

@@ -2,9 +2,9 @@
 // Clients of every protocol share this code.
 
 import { unreachable } from "../../base/assert.ts";
-import { byteTextAt, byteTextBytes, readableText } from "../../base/byte-text.ts";
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
+import { textAt, textOfBytes } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";
@@ -27,10 +27,10 @@ import type { SessionDeps } from "./session-deps.ts";
 type Publisher = Client & { readonly connection: Connection; readonly admission: Admission };
 
 export function textOf(op: PendingOp, start: number, length: number): string {
-  return utf8Text(op.bytes.subarray(start, start + length));
+  return textAt(op.bytes, start, length);
 }
 
-/** Returns the subject after mappings as byte text, which is "" if the message was dropped, or null if it was denied. */
+/** Returns the subject after mappings, which is "" if the message was dropped, or null if it was denied. */
 export function decidePublish(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
   switch (op.kind) {
     case opKind.publishDenied:
@@ -47,7 +47,7 @@ export function decidePublish(deps: SessionDeps, session: Publisher, op: Pending
 }
 
 function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
-  const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+  const published = textAt(op.bytes, op.subjectStart, op.subjectLength);
   const subject = deps.imports.mappedSubject(session.account, published);
   const result = inspect(deps, session, op, subject);
   switch (result.kind) {
@@ -59,13 +59,13 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
       refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
       return null;
     case "denied":
-      refusePublish(deps, session, readableText(subject), ` - ${loggable(result.reason)}`);
+      refusePublish(deps, session, subject, ` - ${loggable(result.reason)}`);
       return null;
     case "narrowed": {
       const { slot } = session.connection;
       const headers = result.body && marked(headersOf(op), result.restriction);
       if (deps.fabric.publishTraced(slot, result.subject, true, headers, result.body) < 0) {
-        refusePublish(deps, session, readableText(subject));
+        refusePublish(deps, session, subject);
         return null;
       }
       // MQTT must not retain or repeat the original request.
@@ -85,11 +85,11 @@ function marked(headers: Uint8Array, restriction: Restriction | undefined): Uint
   if (restriction === undefined) {
     return headers;
   }
-  const block = byteTextAt(headers, 0, headers.length);
+  const block = textOfBytes(headers);
   const firstLineEnd = block.indexOf("\r\n");
   return firstLineEnd < 0
     ? headerBlock([[restrictionHeader, restriction]])
-    : byteTextBytes(
+    : utf8Bytes(
         `${block.slice(0, firstLineEnd)}\r\n${restrictionHeader}: ${restriction}${block.slice(firstLineEnd)}`,
       );
 }
@@ -101,9 +101,9 @@ function respond(
   subject: string,
   response: string,
 ): string | null {
-  const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+  const reply = textAt(op.bytes, op.replyStart, op.replyLength);
   if (deps.fabric.publishTraced(session.connection.slot, subject, false) < 0) {
-    refuseReply(deps, session, readableText(reply));
+    refuseReply(deps, session, reply);
     return null;
   }
   if (reply !== "") {
@@ -137,7 +137,7 @@ function publishAllowed(
     refusePublish(
       deps,
       session,
-      readableText(subject),
+      subject,
       " - with the headers that the server adds, it exceeds the maximum payload",
     );
     return null;
@@ -154,9 +154,9 @@ function scopedHeaders(
   if (session.kind === "mqtt" || !session.permissionSet?.permissions.isConfined) {
     return undefined;
   }
-  const sent = byteTextAt(op.bytes, op.headerStart, op.headerLength);
+  const sent = textAt(op.bytes, op.headerStart, op.headerLength);
   const scoped = deps.messageIds.apply(session, sent);
-  return scoped === sent ? undefined : byteTextBytes(scoped);
+  return scoped === sent ? undefined : utf8Bytes(scoped);
 }
 
 function inspect(
@@ -168,7 +168,7 @@ function inspect(
   if (session.permissionSet === null) {
     return allowed;
   }
-  const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+  const reply = textAt(op.bytes, op.replyStart, op.replyLength);
   const bodyStart = op.headerStart + op.headerLength;
   return deps.inspect(session.account, session.permissionSet.permissions, {
     subject,
@@ -190,10 +190,10 @@ export function traceTooLarge(deps: SessionDeps, session: Publisher, op: Pending
 function publishMapped(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
   const { imports } = deps;
   const reply = textOf(op, op.replyStart, op.replyLength);
-  const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+  const subject = textAt(op.bytes, op.subjectStart, op.subjectLength);
   const receivers = imports.publishMapped(session.connection.slot, session.account.index, subject);
   if (receivers === -1) {
-    refusePublish(deps, session, readableText(imports.lastMappedSubject));
+    refusePublish(deps, session, imports.lastMappedSubject);
   } else if (receivers === -2) {
     refuseReply(deps, session, reply);
   }

@@ -3,9 +3,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
-import { readableText } from "../../base/byte-text.ts";
 
-/** Strings are byte text. The arrays are valid only during the inspection. */
+/** The arrays are valid only during the inspection. */
 export interface InspectedPublish {
   /** The subject after mappings. */
   readonly subject: string;
@@ -52,7 +51,7 @@ export function inspectPublish(
   inspector: PublishInspector | null,
 ): Inspection {
   const { reply } = publish;
-  if (permissions.isConfined && reply !== "" && !permissions.mayDirectTo(readableText(reply))) {
+  if (permissions.isConfined && reply !== "" && !permissions.mayDirectTo(reply)) {
     return { kind: "replyDenied" };
   }
   return inspector?.(permissions, publish, account) ?? allowed;

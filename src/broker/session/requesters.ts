@@ -2,7 +2,6 @@
 // re-created only when it changes.
 
 import type { Identity } from "../../auth/identity.ts";
-import { readableText } from "../../base/byte-text.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { wallNanos } from "../connection/connection-record.ts";
 import type { ConnectionRegistry, OpenClient } from "../connection/connection-registry.ts";
@@ -49,13 +48,14 @@ export class SlotRequesters implements Requesters {
   }
 
   publisherOf(slot: SlotIndex, subject: string): Publisher {
-    const text = readableText(subject);
     const client = this.#connections.clientAt(slot)?.session;
     if (client !== undefined) {
-      return client.permissionSet?.permissions.mayPublish(text) === false ? "answerer" : "client";
+      return client.permissionSet?.permissions.mayPublish(subject) === false
+        ? "answerer"
+        : "client";
     }
     const session = this.#connections.at(slot)?.session;
-    return session?.kind === "leafnode" && session.mayOnlyRespond(text) ? "answerer" : "server";
+    return session?.kind === "leafnode" && session.mayOnlyRespond(subject) ? "answerer" : "server";
   }
 
   wantRtt(slot: SlotIndex): void {

@@ -3,7 +3,6 @@
 import type { Account } from "../../accounts/account.ts";
 import { type Permissions, withDenied } from "../../accounts/permissions.ts";
 import type { Identity } from "../../auth/identity.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import {
   subscriptionViolation,
@@ -46,7 +45,7 @@ export function denials(
   if (permissions?.needsDenyFilter(subject, queue) !== true) {
     return { filtersDenied: false };
   }
-  return { filtersDenied: true, alsoDenied: permissions.deniedToQueue(queue).map(byteTextOf) };
+  return { filtersDenied: true, alsoDenied: permissions.deniedToQueue(queue) };
 }
 
 /** Sends the client an error if the subscription is not allowed. */

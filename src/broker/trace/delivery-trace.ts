@@ -2,7 +2,6 @@
 // trace-only message it records the subscriptions that would receive it.
 
 import type { Account } from "../../accounts/account.ts";
-import { readableText } from "../../base/byte-text.ts";
 import type { Random } from "../../ports/random.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -68,7 +67,7 @@ export interface Published {
 
 /** The parts of the message that are sent to other servers, apart from the hop header. */
 export interface TracedMessage {
-  /** The trace destination, as byte text. */
+  /** The trace destination. */
   readonly destination: string;
   readonly headers: Uint8Array;
   // `reply` and `body` are needed only for a trace-only message.
@@ -335,7 +334,7 @@ export class DeliveryTrace implements ImportTrace {
   // --- events
 
   #noteStep({ account, from, to }: TracedStep): void {
-    this.#record.imported(account.name, readableText(from), readableText(to));
+    this.#record.imported(account.name, from, to);
   }
 
   /**
@@ -352,7 +351,7 @@ export class DeliveryTrace implements ImportTrace {
       return null;
     }
     const deliveredSubject = displaySubject(shadowSpec, leg.subject);
-    this.#record.exported(receiver.connection.account, readableText(deliveredSubject));
+    this.#record.exported(receiver.connection.account, deliveredSubject);
     return shadowSpec.allowsTrace ? deliveredSubject : null;
   }
 
@@ -366,9 +365,7 @@ export class DeliveryTrace implements ImportTrace {
       return undelivered.noEcho;
     }
     const permissions = receiver.permissionSet?.permissions;
-    return permissions?.deniesDelivery(readableText(deliveredSubject), readableText(queue))
-      ? undelivered.denied
-      : null;
+    return permissions?.deniesDelivery(deliveredSubject, queue) ? undelivered.denied : null;
   }
 
   /** Returns false if this subscription does not store messages. */
@@ -385,8 +382,8 @@ export class DeliveryTrace implements ImportTrace {
     if (receiver !== null) {
       this.#record.egress({
         to: receiver.connection,
-        subject: readableText(subject),
-        queue: readableText(queue),
+        subject,
+        queue,
         error,
       });
     }

@@ -2,8 +2,8 @@
 // message is delivered as usual unless it is trace-only. DeliveryTrace records the deliveries.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
+import { textAt } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { headerBlock, withOnlyHeader } from "../../protocol/headers.ts";
@@ -126,8 +126,8 @@ export class MessageTraces {
     const { subject, headers } = rewritten;
     const block = headers ?? op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
-    const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
-    const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+    const published = textAt(op.bytes, op.subjectStart, op.subjectLength);
+    const reply = textAt(op.bytes, op.replyStart, op.replyLength);
     switch (validated.kind) {
       case "dropped":
         return null;
@@ -166,7 +166,7 @@ export class MessageTraces {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, false);
     if (validated.kind === "traced") {
-      const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+      const subject = textAt(op.bytes, op.subjectStart, op.subjectLength);
       const record = this.#recordOf(tracedClient(session), validated.wanted, size, subject);
       record.refused(payloadTooLarge);
       this.#send(session.account, validated, record, refusals);
@@ -190,7 +190,7 @@ export class MessageTraces {
     const record = this.#recordOf(origin, wanted, size, message.subject);
     if (mapped !== null) {
       if (mapped.subject !== message.subject) {
-        record.mapped(readableText(mapped.subject));
+        record.mapped(mapped.subject);
       }
       const { slot } = link.connection;
       const traced = { ...message, destination: validated.destination };
@@ -265,7 +265,7 @@ export class MessageTraces {
     if (wanted.destination === null && sender.isFirst && !this.#isSampled(own?.sampling ?? 0)) {
       return disabled();
     }
-    const destination = wanted.destination ?? byteTextOf(own?.destination ?? "");
+    const destination = wanted.destination ?? own?.destination ?? "";
     return this.#validateDestination(sender, wanted, destination, refusals);
   }
 
@@ -275,15 +275,14 @@ export class MessageTraces {
     destination: string,
     refusals: Refusals,
   ): TraceDecision {
-    const printable = readableText(destination);
     if (!isValidSubject(destination) || hasWildcard(destination)) {
       refusals.logError(
-        `Destination ${goQuote(printable)} is not valid, won't be able to trace events`,
+        `Destination ${goQuote(destination)} is not valid, won't be able to trace events`,
       );
       return wanted.isOnly ? { kind: "dropped" } : { kind: "untraced" };
     }
     if (!this.#mayPublish(sender, destination)) {
-      refusals.refusePublish(printable);
+      refusals.refusePublish(destination);
       return { kind: "dropped" };
     }
     return { kind: "traced", wanted, destination };
@@ -298,7 +297,7 @@ export class MessageTraces {
     return (
       !isReservedForPublish(destination, isSystem) &&
       !destination.startsWith(oldGatewayReplyPrefix) &&
-      sender.mayPublish(readableText(destination))
+      sender.mayPublish(destination)
     );
   }
 
@@ -310,7 +309,7 @@ export class MessageTraces {
     messageSize: number,
     subject: string,
   ): TraceRecord {
-    return new TraceRecord(this.#routing.clock, wanted, messageSize, origin, readableText(subject));
+    return new TraceRecord(this.#routing.clock, wanted, messageSize, origin, subject);
   }
 
   #follow(
@@ -322,15 +321,15 @@ export class MessageTraces {
     refusals: PublishRefusals,
   ): string | null {
     const { account } = session;
-    const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
-    const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
+    const published = textAt(op.bytes, op.subjectStart, op.subjectLength);
+    const reply = textAt(op.bytes, op.replyStart, op.replyLength);
     const bodyStart = op.headerStart + op.headerLength;
     const headers = changed ?? op.bytes.slice(op.headerStart, bodyStart);
     const body = isOnly ? op.bytes.slice(bodyStart, op.headerStart + op.bodyLength) : noHeaders;
     const { slot } = session.connection;
     const { fabric } = this.#delivery;
     if (account.mappings.maps(published)) {
-      record.mapped(readableText(subject));
+      record.mapped(subject);
     }
     const traced = { destination, headers, reply, body };
     const trace = new DeliveryTrace(this.#routing.deps, record, slot, traced);
@@ -338,10 +337,7 @@ export class MessageTraces {
     const send = (): number => fabric.publishTraced(slot, subject, !isOnly, changed);
     const result = isOnly ? send() : trace.watchPublish(target, send);
     if (result < 0) {
-      const outcome =
-        result === -1
-          ? publishViolation(readableText(subject))
-          : replyViolation(readableText(reply));
+      const outcome = result === -1 ? publishViolation(subject) : replyViolation(reply);
       record.refused(outcome.text);
       this.#traceRefusal(result, subject, reply, refusals);
       return null;
@@ -356,9 +352,9 @@ export class MessageTraces {
 
   #traceRefusal(result: number, subject: string, reply: string, refusals: PublishRefusals): void {
     if (result === -1) {
-      refusals.refusePublish(readableText(subject));
+      refusals.refusePublish(subject);
     } else if (result === -2) {
-      refusals.refuseReply(readableText(reply));
+      refusals.refuseReply(reply);
     }
   }
 

@@ -1,6 +1,6 @@
 // Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides whether to grant the request.
 
-import { byteTextAt, readableText } from "../../base/byte-text.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { trim } from "../../base/trim.ts";
 import { sortedMap } from "../../formats/go-json.ts";
 
@@ -22,7 +22,7 @@ const flagBits = /^\+?([0-9a-f]{1,2})$/i;
 const largestFlags = 0x7f;
 
 export interface TraceRequest {
-  /** Byte text. Null if a traceparent header triggered the trace, in which case the account's destination applies. */
+  /** Null if a traceparent header triggered the trace, in which case the account's destination applies. */
   readonly destination: string | null;
   /** The message itself is not to be delivered. */
   readonly isOnly: boolean;
@@ -40,7 +40,7 @@ type Lines = readonly (readonly [key: string, value: string])[];
 
 /** Returns null if the message requests no trace. */
 export function readTraceRequest(block: Uint8Array): TraceRequest | null {
-  const lines = linesOf(byteTextAt(block, 0, block.length));
+  const lines = linesOf(textOfBytes(block));
   const destination = firstOf(lines, traceDestination);
   if (destination === tracingDisabled || (destination === "" && !lines.some(isSampledElsewhere))) {
     return null;
@@ -49,7 +49,7 @@ export function readTraceRequest(block: Uint8Array): TraceRequest | null {
     destination: destination === "" ? null : destination,
     isOnly: destination !== "" && yes.test(firstOf(lines, traceOnly)),
     hop: firstOf(lines, traceHop),
-    originAccount: readableText(firstOf(lines, originAccount)),
+    originAccount: firstOf(lines, originAccount),
     encodings: firstOf(lines, acceptEncoding).toLowerCase(),
     headers: sortedMap(readableHeaders(lines)),
   };
@@ -76,8 +76,8 @@ function linesOf(block: string): Lines {
 }
 
 function readableHeaders(lines: Lines): Readonly<Record<string, readonly string[]>> {
-  const byKey = Map.groupBy(lines, ([key]) => readableText(key));
-  const values = [...byKey].map(([key, of]) => [key, of.map(([, value]) => readableText(value))]);
+  const byKey = Map.groupBy(lines, ([key]) => key);
+  const values = [...byKey].map(([key, of]) => [key, of.map(([, value]) => value)]);
   return Object.fromEntries(values);
 }
 

@@ -1,6 +1,5 @@
 // Collects the events of one traced message and formats them as the JSON that is published.
 
-import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -41,7 +40,6 @@ export interface Egress {
   readonly error: Undelivered | null;
 }
 
-/** String arguments are readable text, not byte text. */
 export class TraceRecord {
   readonly #clock: Clock;
   readonly #wanted: TraceRequest;
@@ -93,7 +91,7 @@ export class TraceRecord {
     return this.#hops;
   }
 
-  /** The prefix of the hop numbers from this server, as byte text. A hop header sent by a client is ignored. */
+  /** The prefix of the hop numbers from this server. A hop header sent by a client is ignored. */
   get hopStart(): string {
     const { hop } = this.#wanted;
     return hop === "" || this.#origin.kind === connectionKind.client ? "" : `${hop}.`;
@@ -106,7 +104,7 @@ export class TraceRecord {
       kind,
       cid,
       name: omitEmpty(name),
-      hop: `${readableText(this.hopStart)}${this.#hops}`,
+      hop: `${this.hopStart}${this.#hops}`,
       acc: account === this.#origin.account ? undefined : omitEmpty(account),
       error: omitEmpty(error),
     });
@@ -127,8 +125,8 @@ export class TraceRecord {
 
   kept({ stream, subject, hasNoInterest }: KeptTrace): void {
     this.#add("js", {
-      stream: readableText(stream),
-      subject: omitEmpty(readableText(subject)),
+      stream,
+      subject: omitEmpty(subject),
       nointerest: omitEmpty(hasNoInterest),
     });
   }

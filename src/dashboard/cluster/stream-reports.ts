@@ -1,7 +1,6 @@
 // Reports this server's part of the dashboard's stream list, and the details of one stream with its consumers. Like /jsz, the
 // reports contain statistics and configurations but no message contents.
 
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
@@ -79,13 +78,12 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
   const search = query.search.toLowerCase();
   let total = 0;
   yield* forEachInBatches(allStreams(jetStream), scanBatchSize, ({ account, name }) => {
-    const text = readableText(name);
     if (
       (query.account === "" || query.account === account) &&
-      text.toLowerCase().includes(search)
+      name.toLowerCase().includes(search)
     ) {
       const local = sortValue && jetStream.account(account)?.stream(name);
-      first.add([account, text, local ? sortValue(local) : 0]);
+      first.add([account, name, local ? sortValue(local) : 0]);
       total += 1;
     }
   });
@@ -155,10 +153,9 @@ function find(
   account: string,
   name: string,
 ): { readonly local: ApiStream | null; readonly assigned: AssignedStream | undefined } {
-  const key = byteTextOf(name);
   return {
-    local: jetStream.account(account)?.stream(key) ?? null,
-    assigned: jetStream.context.cluster?.status.assignedStream(account, key),
+    local: jetStream.account(account)?.stream(name) ?? null,
+    assigned: jetStream.context.cluster?.status.assignedStream(account, name),
   };
 }
 
@@ -171,9 +168,9 @@ function assignedRow({ account, name, config, servers }: AssignedStream): object
   return {
     rank: rank.assignmentOnly,
     account,
-    name: readableText(name),
+    name,
     offline: `no report from ${servers().join(", ")}`,
-    subjects: config.subjects.map(readableText),
+    subjects: config.subjects,
     storage: config.storage,
     replicas: config.replicas,
   };
@@ -187,9 +184,9 @@ function localRow(jetStream: JetStreamView, stream: ApiStream): object {
   return {
     rank: rankOf(jetStream, stream),
     account: access.account,
-    name: readableText(access.name),
+    name: access.name,
     offline: offlineReason,
-    subjects: config.subjects.map(readableText),
+    subjects: config.subjects,
     storage: config.storage,
     replicas: config.replicas,
     cluster: context.cluster?.status.clusterInfo(access.account, access.name) ?? {
@@ -252,7 +249,7 @@ export function detailFor({ showsOrderingKeys }: StreamQuery, detail: JsonObject
 
 function selectedConsumers(stream: ApiStream, query: StreamQuery): readonly ApiConsumer[] {
   if (query.consumer !== "") {
-    const consumer = stream.consumer(byteTextOf(query.consumer));
+    const consumer = stream.consumer(query.consumer);
     return consumer === null ? [] : [consumer];
   }
   const all = [...stream.consumers()].sort((one, other) => (one.name < other.name ? -1 : 1));

@@ -1,6 +1,5 @@
 // Handles requests about a whole account: reporting its usage and, for the system account, purging all of its streams.
 
-import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { type AccountUsageLimits, standaloneTier, zeroLimits } from "../resources.ts";
@@ -62,9 +61,7 @@ export function purgeAccount(call: ApiCall): void {
     catalog.delete(name, stream.name, (result) => {
       const error = result.kind === "refused" ? result.error : apiErrors.clusterNotAvail;
       if (result.kind === "done") {
-        call.logRemoval(
-          `stream '${name} > ${readableText(stream.name)}' was deleted with its account's streams`,
-        );
+        call.logRemoval(`stream '${name} > ${stream.name}' was deleted with its account's streams`);
       }
       onDone(result.kind === "done" || error === apiErrors.streamNotFound ? null : error);
     });

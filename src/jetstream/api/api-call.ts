@@ -1,6 +1,6 @@
 // Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
@@ -108,7 +108,7 @@ export class ApiCall {
   /** Returns null if the request has no such header. */
   header(key: string): string | null {
     const { headers } = this.#operation;
-    return headers === "" ? null : headerValue(byteTextBytes(headers), key);
+    return headers === "" ? null : headerValue(utf8Bytes(headers), key);
   }
 
   /** Whether the body is empty or an object without fields. */

@@ -1,7 +1,7 @@
 // Accepts the API requests of all accounts, has each one dispatched to the server that executes it, and sends the reply. On the
 // executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
-import { byteTextAt } from "../../base/byte-text.ts";
+import { textAt } from "../../base/text.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import {
   type ClientInfo,
@@ -178,7 +178,7 @@ export class ApiRouter {
         subject,
         skipped,
         text: message.bodyLength === 0 ? "" : decoder.decode(message.body),
-        headers: byteTextAt(message.headers, 0, message.headerLength),
+        headers: textAt(message.headers, 0, message.headerLength),
         client: relayed ?? (isClientWanted ? requester(message, name) : null),
         isRelayed: relayed !== null,
         purged: 0,
@@ -205,7 +205,7 @@ export class ApiRouter {
     if (headerLength > maxCachedHeaderBytes) {
       return relayedFor(message);
     }
-    const headers = byteTextAt(bytes, headerStart, headerLength);
+    const headers = textAt(bytes, headerStart, headerLength);
     let client = this.#clients.get(headers);
     if (client === undefined) {
       if (this.#clients.size >= maxCachedClients) {

@@ -1,7 +1,6 @@
 // Turns a copy in the bucket into a running stream with its durable consumers. The `tier` command uses it, and so does a server that
 // takes over an unreplicated stream whose files are lost.
 
-import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
@@ -36,7 +35,7 @@ export async function restoreFromBucket(plan: BucketRestore): Promise<string | n
   const { archives, log, account, source, owner, description, restore, progress } = plan;
   const { tieredStorage, deletions } = archives;
   const stream = description.config.name;
-  const where = `'${account} > ${readableText(stream)}'`;
+  const where = `'${account} > ${stream}'`;
   log.notice(`Starting restore for stream ${where} from ${tieredStorage.url}/${source.directory}`);
   restore.createdNanos = description.createdNanos;
   restore.onPersisted = (): string | null => deletions.cancel(owner);

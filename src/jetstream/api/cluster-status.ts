@@ -33,7 +33,7 @@ export interface ClusterMember {
 export interface AssignedStream {
   readonly account: string;
   readonly config: StreamConfig;
-  /** The stream's name as byte text. */
+  /** The stream's name. */
   readonly name: string;
   /** The names of the servers that its replicas are assigned to. */
   servers(): readonly string[];

@@ -1,6 +1,5 @@
 // Builds the consumer info of API replies: the consumer's configuration and its delivery state.
 
-import { readableText } from "../../base/byte-text.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";
@@ -62,8 +61,8 @@ export function consumerInfoJson(
     ? { ...shown, ...orderStatusMetadata(repeated.keyOrder) }
     : shown;
   return {
-    stream_name: readableText(access.name),
-    name: readableText(consumer.name),
+    stream_name: access.name,
+    name: consumer.name,
     created: goTime(consumer.createdNanos),
     config:
       metadata === config.metadata

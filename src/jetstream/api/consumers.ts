@@ -1,8 +1,8 @@
 // Handles the requests that show, list, pause, reset, unpin and delete consumers.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
+import { compareText } from "../../base/text.ts";
 import { exactNonZero } from "../../formats/exact-json.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime, zeroTimeNanos } from "../../formats/go-time.ts";
@@ -47,7 +47,7 @@ export function consumerNames(call: ApiCall): void {
   replyWithPage(call, (_stream, consumers, reply) =>
     reply({
       limit: namesLimit,
-      consumers: consumers.slice(0, namesLimit).map(({ name }) => readableText(name)),
+      consumers: consumers.slice(0, namesLimit).map(({ name }) => name),
     }),
   );
 }
@@ -103,7 +103,7 @@ function replyWithPage(
 ): void {
   const { work } = call.context;
   function* answer(found: ApiStream, from: number): Gradual<void> {
-    const all = yield* sorted([...found.consumers()], (a, b) => (a.name < b.name ? -1 : 1));
+    const all = yield* sorted([...found.consumers()], (a, b) => compareText(a.name, b.name));
     const offset = Math.min(Math.max(from, 0), all.length);
     onPage(found, all.slice(offset), (fields) =>
       work.run("consumer list", call.answerGradually({ total: all.length, offset, ...fields })),

@@ -2,7 +2,6 @@
 // travel in the system account and interest in the client's account, over different connections. A reply can therefore
 // overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
 
-import { byteTextOf } from "../../base/byte-text.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
 import type { AccountClient, SubjectChange } from "../client/account-client.ts";
@@ -15,20 +14,19 @@ const maxReplyHoldMillis = 500;
 const maxHeldReplies = 10_000;
 
 interface NamedSubject {
-  /** As byte text, the form in which the fabric knows subjects. */
   readonly subject: string;
   /** "" for a plain subscription. */
   readonly queue: string;
 }
 
 function plain(subject: string): NamedSubject {
-  return { subject: byteTextOf(subject), queue: "" };
+  return { subject, queue: "" };
 }
 
 function ofStream(reply: Fields): readonly NamedSubject[] {
   const config = new Fields(reply.object("config") ?? {});
   const direct = {
-    subject: byteTextOf(`$JS.API.DIRECT.GET.${config.string("name", "")}.>`),
+    subject: `$JS.API.DIRECT.GET.${config.string("name", "")}.>`,
     queue: reservedQueue,
   };
   const subjects = config.boolean("sealed", false) ? [] : config.strings("subjects").map(plain);

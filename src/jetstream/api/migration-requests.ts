@@ -1,6 +1,5 @@
 // Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions apply to them unchanged.
 
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -85,7 +84,7 @@ function stateIn(
   { name, config }: ApiConsumer,
 ): ConsumerBackup | string {
   try {
-    const { state } = readConsumerRecord(readableText(name), utf8Bytes(call.text));
+    const { state } = readConsumerRecord(name, utf8Bytes(call.text));
     const last = Math.max(access.store.state.lastSequence, Number(config.optStartSequence) - 1);
     return state.deliveredStream > last || state.floorStream > state.deliveredStream
       ? "the state is ahead of the stream"

@@ -20,7 +20,7 @@ export interface ApiOperation extends CreationAttempt {
   /** The number of subject tokens up to and including "API". */
   readonly skipped: number;
   readonly text: string;
-  /** The header block as byte text; "" is none. */
+  /** The header block; "" is none. */
   readonly headers: string;
   readonly client: ClientInfo | null;
   /** It came through the system account, where tools that watch the API have already seen it. */

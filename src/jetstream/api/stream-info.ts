@@ -1,6 +1,5 @@
 // Builds the stream info of API replies: the stream's configuration, its state and the progress of its mirror and sources.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { exactInteger } from "../../formats/exact-json.ts";
@@ -166,7 +165,7 @@ export function* countSubjects(
   const position = new WalkPosition();
   const visit = (subject: string, { messages }: SubjectTotals): boolean => {
     if (total >= offset && total - offset < maxSubjectDetails) {
-      members.push(`${goJson(readableText(subject))}:${messages}`);
+      members.push(`${goJson(subject)}:${messages}`);
     }
     total += 1;
     return true;
@@ -195,13 +194,13 @@ export function* countSubjects(
 export function sourceStatusJson(status: SourceStatus): object {
   const { external, activeNanos, error } = status;
   return {
-    name: readableText(status.name),
+    name: status.name,
     external: external === null ? undefined : externalJson(external),
     lag: status.lag,
     seq: omitEmpty(status.sequence),
     active: activeNanos === null ? -1 : exactInteger(activeNanos),
     error: error === null ? undefined : errorJson(error),
-    filter_subject: omitEmpty(readableText(status.filterSubject)),
+    filter_subject: omitEmpty(status.filterSubject),
     subject_transforms: transformsJson(status.subjectTransforms),
   };
 }

@@ -1,9 +1,8 @@
 // Handles the requests for the names and the infos of an account's streams, page by page.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
-import { integer, type Kind, shape, subjectText } from "../../formats/json-kinds.ts";
+import { integer, type Kind, plainText, shape } from "../../formats/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamPage } from "./api-context.ts";
 
@@ -14,16 +13,16 @@ export const namesKind: Kind<{ offset: number; subject: string }> = shape(
   "server.JSApiStreamNamesRequest",
   {
     offset: integer,
-    subject: subjectText,
+    subject: plainText,
   },
 );
-const listKind = shape("server.JSApiStreamListRequest", { offset: integer, subject: subjectText });
+const listKind = shape("server.JSApiStreamListRequest", { offset: integer, subject: plainText });
 
 /** `STREAM.NAMES` */
 export function streamNames(call: ApiCall): void {
   withNames(call, namesKind, (names, position) => {
     // Clients rely on null, rather than an empty list, to tell that no stream matches.
-    const streams = names.length === 0 ? null : names.slice(0, namesLimit).map(readableText);
+    const streams = names.length === 0 ? null : names.slice(0, namesLimit);
     call.answer({ ...position, limit: namesLimit, streams });
   });
 }
@@ -71,7 +70,7 @@ export function pageOf<T extends { readonly offlineReason: string }>(
   const reasons: [name: string, reason: string][] = [];
   for (const item of all) {
     if (item.offlineReason !== "") {
-      reasons.push([readableText(nameOf(item)), item.offlineReason]);
+      reasons.push([nameOf(item), item.offlineReason]);
     } else if (online.push(item) === limit) {
       break;
     }

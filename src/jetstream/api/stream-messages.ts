@@ -1,17 +1,16 @@
 // Handles the requests to get or delete one stored message. Direct gets, which do not use JSON replies, are served by the stream
 // itself.
 
-import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { goTime } from "../../formats/go-time.ts";
 import {
   flag,
   integer,
   listOf,
+  plainText,
   type Shape,
   sequence,
   shape,
-  subjectText,
   timeNanos,
 } from "../../formats/json-kinds.ts";
 import { searchHeader } from "../../protocol/content-filter.ts";
@@ -35,12 +34,12 @@ const deleteKind = shape("server.JSApiMsgDeleteRequest", { seq: sequence, no_era
 
 const getFields = {
   seq: sequence,
-  last_by_subj: subjectText,
-  next_by_subj: subjectText,
+  last_by_subj: plainText,
+  next_by_subj: plainText,
   batch: integer,
   max_bytes: integer,
   start_time: timeNanos,
-  multi_last: listOf(subjectText),
+  multi_last: listOf(plainText),
   up_to_seq: sequence,
   up_to_time: timeNanos,
   no_hdr: flag,
@@ -241,7 +240,7 @@ function find(
 function messageJson(view: MessageView, isWithoutHeaders: boolean): object {
   const hasHeaders = view.headerLength > 0 && !isWithoutHeaders;
   return {
-    subject: readableText(view.subject),
+    subject: view.subject,
     seq: view.sequence,
     hdrs: hasHeaders ? view.headers.toBase64() : undefined,
     data: view.bodyLength > 0 ? view.body.toBase64() : undefined,

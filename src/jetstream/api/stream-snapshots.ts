@@ -1,7 +1,6 @@
 // Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
 // backup formats are implemented in backup/.
 
-import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
@@ -13,9 +12,9 @@ import {
   integer,
   type Kind,
   listOf,
+  plainText,
   sequence,
   shape,
-  subjectText,
   timeNanos,
 } from "../../formats/json-kinds.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
@@ -46,7 +45,7 @@ export const snapshotKind: Kind<{
   readonly window_size: number;
   readonly jsck: boolean;
 }> = shape("server.JSApiStreamSnapshotRequest", {
-  deliver_subject: subjectText,
+  deliver_subject: plainText,
   no_consumers: flag,
   chunk_size: integer,
   window_size: integer,
@@ -101,7 +100,7 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   const { context, account } = call;
   const { log, clock, timers } = context;
   const { name, config } = stream.access;
-  const where = `'${account.name} > ${readableText(name)}'`;
+  const where = `'${account.name} > ${name}'`;
   log.notice(`Starting snapshot for stream ${where}`);
   const began = clock.wallNanos();
   const state = stateJson(stream);
@@ -171,7 +170,7 @@ function receiveBackup(
   const { context, account } = call;
   const { log, clock, timers } = context;
   const { name } = restore.config;
-  const where = `'${account.name} > ${readableText(name)}'`;
+  const where = `'${account.name} > ${name}'`;
   const began = clock.wallNanos();
   const nowMicros = Number(began / bigNanosPerMicro);
   const subject = `$JS.SNAPSHOT.RESTORE.${name}.${context.newId()}`;
@@ -201,7 +200,7 @@ function receiveBackup(
       }
     },
   }).start();
-  call.answer({ deliver_subject: readableText(subject) });
+  call.answer({ deliver_subject: subject });
 }
 
 function advise(
@@ -213,7 +212,7 @@ function advise(
   const subject = `$JS.EVENT.ADVISORY.STREAM.${kind.toUpperCase()}.${event.stream}`;
   account.advisories.send(subject, `io.nats.jetstream.advisory.v1.${kind}`, {
     ...event,
-    stream: readableText(event.stream),
+    stream: event.stream,
     client,
     domain: omitEmpty(context.settings.domain),
     error: error ?? undefined,

@@ -1,12 +1,11 @@
 // Handles the requests about an account's streams in the bucket of tiered storage: listing them, uploading a backlog, restoring a
 // stream, and releasing a copy whose servers no longer exist. A request reaches only the keys below its own account's prefix.
 
-import { readableText } from "../../base/byte-text.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
-import { flag, integer, listOf, plainText, shape, subjectText } from "../../formats/json-kinds.ts";
+import { flag, integer, listOf, plainText, shape } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { ArchiveCatalog, RestoreJob, StreamCopy } from "../tier/archive/archive-catalog.ts";
@@ -28,8 +27,8 @@ const releaseKind = shape("server.JSApiStreamTierReleaseRequest", { copy: plainT
 const restoreKind = shape("server.JSApiStreamTierRestoreRequest", {
   copy: plainText,
   /** The name of the stream in the bucket, if the restored stream gets another one. */
-  from: subjectText,
-  subjects: listOf(subjectText),
+  from: plainText,
+  subjects: listOf(plainText),
   no_consumers: flag,
   num_replicas: integer,
   no_placement: flag,
@@ -126,7 +125,7 @@ function timeJson(micros: number): string {
 }
 
 function copyJson({ stream, owner, summary, createdNanos, isSuperseded }: StreamCopy): object {
-  const identity = { name: readableText(stream), copy: owner };
+  const identity = { name: stream, copy: owner };
   if (typeof summary === "string") {
     return { ...identity, error: summary };
   }

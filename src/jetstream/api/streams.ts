@@ -1,17 +1,9 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
-import {
-  flag,
-  integer,
-  type Kind,
-  sequence,
-  shape,
-  subjectText,
-} from "../../formats/json-kinds.ts";
+import { flag, integer, type Kind, plainText, sequence, shape } from "../../formats/json-kinds.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -34,12 +26,12 @@ export const infoKind: Kind<{
 }> = shape("server.JSApiStreamInfoRequest", {
   offset: integer,
   deleted_details: flag,
-  subjects_filter: subjectText,
+  subjects_filter: plainText,
 });
 
 const purgeKind = shape("server.JSApiStreamPurgeRequest", {
   seq: sequence,
-  filter: subjectText,
+  filter: plainText,
   keep: sequence,
 });
 
@@ -154,25 +146,21 @@ export function purgeStream(call: ApiCall): void {
     stream.access.purge(
       { filter, sequence: seq, keep, shouldYield: call.shouldYield },
       (error, purged, restBelow = 0) => {
-        const part = filter === "" ? "" : ` on ${JSON.stringify(readableText(filter))}`;
+        const part = filter === "" ? "" : ` on ${JSON.stringify(filter)}`;
         if (error === null || purged > 0) {
           call.logRemoval(
             `${streamLabel(call)} was purged of ${plural(purged, "message")}${part}`,
             isOneKey(filter),
           );
         }
-        call.concludePurge(
-          error,
-          purged,
-          restBelow === 0 ? null : { filter: readableText(filter), seq: restBelow },
-        );
+        call.concludePurge(error, purged, restBelow === 0 ? null : { filter, seq: restBelow });
       },
     );
   }
 }
 
 function streamLabel(call: ApiCall): string {
-  return `stream '${call.account.name} > ${readableText(call.token(2))}'`;
+  return `stream '${call.account.name} > ${call.token(2)}'`;
 }
 
 /** Clients purge one subject whenever they replace an object or compact a key. */

@@ -1,9 +1,9 @@
 // Reads a backup of either version, incrementally, into a stream that is being restored.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
-import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { archiveMagic } from "../../formats/archive-head.ts";
 import { type ArchiveEntry, ArchiveError, ArchiveReader } from "../../formats/archive-reader.ts";
@@ -205,7 +205,7 @@ class ArchiveBackup implements FormatReader {
     }
     const name = path.slice(consumerPrefix.length);
     const record = readConsumerRecord(name, entry.content);
-    this.#consumers.push({ name: byteTextOf(name), createdNanos: null, ...record });
+    this.#consumers.push({ name, createdNanos: null, ...record });
   }
 
   #takeMessage(entry: ArchiveEntry): void {
@@ -221,7 +221,7 @@ class ArchiveBackup implements FormatReader {
     if (at <= store.state.lastSequence) {
       throw new BackupError(`message sequence ${at} out of order`);
     }
-    this.#messages.add(byteTextAt(name, 0, name.length), {
+    this.#messages.add(textOfBytes(name), {
       sequence: at,
       timeNanos: entry.timeNanos,
       bytes: content,

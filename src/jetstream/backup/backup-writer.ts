@@ -2,7 +2,6 @@
 // stored after the backup began are left out; messages removed meanwhile may be missing.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import {
   type ArchiveHead,
@@ -113,10 +112,7 @@ export class BackupWriter {
     const state = consumer.backup(this.#lastSequence);
     // The configuration of an ephemeral consumer may have no name.
     const named = config.name === "" ? { ...config, name } : config;
-    this.#writeText(
-      `consumers/${readableText(name)}`,
-      consumerRecordJson({ config: named, state }),
-    );
+    this.#writeText(`consumers/${name}`, consumerRecordJson({ config: named, state }));
   }
 
   #writeText(name: string, content: Uint8Array): void {

@@ -2,11 +2,11 @@
 // arrive in order; a message's tombstone may be in a later block. Removals without a tombstone are in `index.db`, which follows the
 // blocks, or before 2.10 in the `<n>.idx` that precedes each block.
 
-import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { textAt, textOfBytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
-import { decodeText, shape, subjectText, timeNanos } from "../../formats/json-kinds.ts";
+import { decodeText, plainText, shape, timeNanos } from "../../formats/json-kinds.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { BackupError } from "./backup-error.ts";
@@ -29,7 +29,7 @@ const errorFile = "errors.txt";
 const indexFile = "msgs/index.db";
 const blockName = /^msgs\/(\d+)\.(blk|idx)$/;
 const consumerFile = /^obs\/([^/]+)\/(meta\.inf|o\.dat)$/;
-const metaKind = shape("server.FileStreamInfo", { created: timeNanos, name: subjectText });
+const metaKind = shape("server.FileStreamInfo", { created: timeNanos, name: plainText });
 
 export class FileBackup {
   readonly #restore: RestoreTarget;
@@ -108,7 +108,7 @@ export class FileBackup {
 
   #takeBlock(number: string, content: Uint8Array): void {
     const { config, store } = this.#restore;
-    const hash = this.#restore.natsHashOf(`${readableText(config.name)}-${Number(number)}`);
+    const hash = this.#restore.natsHashOf(`${config.name}-${Number(number)}`);
     const listed = this.#blockIndex?.blocks.get(Number(number));
     const isRemoved = listed && removedIn(listed);
     const torn = readMessageBlock(content, hash, {
@@ -134,7 +134,7 @@ export class FileBackup {
    */
   *#applyIndex(file: Uint8Array): Gradual<void> {
     const { config, store } = this.#restore;
-    const content = checkedContent(file, this.#restore.natsHashOf(readableText(config.name)));
+    const content = checkedContent(file, this.#restore.natsHashOf(config.name));
     const index = content && (yield* decodedIndex(content));
     if (content === null || index === null) {
       return;
@@ -142,7 +142,7 @@ export class FileBackup {
     const subjects = new Set<string>();
     const replaces = config.maxMessagesPerSubject > 0 || config.allowRollup;
     if (replaces && index.lastSequence > store.state.lastSequence) {
-      yield* decodedIndex(content, (bytes) => subjects.add(byteTextAt(bytes, 0, bytes.length)));
+      yield* decodedIndex(content, (bytes) => subjects.add(textOfBytes(bytes)));
     }
     const view = new MessageView();
     let visited = 0;
@@ -166,7 +166,7 @@ export class FileBackup {
   #takeMessage(record: BlockRecord): void {
     const { store } = this.#restore;
     if (record.sequence > store.state.lastSequence) {
-      const subject = byteTextAt(record.bytes, record.subjectStart, record.subjectLength);
+      const subject = textAt(record.bytes, record.subjectStart, record.subjectLength);
       this.#messages.add(subject, record);
     }
   }
@@ -178,14 +178,14 @@ export class FileBackup {
     }
     this.#consumers.delete(name);
     const corrupt = (): Error =>
-      new BackupError(`error restoring consumer ["${readableText(name)}"]: corrupt state`);
+      new BackupError(`error restoring consumer ["${name}"]: corrupt state`);
     const { config, createdNanos } = description;
     const stored = readConsumerState(new FieldReader(content, corrupt));
     // A missing position is backed up as zeros, which would deliver every message.
     const isMissing = stored.deliveredStream === 0 && startsAtLastMessage(config);
     const state =
       isMissing && createdNanos !== null ? stateStartingAt(this.#lastBefore(createdNanos)) : stored;
-    this.#complete.push({ name: byteTextOf(name), ...description, state });
+    this.#complete.push({ name, ...description, state });
   }
 
   /** The sequence of the last message that was stored before this time, or 0. */

@@ -1,6 +1,7 @@
 // Stores the messages of a backup with their original sequences and times, and derives their tags and expiry from their headers.
 // The stream's admission rules and limits are not applied.
 
+import { utf8Length } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { maxSubjectLength } from "../../storage/log/record.ts";
 import type { ApiError } from "../api-error.ts";
@@ -70,11 +71,11 @@ export class RestoredMessages {
   }
 
   /**
-   * `subject` has one character per byte. Sequences must ascend, and a message that has expired leaves only its sequence. Throws
+   * Sequences must ascend, and a message that has expired leaves only its sequence. Throws
    * BackupError if it cannot be stored.
    */
   add(subject: string, record: RestoredRecord): void {
-    if (subject.length > maxSubjectLength || record.headerLength > maxHeaderBytes) {
+    if (utf8Length(subject) > maxSubjectLength || record.headerLength > maxHeaderBytes) {
       throw new BackupError(
         `the subject or header of message sequence ${record.sequence} is too long`,
       );

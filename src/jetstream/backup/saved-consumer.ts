@@ -1,6 +1,5 @@
 // Converts a durable consumer to and from the form in which a tiered stream saves it in the bucket.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { ConsumerBackup, SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { BucketError } from "../tier/archive/bucket-requests.ts";
 import type { ConsumerReading, SavedConsumer } from "../tier/archive/consumer-files.ts";
@@ -35,7 +34,7 @@ export function restoredConsumer(
   replicas: number,
 ): RestoredConsumer {
   try {
-    const { config, state } = readConsumerRecord(readableText(name), record);
+    const { config, state } = readConsumerRecord(name, record);
     return {
       name,
       createdNanos: BigInt(created),

@@ -2,7 +2,7 @@
 // A batch ends before anything that needs a decision, such as a gap in the stream, a byte limit or a missing subscriber, and
 // delivery.ts sends that message alone. Clients receive the same bytes either way.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { DeliveryBatch, maxBatchMessages } from "../../base/delivery-batch.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { ackPrefix } from "./ack/ack-subject.ts";
@@ -38,7 +38,7 @@ export class BatchSender {
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#ackPrefix = byteTextBytes(ackPrefix(core.ackNames));
+    this.#ackPrefix = utf8Bytes(ackPrefix(core.ackNames));
   }
 
   /**

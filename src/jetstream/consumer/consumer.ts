@@ -2,6 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { utf8Length } from "../../base/text.ts";
 import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
@@ -171,7 +172,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#order?.onConfigured();
     if (core.awaitsAcks) {
       for (const names of core.acceptedAckSubjects) {
-        const { length } = ackPrefix(names);
+        const length = utf8Length(ackPrefix(names));
         this.#subscribe(ackPattern(names), (message) => {
           if (!core.isFenced) {
             this.#acks.deliver(message, length);

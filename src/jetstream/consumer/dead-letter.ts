@@ -1,7 +1,6 @@
 // Builds a dead letter: the copy of a message that a consumer gave up on, with its original body and headers and added headers
 // that describe its origin.
 
-import { readableText } from "../../base/byte-text.ts";
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
@@ -41,9 +40,9 @@ export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin
     ["Nats-Msg-Id", `${letterIdPrefix(stream, consumer, created)}${sequence}`],
     [`${letterPrefix}Reason`, origin.reason],
     ...(description === "" ? [] : [[`${letterPrefix}Description`, description] as const]),
-    [`${letterPrefix}Stream`, readableText(stream)],
-    [`${letterPrefix}Consumer`, readableText(consumer)],
-    [`${letterPrefix}Subject`, readableText(message.subject)],
+    [`${letterPrefix}Stream`, stream],
+    [`${letterPrefix}Consumer`, consumer],
+    [`${letterPrefix}Subject`, message.subject],
     [`${letterPrefix}Sequence`, String(sequence)],
     [`${letterPrefix}Deliveries`, String(origin.deliveries)],
     [`${letterPrefix}Time-Stamp`, goTime(message.timeNanos)],
@@ -74,7 +73,7 @@ function roundsOf(headers: Uint8Array): number {
 
 /** Returns the common prefix of the message IDs of a consumer's dead letters. The original's sequence completes the ID. */
 export function letterIdPrefix(stream: string, consumer: string, createdNanos: bigint): string {
-  const names = `${readableText(stream)}.${readableText(consumer)}`;
+  const names = `${stream}.${consumer}`;
   return `dead-letter.${names}.${createdNanos.toString(36)}.`;
 }
 

@@ -3,7 +3,6 @@
 // it is sent again with the same message ID and stored only once. A message that expires before its first delivery stays in the
 // stream until its dead letter is stored.
 
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import { Timer } from "../../base/timer.ts";
@@ -51,7 +50,7 @@ const noMessage = 404;
 
 interface LetterSearch {
   readonly accountClient: AccountClient;
-  /** The dead letter subject, as byte text. */
+  /** The dead letter subject. */
   readonly subject: string;
   /** The prefix of the message IDs of the consumer's dead letters. The original's sequence follows it. */
   readonly idPrefix: string;
@@ -109,7 +108,7 @@ export class DeadLetters implements RemovalGuard {
     return waiting === 0 ? null : { waiting, problem: this.#problem };
   }
 
-  /** Sets the dead letter subject, as byte text. A new subject triggers an immediate retry of the failed dead letters. */
+  /** Sets the dead letter subject. A new subject triggers an immediate retry of the failed dead letters. */
   sendTo(subject: string): void {
     if (subject !== this.#subject) {
       this.#subject = subject;
@@ -218,7 +217,7 @@ export class DeadLetters implements RemovalGuard {
   #warnReservedSubject(): void {
     if (this.#problem !== reserved) {
       const { where, deps } = this.#core;
-      const subject = JSON.stringify(readableText(this.#subject));
+      const subject = JSON.stringify(this.#subject);
       this.#problem = reserved;
       deps.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${reserved}. ` +
@@ -350,7 +349,7 @@ export class DeadLetters implements RemovalGuard {
       this.#loopLoggedAt = now;
       deps.log.warn(
         `JetStream consumer ${where}: dead letter loop detected: message ${sequence} was dead-lettered too many times and is not stored again. ` +
-          `Check what routes messages from ${JSON.stringify(readableText(this.#subject))} back to this stream: ` +
+          `Check what routes messages from ${JSON.stringify(this.#subject)} back to this stream: ` +
           "a republish setting, a source, or a consumer of the dead letter stream",
       );
     }
@@ -441,7 +440,7 @@ export class DeadLetters implements RemovalGuard {
     this.#problem = problem;
     if (now - this.#loggedAt >= logIntervalMillis) {
       this.#loggedAt = now;
-      const subject = JSON.stringify(readableText(this.#subject));
+      const subject = JSON.stringify(this.#subject);
       deps.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${problem}. ` +
           "The messages are kept and will be retried",
@@ -476,7 +475,7 @@ class StoredLetters implements Disposable {
   }
 
   start(): void {
-    const subject = readableText(this.#search.subject);
+    const { subject } = this.#search;
     this.#call("STREAM.NAMES", { subject }, (response) => {
       const name: unknown = response.array("streams")[0];
       if (typeof name === "string") {

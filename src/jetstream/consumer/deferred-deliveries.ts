@@ -1,8 +1,8 @@
 // Keeps copies of a replicated consumer's outgoing messages until the record of their delivery is committed. A replaced leader commits
 // nothing, so it never sends them, and a new leader knows of every one that was sent.
 
-import { byteTextAt } from "../../base/byte-text.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
+import { textAt } from "../../base/text.ts";
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -22,7 +22,7 @@ export interface DeferredPulls {
 /** The messages of one turn. */
 interface Group {
   readonly messages: VarintWriter;
-  /** The subjects that they are sent to, as byte text. */
+  /** The subjects that they are sent to. */
   readonly destinations: Set<string>;
   /** The stream sequence and the delivery count of each delivery. */
   readonly sequences: number[];
@@ -110,7 +110,7 @@ export class DeferredDeliveries {
     if (this.#groups.length === 0) {
       return false;
     }
-    const destination = byteTextAt(status.toBytes, status.toStart, status.toLength);
+    const destination = textAt(status.toBytes, status.toStart, status.toLength);
     const group = this.#groups.findLast(({ destinations }) => destinations.has(destination));
     if (group === undefined || group.statuses === maxDeferredStatuses) {
       return false;
@@ -207,7 +207,7 @@ function deliveryAt({ sequences, counts }: Group, at: number): UnsentDelivery {
 
 /** A stored message has no status line. */
 function isEndOfRequest({ headerBytes, headerStart, headerLength }: OutgoingMessage): boolean {
-  return byteTextAt(headerBytes, headerStart, headerLength).startsWith("NATS/1.0 4");
+  return textAt(headerBytes, headerStart, headerLength).startsWith("NATS/1.0 4");
 }
 
 function readOutgoing(reader: VarintReader, bytes: Uint8Array): void {

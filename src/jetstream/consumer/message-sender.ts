@@ -70,7 +70,7 @@ export class MessageSender {
     return this.#accountClient.deliver(message);
   }
 
-  /** Keeps the prepared message to send it later. `destination` is `to` as byte text. Returns 0 if it has no subscriber. */
+  /** Keeps the prepared message to send it later. `destination` is `to` as text. Returns 0 if it has no subscriber. */
   defer(
     to: Uint8Array,
     destination: string,

@@ -3,6 +3,7 @@
 // declines keeps nothing, so no request runs long after its client has received an error, and only an idempotent one can run twice.
 
 import { assert } from "../../base/assert.ts";
+import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
 import { Timer } from "../../base/timer.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -205,7 +206,12 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const id = `${serverId}.${++this.#lastAttempt}`;
     this.#offered.set(id, { owned, peer, isRedirected });
     this.#watch();
-    this.#post(peer, { id, from: self, isLate: this.#isLate(owned), request: owned.request });
+    this.#post(peer, {
+      id,
+      from: self,
+      isLate: this.#isLate(owned),
+      request: recoded(owned.request, bytesAsLatin1),
+    });
   }
 
   #responded(id: string, response: Response): void {
@@ -454,11 +460,26 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     if (isResponse(response)) {
       this.#responded(id, response);
     } else if (isPeerId(from) && isRequest(request)) {
-      this.#consider(request, isLate === true, (result) =>
+      this.#consider(recoded(request, textOfLatin1), isLate === true, (result) =>
         this.#post(from, { id, response: result }),
       );
     }
   }
+}
+
+/** Between servers, the fields that may contain invalid UTF-8 have one character for each byte. */
+function recoded(request: RoutedRequest, recode: (text: string) => string): RoutedRequest {
+  let { operation } = request;
+  if (operation.kind === "api") {
+    operation = {
+      ...operation,
+      subject: recode(operation.subject),
+      headers: recode(operation.headers),
+    };
+  } else if (operation.kind === "list") {
+    operation = { ...operation, streams: operation.streams.map(recode) };
+  }
+  return { ...request, stream: recode(request.stream), operation };
 }
 
 function isOfStream({ scope }: RoutedRequest): boolean {

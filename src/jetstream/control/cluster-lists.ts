@@ -1,7 +1,6 @@
 // Collects the infos for a page of a cluster's stream list. The meta leader requests them in batches from the servers that it takes
 // for the streams' leaders. A stream that no batch returns gets an ordinary info request, which finds its leader or waits for one.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { Timer } from "../../base/timer.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
@@ -186,7 +185,7 @@ class PendingInfos {
 function pageOfTexts(names: readonly string[], texts: readonly string[]): StreamPage {
   return {
     streams: new GradualList(texts, (text) => (text === "" ? undefined : new EncodedJson(text))),
-    missing: names.filter((_, at) => texts[at] === "").map(readableText),
+    missing: names.filter((_, at) => texts[at] === ""),
     offline: {},
   };
 }

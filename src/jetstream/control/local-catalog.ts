@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
+import { compareText } from "../../base/text.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -137,5 +138,5 @@ export function* namesWithSubject(
       yield;
     }
   }
-  return yield* sorted(found, (one, other) => (one < other ? -1 : 1));
+  return yield* sorted(found, compareText);
 }

@@ -1,7 +1,6 @@
 // Lets every server of a cluster know the remote bytes of the tiered streams that it has no replica of. Leaders report them by
 // stream, so a stream counts once after a change of leader, and not at all after its deletion.
 
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { Fields, isJsonObject } from "../../formats/json-fields.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 
@@ -30,7 +29,7 @@ export class RemoteReports {
     for (const report of Array.isArray(reports) ? reports.filter(isJsonObject) : []) {
       const fields = new Fields(report);
       const account = fields.string("account", "");
-      const stream = byteTextOf(fields.string("stream", ""));
+      const stream = fields.string("stream", "");
       const bytes = Math.max(0, fields.number("bytes", 0));
       this.#latest.set(`${account} ${stream}`, { account, stream, bytes });
     }
@@ -53,7 +52,7 @@ export class RemoteReports {
           const [key, bytes] = [`${account} ${stream}`, store.tier?.remoteBytes ?? 0];
           if (isWhole || this.#latest.get(key)?.bytes !== bytes) {
             this.#latest.set(key, { account, stream, bytes });
-            due.push({ account, stream: readableText(stream), bytes });
+            due.push({ account, stream, bytes });
           }
         }
       }

@@ -2,7 +2,6 @@
 // roles: the leader of some streams (hold/led-streams.ts), and the entry server for its clients' messages (hold/known-stream.ts).
 
 import type { Account } from "../../accounts/account.ts";
-import { readableText } from "../../base/byte-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { idOf, nameOf, type StreamName } from "../stream/stream-name.ts";
 import {
@@ -94,9 +93,9 @@ export class Holding implements Disposable {
     return this.#deps.holds.bytes;
   }
 
-  /** Whether a stream of any server replies to publishes on this subject, which is byte text. It searches all streams. */
+  /** Whether a stream of any server replies to publishes on this subject. It searches all streams. */
   acknowledges(account: string, subject: string): boolean {
-    const wanted = { account, subjects: [readableText(subject)] };
+    const wanted = { account, subjects: [subject] };
     return this.known.values().some(({ stream }) => stream.acknowledges && overlap(stream, wanted));
   }
 

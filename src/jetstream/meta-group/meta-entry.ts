@@ -6,6 +6,7 @@ import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 import {
   bytes,
   type Codec,
+  configuredName,
   decode,
   encode,
   flag,
@@ -93,16 +94,16 @@ export type MetaEntry =
 
 export const serverCodec: Codec<MetaServer> = record<MetaServer>({
   peer: text(),
-  name: text(),
-  cluster: text(),
-  tags: list(text()),
+  name: configuredName,
+  cluster: configuredName,
+  tags: list(configuredName),
   fileBytes: limit,
   memoryBytes: limit,
 });
 
 export const streamCodec: Codec<MetaStream> = record<MetaStream>({
   group: text(),
-  account: text(),
+  account: configuredName,
   name: text(),
   initialMembers: list(text()),
   isInMemory: flag,

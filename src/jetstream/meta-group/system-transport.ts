@@ -58,7 +58,7 @@ export class SystemTransport implements PeerTransport, Disposable {
     const prefixText = new TextBytes().set(prefix);
     const deliver = (message: PassingMessage): void => {
       const { bytes, replyStart, replyLength } = message;
-      const { length } = prefix;
+      const { length } = prefixText;
       if (replyLength >= length && prefixText.equalsAt(bytes, replyStart, length)) {
         const peer = message.textAt(replyStart + length, replyLength - length) as PeerId;
         // A stopping server of this cluster sends its last frames after it has withdrawn its interest.

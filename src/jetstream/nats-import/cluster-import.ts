@@ -2,13 +2,22 @@
 // only the replicas that the plan chooses it for. Those join the meta group like the streams of a standalone server. Until all have
 // joined, API requests are queued, so that no client finds a stream missing or creates an empty one in its place.
 
-import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import { failureOf, messageOf, messageOrRethrow, ServerError } from "../../base/server-error.ts";
 import { goJson } from "../../formats/go-json.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
 import { errorIn, type InternalRequest, requestApi } from "../api/internal-request.ts";
-import { appendedList, type Codec, decode, encode, list, number, record, text } from "../codec.ts";
+import {
+  appendedList,
+  type Codec,
+  configuredName,
+  decode,
+  encode,
+  list,
+  number,
+  record,
+  text,
+} from "../codec.ts";
 import {
   consumerConfigJson,
   decodeConsumerDescription,
@@ -68,11 +77,18 @@ const nothing: Remainder = {
   lostPeers: [],
 };
 const remainderCodec: Codec<Remainder> = record<Remainder>({
-  awaited: list(record<StreamLocation>({ account: text(), stream: text() })),
-  requests: list(record<ApiRequest>({ account: text(), subject: text(), body: text() })),
-  servers: appendedList(text()),
+  awaited: list(record<StreamLocation>({ account: configuredName, stream: text() })),
+  requests: list(
+    record<ApiRequest>({ account: configuredName, subject: text(), body: configuredName }),
+  ),
+  servers: appendedList(configuredName),
   placements: appendedList(
-    record<Placed>({ account: text(), stream: text(), servers: list(text()), bytes: number }),
+    record<Placed>({
+      account: configuredName,
+      stream: text(),
+      servers: list(configuredName),
+      bytes: number,
+    }),
   ),
   lostPeers: appendedList(text()),
 });
@@ -369,7 +385,7 @@ export class ClusterImport {
         }
         if (error !== null) {
           log.error(
-            `JetStream import: ${readableText(request.subject)} failed in account ${request.account}: ${error.description}`,
+            `JetStream import: ${request.subject} failed in account ${request.account}: ${error.description}`,
           );
         }
         this.#send(index + 1, 1);
@@ -379,7 +395,7 @@ export class ClusterImport {
 }
 
 function labelOf({ account, stream }: StreamLocation): string {
-  return streamLabel({ account, name: readableText(stream) });
+  return streamLabel({ account, name: stream });
 }
 
 function remainderOf(
@@ -423,7 +439,7 @@ function requestsToCreate({
     return {
       account,
       subject: `CONSUMER.CREATE.${name}.${one.name}`,
-      body: goJson({ stream_name: readableText(name), config }),
+      body: goJson({ stream_name: name, config }),
     };
   });
   return stream.ok

@@ -1,7 +1,6 @@
 // Decides, from the inventories of all servers, which replica of each stream a cluster starts with. Every server computes the same
 // plan. The meta leader later copies the chosen replica to as many servers as the stream's configuration asks for.
 
-import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
@@ -69,7 +68,7 @@ export function planCluster(
     ...servers.flatMap(({ streams }) => streams.map((held) => [keyOf(held), held] as const)),
     ...assigned,
   ])) {
-    const report = reportOn(streamLabel({ account, name: readableText(name) }), onProblem);
+    const report = reportOn(streamLabel({ account, name }), onProblem);
     const assignment = assigned.get(key);
     const knownTo: KnownTo = (server) => known.get(server)?.get(key);
     const all = replicas.get(key) ?? [];
@@ -129,7 +128,7 @@ export function reportRemoved(
   for (const held of server.streams) {
     const isSafe = held.messages === 0 || planned.has(keyOf(held));
     conflicts += isSafe ? 0 : 1;
-    reportOn(streamLabel({ ...held, name: readableText(held.name) }), onProblem)(
+    reportOn(streamLabel({ ...held, name: held.name }), onProblem)(
       isSafe ? "warning" : "error",
       `this server was removed from the cluster, so its replica is not imported${isSafe ? "" : ", and the cluster has no such stream"}: ${describeReplica({ server, held })}`,
     );

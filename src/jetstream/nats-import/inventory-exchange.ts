@@ -5,7 +5,17 @@ import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { ApiContext } from "../api/api-context.ts";
-import { appendedList, bytes, type Codec, decode, encode, number, record, text } from "../codec.ts";
+import {
+  appendedList,
+  bytes,
+  type Codec,
+  configuredName,
+  decode,
+  encode,
+  number,
+  record,
+  text,
+} from "../codec.ts";
 import { isRenamed, type ServerInventory } from "./cluster-plan.ts";
 import {
   byRecency,
@@ -37,7 +47,7 @@ interface Part {
 
 const partCodec: Codec<Part> = record<Part>({
   peer: text(/^[0-9A-Za-z]+$/),
-  serverName: text(),
+  serverName: configuredName,
   offset: number,
   total: number,
   content: bytes,

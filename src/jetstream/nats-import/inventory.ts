@@ -1,12 +1,12 @@
 // Defines what each server of a cluster advertises about the nats-server store that it imported. All servers derive the same plan
 // from the same inventories.
 
-import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import {
   appendedList,
   bytes,
   type Codec,
+  configuredName,
   flag,
   list,
   nullable,
@@ -117,7 +117,7 @@ const storedCodec = record<StoredInventory>({
       streams: list(
         record<AssignedStream>({
           ...assignedFields,
-          account: text(),
+          account: configuredName,
           consumers: list(record<Assigned>(assignedFields)),
         }),
       ),
@@ -125,7 +125,7 @@ const storedCodec = record<StoredInventory>({
   ),
   streams: list(
     record<StoredStream>({
-      account: text(),
+      account: configuredName,
       name: text(),
       description: bytes,
       lastSequence: number,
@@ -212,9 +212,7 @@ export function describePeer(
 ): string {
   const held = assignments?.streams.filter(({ peers }) => peers.includes(peer)) ?? [];
   const only = held.filter(({ peers }) => peers.length === 1);
-  const named = only
-    .slice(0, maxNamedStreams)
-    .map(({ account, name }) => `'${account} > ${readableText(name)}'`);
+  const named = only.slice(0, maxNamedStreams).map(({ account, name }) => `'${account} > ${name}'`);
   const more = only.length > named.length ? ` and ${only.length - named.length} more` : "";
   const unique = only.length === 0 ? "" : `, the only replica of ${named.join(", ")}${more}`;
   const streams = assignments === null ? "" : `, ${plural(held.length, "stream")}${unique}`;

@@ -1,8 +1,8 @@
 // Decodes the configurations of nats-server's streams and consumers, the state of its consumers, and the positions of its sources.
 // Every function throws ServerError if a file cannot be read.
 
-import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { type JsonMap, type JsonValue, parseJsonText } from "../../formats/exact-json.ts";
 import { DecodeState, type Kind, timeNanos } from "../../formats/json-kinds.ts";
 import { type Metadata, requiredLevelOf } from "../asset-level.ts";
@@ -31,7 +31,7 @@ export function readStreamDescription(files: NatsFiles, name: string): StreamDes
   }
   const { createdNanos, fields } = readMeta(files, bytes);
   const config = streamConfigOf(fields);
-  if (config.name !== byteTextOf(name) || config.storage !== "file") {
+  if (config.name !== name || config.storage !== "file") {
     throw new UnreadableFileError("meta.inf describes another stream");
   }
   return { config, createdNanos };
@@ -52,7 +52,7 @@ export function readConsumerDescription(
       "meta.inf does not match the checksum in meta.sum, which nats-server ignores too",
     );
   }
-  return { name: byteTextOf(name), createdNanos, config: consumerConfigOf(fields) };
+  return { name, createdNanos, config: consumerConfigOf(fields) };
 }
 
 /** Returns null if the consumer has not stored any state. */
@@ -77,7 +77,7 @@ export function readSourcePositions(files: NatsFiles): readonly unknown[] | null
   const [count, nextSequence] = [reader.fixed(8), reader.fixed(8)];
   const text = (): string => {
     const bytes = reader.take(reader.number());
-    return byteTextAt(bytes, 0, bytes.length);
+    return textOfBytes(bytes);
   };
   const positions: unknown[] = [];
   while (positions.length < count) {

@@ -1,10 +1,10 @@
 // Reads what a nats-server store knows about its cluster: the servers, and the streams and consumers that the meta group has
 // assigned. The assignments identify the leftovers of deleted assets, and define those that have no files, such as memory streams.
 
-import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
+import { textOfBytes } from "../../base/text.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
@@ -182,7 +182,7 @@ export class NatsCluster {
     { description, state }: NatsConsumer,
     report: Report,
   ): LogPosition & Pick<NatsConsumer, "state"> {
-    const name = readableText(description.name);
+    const { name } = description;
     const group = textAt(this.#replicated(stream)?.consumers.get(name), "group", "name");
     let last: LogPosition = { term: 0, index: 0 };
     if (group === "") {
@@ -280,7 +280,7 @@ function assignedStream(
     attempt(reportOn(`consumer '${account} > ${name} > ${consumer}'`, onProblem), "error", () => {
       const config = consumerConfigOf(at(one, "consumer"));
       const description = {
-        name: byteTextOf(consumer),
+        name: consumer,
         config,
         createdNanos: createdAt(at(one, "created")),
       };
@@ -348,7 +348,7 @@ function readPeers(files: NatsFiles): readonly string[] {
   reader.skip(4);
   const peers = new Set<string>();
   for (let left = reader.fixed(4); left > 0; left--) {
-    peers.add(byteTextAt(reader.take(peerIdBytes), 0, peerIdBytes));
+    peers.add(textOfBytes(reader.take(peerIdBytes)));
   }
   return [...peers];
 }

@@ -1,7 +1,7 @@
 // Compares the Raft log of a nats-server stream with its blocks. nats-server writes the blocks of a replicated stream in the
 // background, and some purges leave no tombstones, so after a kill the latest messages and removals may be only in the log.
 
-import { byteTextAt, byteTextOf } from "../../base/byte-text.ts";
+import { textAt } from "../../base/text.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -64,7 +64,7 @@ export class StreamReplay {
   /** `lastSequence` was the stream's last one when the purge was requested. Later messages are never removed. */
   #addPurge(lastSequence: number, request: JsonValue | undefined): void {
     const fields = request instanceof Map ? request : new Map<string, JsonValue>();
-    const pattern = byteTextOf(`${fields.get("filter") || ">"}`);
+    const pattern = `${fields.get("filter") || ">"}`;
     const [before, keep] = [countOf(fields.get("seq")), countOf(fields.get("keep"))];
     const filter = new SubjectFilter([pattern]);
     const byFilter = filter.literal === null ? this.#wildcardPurges : this.#literalPurges;
@@ -102,7 +102,7 @@ export class StreamReplay {
   }
 
   #purgesOf({ bytes, subjectStart, subjectLength }: BlockRecord): readonly Purges[] {
-    const literal = this.#literalPurges.get(byteTextAt(bytes, subjectStart, subjectLength));
+    const literal = this.#literalPurges.get(textAt(bytes, subjectStart, subjectLength));
     const matching = literal === undefined ? [] : [literal];
     for (const purges of this.#wildcardPurges.values()) {
       if (purges.filter.matchesAt(bytes, subjectStart, subjectLength)) {

@@ -4,7 +4,6 @@
 import type { Account } from "../../accounts/account.ts";
 import { type Destination, destinationsFrom } from "../../accounts/destinations.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import {
   allowed,
@@ -26,7 +25,7 @@ import { type RightsDeps, rightsIn, unknownRights } from "./rights.ts";
 export interface InspectionDeps extends RightsDeps {
   /** Generates a name for a consumer that has none. */
   newName(): string;
-  /** Returns null if this server does not know the stream. Both the name and the result are byte text. */
+  /** Returns null if this server does not know the stream. */
   subjectsOfStream(account: Account, name: string): readonly string[] | null;
   mayCrossLeafLink(destination: Destination): boolean;
 }
@@ -62,7 +61,7 @@ export function inspectForJetStream(
   if (destinations === null) {
     return denied("imports forward it to too many subjects");
   }
-  const subject = readableText(publish.subject);
+  const { subject } = publish;
   const grants = permissions.grantsBehind(subject);
   // A grant opens no other request that writes, and `narrowRequest` limits what it reveals.
   const isFullyChecked = isConfined && grants === null;

@@ -2,8 +2,8 @@
 // granted subjects, and consumer names get the user's prefix, so the server that executes a request needs no knowledge of users.
 
 import type { Grants } from "../../accounts/permissions.ts";
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { compareText, utf8Length } from "../../base/text.ts";
 import {
   allowed,
   denied,
@@ -30,7 +30,6 @@ const maxGrantedFilters = 256;
 /** Leaves space for the longest names of a stream and a consumer. The fabric does not check the length of a replaced subject. */
 const maxNarrowedSubjectBytes = 1024;
 
-/** Strings are byte text. */
 interface GrantedRequest {
   /** The subject up to and including the stream's name. */
   readonly head: string;
@@ -81,11 +80,9 @@ export function narrowRequest(
     return subject === "$JS.API.INFO" ? allowed : respondToConsumer(subject, consumerPrefix);
   }
   const [stream = "", ...rest] = subject.slice(start.length).split(".");
-  const readable = streams
-    .filter(({ name }) => byteTextOf(name) === stream)
-    .flatMap(({ read }) => read.map(byteTextOf));
+  const readable = streams.filter(({ name }) => name === stream).flatMap(({ read }) => read);
   const result = handler({ head: start + stream, rest, body, readable, consumerPrefix, newName });
-  return result.kind === "narrowed" && result.subject.length > maxNarrowedSubjectBytes
+  return result.kind === "narrowed" && utf8Length(result.subject) > maxNarrowedSubjectBytes
     ? denied("the consumer's name is too long")
     : result;
 }
@@ -103,17 +100,12 @@ function listStreams(
   const { subject } = decoded.value;
   const overlaps = (patterns: readonly string[] | null): boolean =>
     patterns?.some((pattern) => collide(pattern, subject)) ?? false;
-  const known = streams.filter(
-    ({ name }) => subject === "" || overlaps(subjectsOf(byteTextOf(name))),
-  );
+  const known = streams.filter(({ name }) => subject === "" || overlaps(subjectsOf(name)));
   const found =
     known.length > 0
       ? known
-      : streams.filter(
-          ({ name, read }) =>
-            subjectsOf(byteTextOf(name)) === null && overlaps(read.map(byteTextOf)),
-        );
-  const names = [...new Set(found.map(({ name }) => name))].sort();
+      : streams.filter(({ name, read }) => subjectsOf(name) === null && overlaps(read));
+  const names = [...new Set(found.map(({ name }) => name))].sort(compareText);
   const offset = Math.min(Math.max(decoded.value.offset, 0), names.length);
   const response = goJson({
     type: "io.nats.jetstream.api.v1.stream_names_response",
@@ -170,7 +162,7 @@ function createConsumer(request: GrantedRequest): Inspection {
       ? { filterSubject: first }
       : { filterSubject: "", filterSubjects: filters }),
   });
-  const json = { stream_name: readableText(stream), config: own, action: omitEmpty(action) };
+  const json = { stream_name: stream, config: own, action: omitEmpty(action) };
   return {
     kind: "narrowed",
     subject: named === undefined ? request.head : `${request.head}.${ownName(request, named)}`,
@@ -230,6 +222,6 @@ function showStream({ head, body, readable }: GrantedRequest): Inspection {
   if (filter === undefined || second !== undefined) {
     return outsideGrant;
   }
-  const json = goJson({ ...decoded.value, subjects_filter: readableText(filter) });
+  const json = goJson({ ...decoded.value, subjects_filter: filter });
   return { kind: "narrowed", subject: head, body: utf8Bytes(json) };
 }

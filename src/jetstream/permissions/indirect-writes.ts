@@ -2,7 +2,6 @@
 // other subjects. Each function returns why a message is denied, or null.
 
 import type { Permissions } from "../../accounts/permissions.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import type { Result } from "../../base/result.ts";
 import type { InspectedPublish } from "../../broker/session/publish-inspection.ts";
@@ -58,7 +57,7 @@ const snapshotRule = ruleFor(decoderOf(snapshotKind), (user, request) =>
   deliveryError(user, request.deliver_subject),
 );
 const infoRule = ruleFor(decoderOf(infoKind), (rights, { subjects_filter: filter }) =>
-  filter === "" || mayKnow(rights, readableText(filter)) ? null : forbidden("the filter", filter),
+  filter === "" || mayKnow(rights, filter) ? null : forbidden("the filter", filter),
 );
 
 /** The rules by a part of the request's subject. The prefix is not compared, because a linked server can give the API any other. */
@@ -198,14 +197,14 @@ function ruleFor<Request>(
 /** nats-server has no dead letters, so their subject is checked even if the user is not confined. */
 function consumerError(rights: Rights, config: ConsumerConfig): string | null {
   const subject = deadLetterSubjectOf(config);
-  if (subject !== "" && !rights.mayPublishAll(readableText(subject))) {
+  if (subject !== "" && !rights.mayPublishAll(subject)) {
     return forbidden("the dead letter subject", subject);
   }
   return rights.isConfined ? deliveryError(rights, config.deliverSubject) : null;
 }
 
 function deliveryError(rights: Rights, subject: string): string | null {
-  return subject === "" || rights.mayDirectTo(readableText(subject))
+  return subject === "" || rights.mayDirectTo(subject)
     ? null
     : `${forbidden("delivery to", subject)}, because it does not lead to the user's inbox`;
 }
@@ -217,11 +216,11 @@ function streamError(rights: Rights, config: StreamConfig): string | null {
     return "a confined user may not set republish, subject_transform, mirror or sources";
   }
   const foreign = (subjects.length === 0 ? [name] : subjects).find(
-    (subject) => !rights.mayReadAll(readableText(subject)),
+    (subject) => !rights.mayReadAll(subject),
   );
   return foreign === undefined ? null : forbidden("the stream subject", foreign);
 }
 
 function forbidden(what: string, subject: string): string {
-  return `${what} ${goQuote(readableText(subject))} is not permitted`;
+  return `${what} ${goQuote(subject)} is not permitted`;
 }

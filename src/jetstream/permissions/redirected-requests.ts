@@ -2,7 +2,6 @@
 // node link, or several imports have turned it into a consumer's creation. See docs/decisions/0077-checks-follow-imports.md.
 
 import { consumerCreations } from "../../accounts/inspected-subjects.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { ConnectionRegistry } from "../../broker/connection/connection-registry.ts";
@@ -40,7 +39,7 @@ export class RedirectedRequests implements RedirectGuard {
     const error = this.#errorOf(redirect);
     if (error !== null) {
       const label = this.#deps.connections.at(redirect.origin)?.connection.label;
-      const subject = goQuote(readableText(redirect.from.subject));
+      const subject = goQuote(redirect.from.subject);
       this.#deps.log.error(
         `${label} - Publish Violation - Subject ${subject} - in account ${goQuote(redirect.to.account.name)}, ${loggable(error)}`,
       );

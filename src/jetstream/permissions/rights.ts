@@ -8,7 +8,6 @@ import {
   subjectsArrivingFrom,
   subjectsLeadingTo,
 } from "../../accounts/destinations.ts";
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 
 /** What a user may do with the subjects of one account. `Permissions` defines the methods. */
@@ -33,7 +32,7 @@ export function rightsIn(deps: RightsDeps, own: Rights, home: Account, account: 
   }
   const atHome = (translate: typeof subjectsLeadingTo, subject: string): string[] =>
     isValidSubject(subject) && !hasWildcard(subject)
-      ? translate(deps.accounts, home, { account, subject: byteTextOf(subject) }).map(readableText)
+      ? translate(deps.accounts, home, { account, subject })
       : [];
   return {
     isConfined: own.isConfined,
@@ -45,7 +44,7 @@ export function rightsIn(deps: RightsDeps, own: Rights, home: Account, account: 
       return (
         arrivals.length > 0 &&
         arrivals.every((one) => own.mayDirectTo(one, subject)) &&
-        !deps.isStored({ account, subject: byteTextOf(subject) })
+        !deps.isStored({ account, subject })
       );
     },
   };

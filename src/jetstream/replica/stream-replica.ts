@@ -2,6 +2,7 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { bytesAsLatin1 } from "../../base/latin1-text.ts";
 import { clearList } from "../../base/lists.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import { unorderedDigest } from "../../replication/state-digest.ts";
@@ -107,7 +108,7 @@ export class StreamReplica {
   digest(): number {
     const consumers = this.consumers
       .values()
-      .map(({ name, ledger }) => `${name} ${ledger.deliveredConsumer}`);
+      .map(({ name, ledger }) => `${bytesAsLatin1(name)} ${ledger.deliveredConsumer}`);
     return unorderedDigest([String(this.stream.store.state.lastSequence), ...consumers]);
   }
 

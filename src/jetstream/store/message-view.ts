@@ -1,8 +1,8 @@
 // Gives a reader access to a stored message without copying it. A view is reused, so after the next read it shows a different
 // message.
 
-import { byteTextAt } from "../../base/byte-text.ts";
 import type { RecordLayout, RecordRange } from "../../base/delivery-batch.ts";
+import { textAt } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { ColdMode } from "../../storage/segment/cold-reads.ts";
 
@@ -46,7 +46,7 @@ export class MessageView {
 
   /** The subject as a byte string, the form that the fabric takes. */
   get subject(): string {
-    return byteTextAt(this.bytes, this.subjectStart, this.subjectLength);
+    return textAt(this.bytes, this.subjectStart, this.subjectLength);
   }
 
   /** Valid until the next read. */

@@ -1,6 +1,6 @@
 // Selects the subjects that a reader of a stream wants: all of them, or those that match one of its patterns.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { PatternSteps } from "../../subjects/pattern-steps.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -15,7 +15,11 @@ export class SubjectFilter {
   readonly literal: string | null;
   /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
   readonly prefix: string | null;
-  /** The bytes after the last wildcard of a single pattern. Comparing them rejects most subjects quickly. */
+  /**
+   * The bytes that every match contains: the literal, the prefix, or else the part after the last
+   * wildcard of a single pattern. Comparing them rejects most subjects quickly.
+   */
+  #fixed: Uint8Array | null = null;
   readonly #suffix: string;
   #steps: PatternSteps | null = null;
   #key: string | null = null;
@@ -54,7 +58,7 @@ export class SubjectFilter {
 
   /** The patterns separated by spaces, as `DeliveryBatch.filter` takes them. Empty if all subjects match. */
   get joined(): Uint8Array {
-    this.#joined ??= byteTextBytes(this.isAll ? "" : this.patterns.join(" "));
+    this.#joined ??= utf8Bytes(this.isAll ? "" : this.patterns.join(" "));
     return this.#joined;
   }
 
@@ -68,14 +72,15 @@ export class SubjectFilter {
       return true;
     }
     const { literal, prefix } = this;
+    this.#fixed ??= utf8Bytes(literal ?? prefix ?? this.#suffix);
+    const fixed = this.#fixed;
     if (literal !== null) {
-      return length === literal.length && startsWith(bytes, start, literal);
+      return length === fixed.length && startsWith(bytes, start, fixed);
     }
     if (prefix !== null) {
-      return length > prefix.length && startsWith(bytes, start, prefix);
+      return length > fixed.length && startsWith(bytes, start, fixed);
     }
-    const suffix = this.#suffix;
-    if (length < suffix.length || !startsWith(bytes, start + length - suffix.length, suffix)) {
+    if (length < fixed.length || !startsWith(bytes, start + length - fixed.length, fixed)) {
       return false;
     }
     return this.steps.matchesAt(bytes, start, length);
@@ -86,9 +91,9 @@ function keyOf(patterns: readonly string[]): string {
   return patterns.length === 1 ? (patterns[0] ?? "") : patterns.toSorted().join(" ");
 }
 
-function startsWith(bytes: Uint8Array, start: number, byteText: string): boolean {
-  let left = byteText.length;
-  while (left > 0 && bytes[start + left - 1] === byteText.charCodeAt(left - 1)) {
+function startsWith(bytes: Uint8Array, start: number, part: Uint8Array): boolean {
+  let left = part.length;
+  while (left > 0 && bytes[start + left - 1] === part[left - 1]) {
     left--;
   }
   return left === 0;

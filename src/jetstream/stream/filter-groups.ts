@@ -2,8 +2,8 @@
 // subject, so the cost of a message depends on the filters that match it, not on how many exist. An idle listener costs only a
 // list element.
 
-import { ByteTextCache } from "../../base/byte-text-cache.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
+import { TextCache } from "../../base/text-cache.ts";
 import { collide } from "../../subjects/overlap.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -18,7 +18,7 @@ const maxComparedPatterns = 6;
 
 const noGroups: readonly FilterGroup[] = [];
 /** Gives repeated subjects the same string. It is created on first use, because only streams with many filters need it. */
-let subjectTexts: ByteTextCache | null = null;
+let subjectTexts: TextCache | null = null;
 
 export class FilterGroup {
   readonly filter: SubjectFilter;
@@ -216,7 +216,7 @@ export class FilterGroups {
       return this.#unfiltered;
     }
     if (few === null) {
-      subjectTexts ??= new ByteTextCache();
+      subjectTexts ??= new TextCache();
       return this.matching(subjectTexts.at(bytes, start, length));
     }
     let bits = 0;

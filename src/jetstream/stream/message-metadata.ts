@@ -2,6 +2,7 @@
 // (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
 
 import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Length, writeText } from "../../base/text.ts";
 import { microsPerSecond } from "../../base/time-units.ts";
 import { digitsOf, writeDigits } from "../../formats/digits.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -132,13 +133,9 @@ export class MessageMetadata {
     this.length += bytes.length;
   }
 
-  #text(byteText: string): void {
-    this.#reserve(byteText.length);
-    const { bytes, length } = this;
-    for (let at = 0; at < byteText.length; at++) {
-      bytes[length + at] = byteText.charCodeAt(at);
-    }
-    this.length += byteText.length;
+  #text(text: string): void {
+    this.#reserve(utf8Length(text));
+    this.length = writeText(text, this.bytes, this.length);
   }
 
   #range(bytes: Uint8Array, start: number, length: number): void {

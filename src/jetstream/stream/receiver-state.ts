@@ -47,7 +47,6 @@ export const unknownOrigin: PullOrigin = {
 export interface OpenPull {
   readonly kind: "pull";
   readonly consumer: string;
-  /** Byte text. */
   readonly reply: string;
   readonly batch: number;
   /** 0 for no limit. */

@@ -1,6 +1,7 @@
 // Names a stream across domains and accounts, and derives the key by which the fabric holds its messages.
 
 import { holdHashOf, holdRole, maxHoldKey } from "../../base/holds.ts";
+import { bytesAsLatin1, storedName } from "../../base/latin1-text.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 
 /** Identifies a stream among those that a supercluster can reach. */
@@ -21,13 +22,14 @@ export function nameOf({ account, name, settings }: NamedStream): StreamName {
   return { domain: settings.domain, account, name };
 }
 
+/** Servers exchange this id, so its bytes are the same in all releases. It is not for display. */
 export function idOf({ domain, account, name }: StreamName): string {
-  return `${domain} ${account} ${name}`;
+  return `${storedName(domain)} ${storedName(account)} ${name}`;
 }
 
 /** A hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
 export function holdKeyOf(stream: StreamName): number {
-  return 1 + (holdHashOf(idOf(stream)) % maxHoldKey);
+  return 1 + (holdHashOf(bytesAsLatin1(idOf(stream))) % maxHoldKey);
 }
 
 /** Marks a subscriber as the stream's own, so that it skips what a gate holds for the stream. */

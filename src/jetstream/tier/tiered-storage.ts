@@ -1,6 +1,7 @@
 // Holds what all tiered streams of a server share: the bucket, its settings, and the keys that seal objects. It also defines the
 // layout of the bucket. A server without a `tiered_storage` block has no instance.
 
+import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
 import { MemoryBudget } from "../../base/memory-budget.ts";
 import type { ObjectStore } from "../../ports/object-store.ts";
 import { AssetSealer } from "../../storage/crypto/asset-sealer.ts";
@@ -143,7 +144,7 @@ export function accountPrefix(account: string): string {
 }
 
 export function streamPrefix({ account, stream }: StreamName): string {
-  return `${accountPrefix(account)}${keySegment(stream)}/`;
+  return `${accountPrefix(account)}${keySegment(bytesAsLatin1(stream))}/`;
 }
 
 export function objectsPrefix({ directory }: Pick<Archive, "directory">): string {
@@ -163,9 +164,10 @@ function keySegment(name: string): string {
   });
 }
 
-/** The inverse of `keySegment`. */
+/** Returns the name of the stream that has this segment in its keys. */
 export function nameOfSegment(segment: string): string {
-  return segment.replace(/=(u[0-9A-F]{4}|[0-9A-F]{2})/g, (_, digits: string) =>
+  const characters = segment.replace(/=(u[0-9A-F]{4}|[0-9A-F]{2})/g, (_, digits: string) =>
     String.fromCharCode(Number.parseInt(digits.replace("u", ""), 16)),
   );
+  return textOfLatin1(characters);
 }

@@ -2,7 +2,6 @@
 // that are not configured are discovered through gossip from other clusters and from the servers of this one.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
 import type { AccountListener } from "../../broker/broker.ts";
@@ -368,10 +367,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   // --- accounts being opened and closed
 
   onAccountOpened(account: Account): void {
-    for (const { connection } of this.#deps.interest.opened(
-      account,
-      byteTextOf(accountField(account.name)),
-    )) {
+    for (const { connection } of this.#deps.interest.opened(account, accountField(account.name))) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.protocolViolation);
     }
@@ -380,7 +376,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   onAccountClosing(account: Account): void {
     const gatewayAt = (slot: SlotIndex): GatewaySession | null =>
       this.outbound.find(({ connection }) => connection.slot === slot) ?? null;
-    this.#deps.interest.closing(account, byteTextOf(accountField(account.name)), gatewayAt);
+    this.#deps.interest.closing(account, accountField(account.name), gatewayAt);
   }
 
   measured(): void {

@@ -1,7 +1,6 @@
 // Implements the protocol of one gateway connection. Messages flow from the dialling side, and subscription interest flows back
 // to it. The GatewayManager decides which connections exist.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
@@ -121,8 +120,7 @@ export class GatewaySession extends MeshSession {
   /** The kept frames of the system account take the same connection as its later ones, which would otherwise overtake them. */
   carrierOf(account: string): Connection {
     const system = this.#system;
-    return system !== null &&
-      this.deps.broker.indexOf(accountOfField(readableText(account))) === system.account
+    return system !== null && this.deps.broker.indexOf(accountOfField(account)) === system.account
       ? system.connection
       : this.connection;
   }

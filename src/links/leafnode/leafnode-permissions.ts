@@ -1,7 +1,6 @@
 // Builds the subject lists that control what may cross a leaf node link in each direction, from user permissions, the hub's INFO
 // and fixed denials. The fabric enforces them for messages.
 
-import { byteTextOf } from "../../base/byte-text.ts";
 import {
   allSubjects,
   type PermissionOptions,
@@ -75,7 +74,7 @@ export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: strin
   );
 }
 
-/** Whether a message on this subject, which is byte text, may be sent to the other side. */
+/** Whether a message on this subject may be sent to the other side. */
 export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: string): boolean {
   const { allow, deny } = outgoing;
   const includes = (entries: readonly string[]): boolean =>
@@ -85,10 +84,10 @@ export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: strin
 
 /** Whether every subject that the pattern matches may cross the link in both directions. */
 export function carriesAll({ incoming, outgoing }: LeafnodePermissions, pattern: string): boolean {
-  return [incoming, outgoing].every((lists) => allowsAll(lists, byteTextOf(pattern)));
+  return [incoming, outgoing].every((lists) => allowsAll(lists, pattern));
 }
 
-/** The same for one direction, and a pattern that is byte text. */
+/** The same for one direction, and a pattern. */
 export function allowsAll(
   { allow, deny }: LeafnodePermissions["outgoing"],
   pattern: string,
@@ -117,6 +116,6 @@ export function fabricPermissions({
 function subjectsOf(entries: readonly string[]): readonly string[] {
   return entries.flatMap((entry) => {
     const parsed = parseQueuePattern(entry);
-    return parsed.ok ? [byteTextOf(parsed.value.subject)] : [];
+    return parsed.ok ? [parsed.value.subject] : [];
   });
 }

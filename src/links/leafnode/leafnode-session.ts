@@ -5,8 +5,8 @@ import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { trim } from "../../base/trim.ts";
 import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
@@ -264,7 +264,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   get linkOptions(): LinkOptions {
     return {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
-      cluster: byteTextOf(this.remoteCluster === "" ? this.remoteName : this.remoteCluster),
+      cluster: this.remoteCluster === "" ? this.remoteName : this.remoteCluster,
       namesAccount: false,
       takesOrigin: false,
       isIsolated: this.isIsolated,
@@ -287,7 +287,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.permissions = permissions;
     // Only a Midge hub always picks the same member of the group; any other would reorder messages.
     if (this.isSpoke && this.own.isClustered && this.peerNegotiatesImports) {
-      this.#importGroup = byteTextOf(`${importGroupPrefix}${this.own.info().cluster}`);
+      this.#importGroup = `${importGroupPrefix}${this.own.info().cluster}`;
     }
     this.#openLink();
     this.account = account;
@@ -303,7 +303,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#imports.renew();
     this.#renegotiateOthers();
     if (this.isDialled) {
-      const remote = this.remoteAccount === account.name ? "" : byteTextOf(this.remoteAccount);
+      const remote = this.remoteAccount === account.name ? "" : this.remoteAccount;
       broker.fabric.links.setRemoteAccountName(account.index, remote);
     }
     this.own.joined(this);
@@ -469,7 +469,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (this.takesHolds && this.isRegistered && line.startsWith(noticeVerb)) {
       return this.#takeNotice(line.slice(noticeVerb.length));
     }
-    const [verb = "", subject = "", queue = "", weight = "1"] = line.trim().split(/[ \t]+/);
+    const [verb = "", subject = "", queue = "", weight = "1"] = trim(line, " \t\r").split(/[ \t]+/);
     if (!/^LS[+-]$/i.test(verb)) {
       return false;
     }
@@ -523,22 +523,21 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       // The hub has chosen another server of this cluster to map the message.
       return null;
     }
-    const subject = readableText(message.subject);
+    const { subject } = message;
     const mapped = mappedSubject(account, subject, this.own.info().cluster);
     if (mapped === null) {
       return null;
     }
-    const to = byteTextOf(mapped);
-    if (to === message.subject && this.#importGroup === "") {
+    if (mapped === message.subject && this.#importGroup === "") {
       return message;
     }
     // The peer has not chosen among the queue groups of the new subject, so all of them get the message.
-    const groups = this.deps.broker.fabric.match(account.index, to).map(({ queue }) => queue);
+    const groups = this.deps.broker.fabric.match(account.index, mapped).map(({ queue }) => queue);
     const queues = [...new Set(groups.filter((queue) => queue !== ""))];
-    return { ...message, subject: to, queues, isMappedFromHub: this.isSpoke };
+    return { ...message, subject: mapped, queues, isMappedFromHub: this.isSpoke };
   }
 
-  /** Whether the permissions of the link let a message on this subject, which is byte text, go to the peer. */
+  /** Whether the permissions of the link let a message on this subject go to the peer. */
   maySend(subject: string): boolean {
     return allowsOutgoing(this.#inForce, subject);
   }

@@ -4,7 +4,6 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type { Broker } from "../../broker/broker.ts";
 import { type ImportKind, importKey } from "../../broker/imports/service-import-forwarder.ts";
 import { shadowsFor } from "../../broker/imports/stream-imports.ts";
@@ -57,7 +56,7 @@ export class LinkImports implements Disposable {
     const { slot, account } = this.#link;
     const { sources } = account.mappings;
     for (const source of new Set([...sources, ...this.#mappingSources])) {
-      this.#broker.fabric.links.advertiseMapping(slot, byteTextOf(source));
+      this.#broker.fabric.links.advertiseMapping(slot, source);
     }
     this.#mappingSources = sources;
     this.negotiate();
@@ -65,7 +64,7 @@ export class LinkImports implements Disposable {
 
   /** Takes an `IMPORT` line from the peer. Many may arrive together, so they take effect at the end of the turn. */
   receive(line: string): void {
-    this.#shared.receive(readableText(line));
+    this.#shared.receive(line);
     if (!this.#isNegotiationDue) {
       this.#isNegotiationDue = true;
       this.#broker.internalDelivery.timers.endOfTurn(() => {
@@ -98,15 +97,14 @@ export class LinkImports implements Disposable {
     this.#broker.flushList.want();
   }
 
-  /** Adds the shadow subscriptions for interest that the peer has advertised. `subject` is byte text. */
+  /** Adds the shadow subscriptions for interest that the peer has advertised. */
   addShadows(interest: SubscriptionRef, subject: string): void {
-    const wanted = readableText(subject);
     for (const [number, one] of this.#streams.entries()) {
-      const [shadow] = shadowsFor(wanted, [one]);
+      const [shadow] = shadowsFor(subject, [one]);
       const exporter = shadow && this.#broker.indexOf(shadow.exporter);
       if (shadow !== undefined && exporter !== undefined) {
-        const show = shadow.show === null ? null : byteTextOf(shadow.show);
-        this.#broker.fabric.addShadow(interest, exporter, byteTextOf(shadow.subject), show, number);
+        const { show } = shadow;
+        this.#broker.fabric.addShadow(interest, exporter, shadow.subject, show, number);
       }
     }
   }

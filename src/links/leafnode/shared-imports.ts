@@ -6,6 +6,8 @@
 // The dialling side offers its imports, because only it knows that the exporting account is linked too. The accepting side
 // repeats the offers that it also defines. Only Midge servers that announce `midge_imports` are sent these lines.
 
+import { utf8Length } from "../../base/text.ts";
+
 /** The total length of the keys that one side offers or remembers. Further imports are not shared. */
 const maxKeyBytes = 1024 * 1024;
 const maxKeyLength = 16 * 1024;
@@ -38,7 +40,7 @@ export class SharedImports {
     const offered = new Set<string>();
     let bytes = 0;
     for (const key of keys.filter(({ length }) => length <= maxKeyLength)) {
-      bytes += key.length;
+      bytes += utf8Length(key);
       if (bytes <= maxKeyBytes) {
         offered.add(key);
       }
@@ -56,10 +58,10 @@ export class SharedImports {
   receive(line: string): void {
     const key = line.slice(verbLength);
     if (line.startsWith("IMPORT-")) {
-      this.#receivedBytes -= this.#received.delete(key) ? key.length : 0;
-    } else if (!this.#received.has(key) && this.#receivedBytes + key.length <= maxKeyBytes) {
+      this.#receivedBytes -= this.#received.delete(key) ? utf8Length(key) : 0;
+    } else if (!this.#received.has(key) && this.#receivedBytes + utf8Length(key) <= maxKeyBytes) {
       this.#received.add(key);
-      this.#receivedBytes += key.length;
+      this.#receivedBytes += utf8Length(key);
     }
   }
 }

@@ -2,6 +2,7 @@
 // generated one that sorts later. All servers therefore agree, in whatever order they connect.
 
 import { newNuid } from "../../base/ids.ts";
+import { compareText } from "../../base/text.ts";
 import type { Options } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
 
@@ -18,7 +19,7 @@ export class ClusterName {
 
   /** Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be rejected. */
   yieldsTo(text: string, isDynamic: boolean): boolean {
-    return this.isDynamic && (!isDynamic || this.text < text);
+    return this.isDynamic && (!isDynamic || compareText(this.text, text) < 0);
   }
 }
 

@@ -2,7 +2,6 @@
 // duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { Timer } from "../../base/timer.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
@@ -592,7 +591,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const { fabric, interest } = this.#deps;
     const isDedicated = this.#dedicated.has(account);
     fabric.links.setDedicatedRoute(account.index, isDedicated);
-    for (const { connection } of interest.opened(account, byteTextOf(accountField(account.name)))) {
+    for (const { connection } of interest.opened(account, accountField(account.name))) {
       // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.routeRemoved);
     }
@@ -604,7 +603,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
   onAccountClosing(account: Account): void {
     const routeAt = (slot: SlotIndex): RouteSession | null =>
       this.routes.find(({ connection }) => connection.slot === slot) ?? null;
-    this.#deps.interest.closing(account, byteTextOf(accountField(account.name)), routeAt);
+    this.#deps.interest.closing(account, accountField(account.name), routeAt);
   }
 
   // --- closing

@@ -1,7 +1,6 @@
 // Runs all checks on the state of this server. The dashboard and the doctor command merge the results of all servers, and /metrics
 // counts them.
 
-import { readableText } from "../../base/byte-text.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
@@ -265,7 +264,7 @@ export class LocalDiagnosis {
     where: string,
   ): Findings {
     const { account, name, store, config } = stream.access;
-    const named = { account, name: readableText(name) };
+    const named = { account, name };
     const {
       damagedSegments = 0,
       divergentMessages = 0,
@@ -348,7 +347,7 @@ function* quorumFindings(
     const lost = all.filter((server) => names.has(server));
     if (lost.length * 2 >= all.length && lost.length > 0) {
       reported.add(`${account} ${name}`);
-      yield withoutQuorum({ account, name: readableText(name) }, all.length, lost);
+      yield withoutQuorum({ account, name }, all.length, lost);
     }
     yield null;
   }
@@ -362,7 +361,7 @@ function originSample({
   notGainingMillis = 0,
 }: SourceStatus): OriginSample {
   return {
-    name: readableText(name),
+    name,
     error: error?.description ?? "",
     silentNanos: Number(activeNanos ?? -1n),
     lag: { messages: lag, notGainingMillis },
@@ -373,7 +372,7 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
   const status = consumer.status();
   const lastDelivery = status.delivered.lastActiveNanos ?? consumer.createdNanos;
   return {
-    name: readableText(consumer.name),
+    name: consumer.name,
     maxAckPending: consumer.config.maxAckPending,
     ackPending: status.ackPending,
     redelivered: status.redelivered,

@@ -1,7 +1,6 @@
 // Reports the limits and permissions that have rejected clients within the last minute, and accounts that are about to run out of
 // storage.
 
-import { readableText } from "../../base/byte-text.ts";
 import { plural } from "../../base/plural.ts";
 import type { RejectionCause, RejectionSeries } from "../../base/recent-rejections.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
@@ -192,7 +191,7 @@ export function* checkClientRejections(all: readonly RejectionSeries[]): Iterabl
 /** The targets of an account's JetStream rejections are its streams and consumers. */
 export function* checkJetStreamRejections({ name, rejections }: ApiAccount): Iterable<Finding> {
   for (const series of rejections.current()) {
-    const asset = [name, ...readableText(series.target).split(" ")];
+    const asset = [name, ...series.target.split(" ")];
     const kind = asset.length > 2 ? "consumer" : "stream";
     yield* findingOf(
       series,

@@ -10,7 +10,6 @@ const silentSeconds = 30;
 /** A mirror or source is reported after its lag has not become smaller for this long. */
 const maxNotGainingMillis = 60_000;
 
-/** Names are readable text. */
 export interface StreamName {
   readonly account: string;
   readonly name: string;

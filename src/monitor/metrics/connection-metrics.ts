@@ -1,6 +1,5 @@
 // Produces the metrics of accounts, clients and links to other servers.
 
-import { readableText } from "../../base/byte-text.ts";
 import { maxOf } from "../../base/lists.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
@@ -224,7 +223,7 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
     },
     scrape.limited("leafnodes", leafnodes),
     ({ connection: { account, address: ip, port, name } }) => {
-      const peerLabels = { ip, port: String(port), name: readableText(name) };
+      const peerLabels = { ip, port: String(port), name };
       return `${serverLabel},${labelled({ account, account_id: account, ...peerLabels })}`;
     },
   );

@@ -1,7 +1,6 @@
 // Produces the JetStream metrics: server totals, accounts, streams with their mirrors and sources, consumers, replicas and sync
 // times.
 
-import { readableText } from "../../base/byte-text.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import type {
   ApiAccount,
@@ -215,7 +214,7 @@ function rowOf(
   const leader = group === undefined ? ownName : (group.leader ?? "");
   const isLeader = leader === ownName;
   const names = labelled({
-    stream_name: readableText(name),
+    stream_name: name,
     stream_leader: leader,
     is_stream_leader: String(isLeader),
     stream_raft_group: group?.raft_group ?? "",
@@ -306,7 +305,7 @@ function* originMetrics(
   const listed = scrape.limited(`${kind}s`, origins);
   yield* scrape.exposition.table(prefix, columns, listed, ([status, row]) => {
     const origin = labelled({
-      [`${kind}_name`]: readableText(status.name),
+      [`${kind}_name`]: status.name,
       [`${kind}_api`]: status.external?.api ?? "",
       [`${kind}_deliver`]: status.external?.deliver ?? "",
     });
@@ -457,7 +456,7 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
 
 function consumerLabels({ consumer, of: { labels, leader, isLeader } }: ConsumerRow): Labels {
   const names = labelled({
-    consumer_name: readableText(consumer.name),
+    consumer_name: consumer.name,
     consumer_leader: leader,
     is_consumer_leader: String(isLeader),
     consumer_desc: consumer.config.description,

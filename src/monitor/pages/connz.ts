@@ -1,7 +1,6 @@
 // Renders /connz: open and closed connections, filtered, sorted and paginated.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { accepted, refused } from "../../base/result.ts";
@@ -173,7 +172,7 @@ function isWanted(view: ServerView, options: ConnzOptions, connection: Listed): 
       filterSubject === everySubject ||
       isClosed(connection) ||
       Iterator.from(view.subscriptionsOf(connection)).some(({ subject }) =>
-        collide(filterSubject, readableText(subject)),
+        collide(filterSubject, subject),
       ))
   );
 }
@@ -270,7 +269,7 @@ export function subscriptionLists(
     : connection.subscriptions;
   const isLong = count > gradualFrom;
   if (listed === "names") {
-    return { subscriptions_list: formatList(list, isLong, ({ subject }) => readableText(subject)) };
+    return { subscriptions_list: formatList(list, isLong, ({ subject }) => subject) };
   }
   const account = isClosed(connection) ? connection.account : "";
   const accountTag = account && (connection.token?.accountName || account);
@@ -300,9 +299,9 @@ export function subscriptionBody(
   return {
     account: omitEmpty(account),
     account_tag: omitEmpty(accountTag),
-    subject: readableText(subscription.subject),
-    qgroup: omitEmpty(readableText(subscription.queue)),
-    sid: readableText(subscription.sid),
+    subject: subscription.subject,
+    qgroup: omitEmpty(subscription.queue),
+    sid: subscription.sid,
     msgs: subscription.delivered,
     max: omitEmpty(subscription.max),
     cid: connectionId,

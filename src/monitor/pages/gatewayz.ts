@@ -1,6 +1,5 @@
 // Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's interest there.
 
-import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
@@ -91,9 +90,7 @@ function accountBody(
     num_subs: omitEmpty(subscriptions.length),
     num_queue_subs: omitEmpty(subscriptions.filter(({ queue }) => queue !== "").length),
     subscriptions_list:
-      toBody === "names"
-        ? omitEmpty(subscriptions.map(({ subject }) => readableText(subject)))
-        : undefined,
+      toBody === "names" ? omitEmpty(subscriptions.map(({ subject }) => subject)) : undefined,
     subscriptions_list_detail:
       toBody === "detail"
         ? omitEmpty(

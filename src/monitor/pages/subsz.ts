@@ -1,6 +1,5 @@
 // Renders /subsz: statistics of the interest graph and, on request, its subscriptions.
 
-import { byteTextOf } from "../../base/byte-text.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
 import { accepted, refused } from "../../base/result.ts";
@@ -72,7 +71,7 @@ function* subscriptionsFound(
   let total = 0;
   for (const account of accounts) {
     if (test !== "") {
-      pushAll(list, view.matching(account, byteTextOf(test)));
+      pushAll(list, view.matching(account, test));
       total = list.length;
     } else {
       total += view.accountTraffic(account)?.subscriptions ?? 0;

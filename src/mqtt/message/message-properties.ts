@@ -1,7 +1,8 @@
 // Translates between the properties of a version 5 message and NATS headers. A user property becomes a header of the same name
 // if a header can hold it unchanged, and otherwise travels in base64.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { textOfBytes, utf8Length } from "../../base/text.ts";
 import type { Publication } from "../packet/client-packets.ts";
 import { PacketError, protocolError, reasonCode } from "../packet/codes.ts";
 import { isValidString } from "../packet/packet-reader.ts";
@@ -12,7 +13,7 @@ import {
   type Properties,
   property,
 } from "../packet/properties.ts";
-import { ackInboxPrefix, blockText, entriesOf, type Message, secondsLeft } from "./message.ts";
+import { ackInboxPrefix, entriesOf, type Message, secondsLeft } from "./message.ts";
 import { subjectOfTopic, topicOfSubject } from "./topics.ts";
 
 const header = {
@@ -31,12 +32,12 @@ const unfitValue = /[\r\n]|^[ \t]|[ \t]$/;
 const maxBinaryBytes = 0xffff;
 
 export function toBase64(text: string): string {
-  return byteTextBytes(text).toBase64();
+  return utf8Bytes(text).toBase64();
 }
 
 export function fromBase64(text: string): string | null {
   try {
-    return blockText(Uint8Array.fromBase64(text));
+    return textOfBytes(Uint8Array.fromBase64(text));
   } catch {
     return null;
   }
@@ -140,7 +141,7 @@ function readOwnHeader(
     const data = fromBase64(value);
     into.set(
       property.correlationData,
-      data !== null && data.length <= maxBinaryBytes ? data : null,
+      data !== null && utf8Length(data) <= maxBinaryBytes ? data : null,
     );
   } else if (name === header.contentType || name === header.encodedContentType) {
     const text = name === header.contentType ? value : fromBase64(value);

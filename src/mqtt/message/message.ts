@@ -1,12 +1,11 @@
 // Defines an application message, and its form as a NATS message. The QoS, the retain flag and the expiry travel in headers; the
 // other properties of version 5 are kept as header lines, which message-properties.ts translates.
 
-import { byteTextAt } from "../../base/byte-text.ts";
+import { utf8Length } from "../../base/text.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import { type Qos, qosIn } from "../packet/codes.ts";
 
-/** Strings are byte text. */
 export interface Message {
   readonly subject: string;
   /** "" if there is none. */
@@ -47,8 +46,6 @@ export const plainBlocks: readonly string[] = [0, 1, 2].map(
   (qos) => `${versionLine}${header.qos}:${qos}\r\n\r\n`,
 );
 const maxExpirySeconds = 0xffffffff;
-/** `byteTextAt` passes every byte as an argument, so long blocks are converted in pieces. */
-const pieceBytes = 8192;
 
 export function keptMessage({
   subject,
@@ -63,7 +60,7 @@ export function keptMessage({
 }
 
 export function messageBytes({ subject, reply, lines, payload }: Message): number {
-  return subject.length + reply.length + lines.length + payload.length;
+  return utf8Length(subject) + utf8Length(reply) + utf8Length(lines) + payload.length;
 }
 
 export function hasExpired(message: Message, nowMillis: number): boolean {
@@ -76,7 +73,7 @@ export function secondsLeft(message: Message, nowMillis: number): number | null 
   return message.expiresAtMillis === 0 ? null : Math.min(Math.max(0, seconds), maxExpirySeconds);
 }
 
-/** Returns the header block as byte text. */
+/** Returns the header block. */
 export function headerBlockOf(message: Message, nowMillis: number, log = ""): string {
   const seconds = secondsLeft(message, nowMillis);
   const isPlain = !message.retain && seconds === null && log === "" && message.lines === "";
@@ -90,14 +87,6 @@ export function headerBlockOf(message: Message, nowMillis: number, log = ""): st
   );
 }
 
-export function blockText(block: Uint8Array): string {
-  let text = "";
-  for (let start = 0; start < block.length; start += pieceBytes) {
-    text += byteTextAt(block, start, Math.min(pieceBytes, block.length - start));
-  }
-  return text;
-}
-
 /** Splits header lines into names and values. A line without a name is left out. */
 export function entriesOf(lines: string): (readonly [name: string, value: string])[] {
   return lines.split("\r\n").flatMap((line) => {
@@ -108,7 +97,7 @@ export function entriesOf(lines: string): (readonly [name: string, value: string
   });
 }
 
-/** Reads a NATS message. `block` is its header block as byte text, and may be empty or malformed. */
+/** Reads a NATS message. `block` is its header block, and may be empty or malformed. */
 export function arrivedMessage(
   subject: string,
   reply: string,

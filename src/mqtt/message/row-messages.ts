@@ -1,6 +1,7 @@
 // Reads the messages that the fabric hands to MQTT subscriptions. All subscribers of one message share the work of reading it and
 // the copy that their queues keep.
 
+import { textOfBytes } from "../../base/text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
@@ -8,7 +9,6 @@ import {
   type ArrivedMessage,
   ackInboxPrefix,
   arrivedMessage,
-  blockText,
   keptMessage,
   type Message,
   plainBlocks,
@@ -63,7 +63,7 @@ export class RowMessages {
     this.#last = arrivedMessage(
       displaySubject,
       reply,
-      blockText(row.headers),
+      textOfBytes(row.headers),
       row.body,
       this.#clock.wallMillis(),
     );

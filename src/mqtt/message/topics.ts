@@ -1,5 +1,5 @@
 // Maps MQTT topics and filters to NATS subjects and back. The mapping is that of nats-server, plus escapes for spaces and for
-// levels that would be NATS wildcards. All strings are byte text.
+// levels that would be NATS wildcards.
 
 import { isValidString } from "../packet/packet-reader.ts";
 
@@ -9,9 +9,8 @@ export const internalPrefix = "$MQTT.";
 export const maxFilterLevels = 256;
 
 const sharePrefix = "$share/";
-/** Control characters and Unicode noncharacters, which the standard lets a server reject, in their UTF-8 form. */
-const unprintable =
-  /[^ -~\x80-\xff]|\xc2[\x80-\x9f]|\xef\xb7[\x90-\xaf]|(?:\xef|[\xf0-\xf4][\x8f\x9f\xaf\xbf])\xbf[\xbe\xbf]/;
+/** Control characters and Unicode noncharacters, which the standard lets a server reject. */
+const unprintable = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
 const wildcard = /[+#]/;
 /** Finds anything that needs more than exchanging the separator. */
 const unusualTopic = /[^!"$-)+-\-/-=?-~]|\+|^\/|\/\/|\/$/;

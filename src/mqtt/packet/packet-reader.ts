@@ -1,26 +1,17 @@
 // Splits a connection's input into packets and reads their fields. Every read is checked against the end of the packet and throws
-// PacketError. Strings are returned as byte text.
+// PacketError.
 
-import { byteTextAt, byteTextBytes } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { textAt, utf8Length } from "../../base/text.ts";
 import { freeChunk } from "../../broker/connection/chunk-memory.ts";
 import { malformed, PacketError, protocolError, reasonCode } from "./codes.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
-const strictDecoder: TextDecoder = new TextDecoder("utf-8", { fatal: true });
-const plainAscii = /^[^\0\x80-\xff]*$/;
 const maxStringBytes = 0xffff;
 
-/** Whether this byte text may be sent as an MQTT string: well-formed UTF-8 without U+0000. */
+/** Whether this text may be sent as an MQTT string: well-formed UTF-8 without U+0000. */
 export function isValidString(text: string): boolean {
-  if (text.length > maxStringBytes || plainAscii.test(text)) {
-    return text.length <= maxStringBytes;
-  }
-  try {
-    return !strictDecoder.decode(byteTextBytes(text)).includes("\0");
-  } catch {
-    return false;
-  }
+  return text.isWellFormed() && !text.includes("\0") && utf8Length(text) <= maxStringBytes;
 }
 
 export class PacketReader {
@@ -191,10 +182,10 @@ export class PacketReader {
     return id;
   }
 
-  /** Reads binary data, preceded by its length, as byte text. */
+  /** Reads binary data, preceded by its length. */
   binary(): string {
     const length = this.twoBytes();
-    return byteTextAt(this.#bytes, this.#take(length), length);
+    return textAt(this.#bytes, this.#take(length), length);
   }
 
   string(): string {

@@ -1,5 +1,7 @@
-// Reads and writes the properties of version 5 packets. Strings and binary data are byte text.
+// Reads and writes the properties of version 5 packets. An encoded property is a string whose
+// bytes (base/text.ts) are those of the packet.
 
+import { byteCharacter, utf8Length } from "../../base/text.ts";
 import { malformed, PacketError, protocolError, reasonCode } from "./codes.ts";
 import type { PacketReader } from "./packet-reader.ts";
 
@@ -139,17 +141,17 @@ function checked(id: number, value: number | string): number | string {
 }
 
 export function twoBytes(value: number): string {
-  return String.fromCharCode((value >>> 8) & 0xff, value & 0xff);
+  return byteCharacter((value >>> 8) & 0xff) + byteCharacter(value & 0xff);
 }
 
 export function variableInteger(value: number): string {
   return value < 0x80
-    ? String.fromCharCode(value)
-    : String.fromCharCode((value & 0x7f) | 0x80) + variableInteger(value >>> 7);
+    ? byteCharacter(value)
+    : byteCharacter((value & 0x7f) | 0x80) + variableInteger(value >>> 7);
 }
 
-export function withLength(text: string): string {
-  return twoBytes(text.length) + text;
+function withLength(text: string): string {
+  return twoBytes(utf8Length(text)) + text;
 }
 
 /** Encodes one property. A null value is omitted. */
@@ -157,13 +159,13 @@ export function encodeProperty(id: number, value: number | string | null): strin
   if (value === null) {
     return "";
   }
-  const name = String.fromCharCode(id);
+  const name = byteCharacter(id);
   if (typeof value === "string") {
     return name + withLength(value);
   }
   switch (forms[id]) {
     case "flag":
-      return name + String.fromCharCode(value);
+      return name + byteCharacter(value);
     case "twoBytes":
       return name + twoBytes(value);
     case "fourBytes":
@@ -174,5 +176,5 @@ export function encodeProperty(id: number, value: number | string | null): strin
 }
 
 export function encodeUserProperty(name: string, value: string): string {
-  return String.fromCharCode(property.user) + withLength(name) + withLength(value);
+  return byteCharacter(property.user) + withLength(name) + withLength(value);
 }

@@ -1,6 +1,7 @@
-// Encodes the packets that the server sends. Topics and encoded properties are byte text.
+// Encodes the packets that the server sends.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
+import { byteCharacter, utf8Length } from "../../base/text.ts";
 import { packetType, reasonCode, type Version } from "./codes.ts";
 import { twoBytes, variableInteger } from "./properties.ts";
 
@@ -22,7 +23,7 @@ const returnCodes: Readonly<Record<number, number>> = {
 export const pingResponse: Uint8Array = Uint8Array.of(packetType.pingresp << 4, 0);
 
 function packet(type: number, body: string): Uint8Array {
-  return byteTextBytes(String.fromCharCode(type << 4) + variableInteger(body.length) + body);
+  return utf8Bytes(byteCharacter(type << 4) + variableInteger(utf8Length(body)) + body);
 }
 
 /** Returns null if version 3.1.1 cannot express the reason. */
@@ -33,10 +34,13 @@ export function connack(
   properties = "",
 ): Uint8Array | null {
   const sent = version === 5 ? code : returnCodes[code];
-  const rest = version === 5 ? variableInteger(properties.length) + properties : "";
+  const rest = version === 5 ? variableInteger(utf8Length(properties)) + properties : "";
   return sent === undefined
     ? null
-    : packet(packetType.connack, String.fromCharCode(isSessionPresent ? 1 : 0, sent) + rest);
+    : packet(
+        packetType.connack,
+        byteCharacter(isSessionPresent ? 1 : 0) + byteCharacter(sent) + rest,
+      );
 }
 
 /** Encodes PUBACK, PUBREC, PUBREL or PUBCOMP. */
@@ -60,7 +64,7 @@ export function acknowledgement(
 
 export function suback(version: Version, packetId: number, codes: readonly number[]): Uint8Array {
   const sent = codes.map((code) =>
-    String.fromCharCode(version === 5 ? code : Math.min(code, reasonCode.unspecified)),
+    byteCharacter(version === 5 ? code : Math.min(code, reasonCode.unspecified)),
   );
   return packet(
     packetType.suback,
@@ -69,7 +73,7 @@ export function suback(version: Version, packetId: number, codes: readonly numbe
 }
 
 export function unsuback(version: Version, packetId: number, codes: readonly number[]): Uint8Array {
-  const rest = version === 5 ? `\0${codes.map((code) => String.fromCharCode(code)).join("")}` : "";
+  const rest = version === 5 ? `\0${codes.map((code) => byteCharacter(code)).join("")}` : "";
   return packet(packetType.unsuback, twoBytes(packetId) + rest);
 }
 

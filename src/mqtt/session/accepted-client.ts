@@ -2,7 +2,7 @@
 // close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
 
 import { userKeyOf } from "../../auth/identity.ts";
-import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { allowed } from "../../broker/session/publish-inspection.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
@@ -66,7 +66,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.mqttAccount = mqttAccount;
     this.clientId = terms.clientId;
     this.login = loginOf(session.deps.sessions.crypto, session.identity, terms.userName);
-    this.hasOwnName = hasOwnName(session.identity, terms.userName, readableText(terms.clientId));
+    this.hasOwnName = hasOwnName(session.identity, terms.userName, terms.clientId);
     this.limits = terms.limits;
     this.#terms = terms;
     this.#expirySeconds = terms.expirySeconds;
@@ -458,8 +458,8 @@ export class AcceptedClient implements Device, ConnectedClient {
       lines: deps.sessions.messageIds.apply(this.session, this.#will.message.lines),
       subject: deps.broker.imports.mappedSubject(account, this.#will.message.subject),
     };
-    const subject = readableText(message.subject);
-    const headers = byteTextBytes(headerBlockOf(message, 0));
+    const { subject } = message;
+    const headers = utf8Bytes(headerBlockOf(message, 0));
     const publish = { ...message, headers, body: message.payload };
     const permissions = permissionSet?.permissions;
     const isPermitted =

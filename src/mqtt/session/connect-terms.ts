@@ -1,7 +1,6 @@
 // Derives the terms of a connection from its CONNECT packet and the server's options, and encodes what CONNACK says about them.
 
 import { claimOf } from "../../auth/claim.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { keptMessage } from "../message/message.ts";
 import { messageOf } from "../message/message-properties.ts";
@@ -38,12 +37,11 @@ export interface ConnectTerms {
 }
 
 export function credentialsOf({ user, password }: Connect): ConnectOptions {
-  const secret = readableText(password);
   return {
     ...connectDefaults,
-    user: readableText(user ?? ""),
-    password: secret,
-    token: secret,
+    user: user ?? "",
+    password,
+    token: password,
     protocol: 0,
   };
 }

@@ -35,7 +35,6 @@ export type FastPath = "on" | "paused" | "never";
 
 export interface Device {
   readonly session: AdmittedClient;
-  /** Byte text. */
   readonly clientId: string;
   readonly limits: ClientLimits;
   readonly mqttAccount: MqttAccount;

@@ -1,7 +1,7 @@
 // Holds the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -158,7 +158,7 @@ export class MqttAccount implements Disposable {
         store: () => this.store,
         onDropped: (queue) =>
           this.#onLost(
-            `no member of shared group ${goQuote(readableText(queue))} can take a message, so it is dropped`,
+            `no member of shared group ${goQuote(queue)} can take a message, so it is dropped`,
           ),
       }),
     );
@@ -221,7 +221,7 @@ export class MqttAccount implements Disposable {
       client.takeovers = former.takeovers + 1;
     }
     if (client.takeovers > maxQuickTakeovers) {
-      const id = goQuote(readableText(client.clientId));
+      const id = goQuote(client.clientId);
       this.warn(`client ID ${id} keeps replacing its own connection`);
       client.end(reasonCode.connectionRateExceeded);
       return;
@@ -513,7 +513,7 @@ export class MqttAccount implements Disposable {
       "store.messages.bytes": state?.totals.bytes ?? 0,
       "publish.messages.dropped": this.dropped,
     }).map(([name, value]) =>
-      arrivedMessage(`$SYS.broker.${name}`, "", "", byteTextBytes(String(value)), 0),
+      arrivedMessage(`$SYS.broker.${name}`, "", "", utf8Bytes(String(value)), 0),
     );
     this.#stats = { atMillis, messages };
     return messages;
@@ -545,7 +545,7 @@ export class MqttAccount implements Disposable {
 
   /** Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS publisher. */
   publish(message: Message, onDone: () => void = () => undefined): void {
-    const headers = byteTextBytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
+    const headers = utf8Bytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
     this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
     if (message.qos > 0) {
       this.natsServers?.forward(message);

@@ -5,7 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimLabel, claimOf, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
-import { readableText } from "../../base/byte-text.ts";
+import { utf8Length } from "../../base/text.ts";
 import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { withOfferedCredentials } from "../../broker/connection/connection-origin.ts";
@@ -330,7 +330,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     this.protocol = protocol;
     const connect = readConnect(reader, protocol.version);
     const terms = termsOfConnect(this.deps, protocol.version, connect);
-    this.mqttClient = readableText(terms.clientId);
+    this.mqttClient = terms.clientId;
     this.#isIdAssigned = connect.clientId === "";
     this.deps.sessions.keepalive.onConnect(this.connection);
     this.#waits += 1;
@@ -394,7 +394,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     const accepted = new AcceptedClient(this, mqttAccount, terms);
     if (terms.will !== null && this.connection.limited?.throttle.isLimited === true) {
       const { message } = terms.will;
-      const willBytes = headerBlockOf(message, 0).length + message.payload.length;
+      const willBytes = utf8Length(headerBlockOf(message, 0)) + message.payload.length;
       this.#pending = { accepted, willBytes };
       this.connection.dueAfter(maxWillWaitMillis);
     } else {

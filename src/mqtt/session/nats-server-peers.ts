@@ -1,7 +1,7 @@
 // Passes QoS 1 and 2 messages on to the MQTT service of a linked nats-server. Its subscriptions with QoS ignore such a message on
 // the published subject, and expect a copy in its stream instead.
 
-import { byteTextBytes } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { header, type Message } from "../message/message.ts";
@@ -31,7 +31,7 @@ export class NatsServerPeers {
       this.#arePresent = this.#client.hasListener(presence);
     }
     if (this.#arePresent) {
-      const headers = byteTextBytes(`NATS/1.0\r\n${header.qos}:${qos}\r\n\r\n`);
+      const headers = utf8Bytes(`NATS/1.0\r\n${header.qos}:${qos}\r\n\r\n`);
       this.#client.publish(streamPrefix + subject, payload, { headers });
     }
   }

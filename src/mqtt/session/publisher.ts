@@ -2,7 +2,7 @@
 // and counters are those of a NATS client. Acknowledgements are sent in order, each when every stream and session that
 // takes its message has stored it.
 
-import { readableText } from "../../base/byte-text.ts";
+import { utf8Length } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import {
   header,
@@ -181,9 +181,7 @@ export class Publisher {
     const { deps, account, connection } = this.#device.session;
     const { subject, payload, qos } = original;
     if (subject.startsWith(internalPrefix) || original.reply.startsWith(internalPrefix)) {
-      deps.log.error(
-        `${connection.label} - Publish Violation - Subject ${goQuote(readableText(subject))}`,
-      );
+      deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
       this.onPublished({ message: original, block: "", response, pending: null }, null);
       return null;
     }
@@ -206,8 +204,9 @@ export class Publisher {
     }
     const reply = pending?.reply ?? message.reply;
     const block = headerBlockOf(message, deps.clock.wallMillis(), mark);
-    const line = `HPUB ${subject} ${reply === "" ? "" : `${reply} `}${block.length} ${block.length + payload.length}\r\n`;
-    const frame = deps.frames.join(line + block, payload, "\r\n");
+    const blockBytes = utf8Length(block);
+    const line = `HPUB ${subject} ${reply === "" ? "" : `${reply} `}${blockBytes} ${blockBytes + payload.length}\r\n`;
+    const frame = deps.frames.natsFrame(line + block, payload);
     this.#current = response;
     return { message: original, block, frame, response, pending };
   }

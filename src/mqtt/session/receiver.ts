@@ -1,7 +1,6 @@
 // Handles everything that one client receives: its SUBSCRIBE and UNSUBSCRIBE packets, and the messages of its subscriptions. A
 // persistent session gets QoS 1 and 2 messages from its stored queue, and ignores their rows.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { matches } from "../../subjects/overlap.ts";
@@ -79,7 +78,7 @@ export class Receiver implements Subscriber, GroupMember {
   offer(message: Message, subscription: Subscription): boolean {
     const { permissionSet } = this.#device.session;
     const terms = termsOf(message, subscription);
-    const [subject, queue] = [readableText(message.subject), readableText(terms.queue)];
+    const [subject, queue] = [message.subject, terms.queue];
     const accepts =
       !this.#device.hasEnded &&
       permissionSet?.permissions.maySubscribe(subject, queue) !== false &&

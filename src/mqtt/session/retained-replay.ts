@@ -1,6 +1,5 @@
 // Sends the retained messages for a client's new subscriptions, one page at a time and no faster than the client takes them.
 
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import {
   displaySubject,
   type ShadowSpec,
@@ -63,14 +62,11 @@ export class RetainedReplay {
     const { name, streamImports } = this.#deps.device.session.account;
     for (const subscription of subscriptions) {
       for (const own of patternsOf(subscription.subject)) {
-        for (const [at, shadow] of [
-          null,
-          ...shadowsFor(readableText(own), streamImports),
-        ].entries()) {
+        for (const [at, shadow] of [null, ...shadowsFor(own, streamImports)].entries()) {
           this.#jobs.set(`${subscription.filter}\0${own}\0${at}`, {
             subscription,
             account: shadow?.exporter ?? name,
-            pattern: shadow === null ? own : byteTextOf(shadow.subject),
+            pattern: shadow === null ? own : shadow.subject,
             shadow,
             cursor: firstPage,
             hasStats: shadow === null && own.startsWith("$SYS."),
@@ -193,7 +189,7 @@ export class RetainedReplay {
     if (
       device.hasEnded ||
       this.#replaced.has(message.subject) ||
-      permissionSet?.permissions.maySubscribe(readableText(message.subject), "") === false
+      permissionSet?.permissions.maySubscribe(message.subject, "") === false
     ) {
       return;
     }

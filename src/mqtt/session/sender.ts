@@ -1,7 +1,7 @@
 // Sends PUBLISH packets to one client, and takes its acknowledgements. QoS 1 and 2 messages go through the session's queue, in
 // order and within the client's window. They are sent again only when the session is resumed.
 
-import { readableText } from "../../base/byte-text.ts";
+import { utf8Length } from "../../base/text.ts";
 import type { Clock } from "../../ports/clock.ts";
 import {
   type Delivery,
@@ -16,13 +16,7 @@ import { certificatePrefix } from "../message/sparkplug.ts";
 import type { Terms } from "../message/subscription.ts";
 import { topicOfSubject } from "../message/topics.ts";
 import { packetType, protocolError, reasonCode } from "../packet/codes.ts";
-import {
-  encodeProperty,
-  property,
-  twoBytes,
-  variableInteger,
-  withLength,
-} from "../packet/properties.ts";
+import { encodeProperty, property, variableInteger } from "../packet/properties.ts";
 import { acknowledgement } from "../packet/server-packets.ts";
 import type { Collector } from "../store/session-store.ts";
 import type { Device } from "./device.ts";
@@ -206,10 +200,7 @@ export class Sender implements Collector {
     }
     const isRepeated = number < (stored?.unsent ?? 0);
     const isDenied =
-      permissionSet?.permissions.maySubscribe(
-        readableText(message.subject),
-        readableText(delivery.queue),
-      ) === false;
+      permissionSet?.permissions.maySubscribe(message.subject, delivery.queue) === false;
     // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet identifier.
     const isStale =
       message.expiresAtMillis !== 0 &&
@@ -243,9 +234,9 @@ export class Sender implements Collector {
     }
     const known = this.#aliases?.get(topic);
     const alias = known ?? this.#nextAlias(topic);
-    let head = withLength(known === undefined ? topic : "") + (qos === 0 ? "" : twoBytes(packetId));
+    let properties = "";
     if (version === 5) {
-      const properties =
+      properties =
         encodedPropertiesOf(
           message,
           deps.clock.wallMillis(),
@@ -253,21 +244,26 @@ export class Sender implements Collector {
         ) +
         encodeProperty(property.topicAlias, alias) +
         ids.map((id) => encodeProperty(property.subscriptionId, id)).join("");
-      head += variableInteger(properties.length) + properties;
+      properties = variableInteger(utf8Length(properties)) + properties;
     }
     const isRetained = retain || message.subject.startsWith(certificatePrefix);
     const first =
       (packetType.publish << 4) | (isRepeated ? 8 : 0) | (qos << 1) | (isRetained ? 1 : 0);
-    head =
-      String.fromCharCode(first) + variableInteger(head.length + message.payload.length) + head;
-    if (head.length + message.payload.length > limits.maxPacketBytes) {
+    const packet = deps.frames.publishPacket(
+      first,
+      known === undefined ? topic : "",
+      qos === 0 ? 0 : packetId,
+      properties,
+      message.payload,
+    );
+    if (packet.length > limits.maxPacketBytes) {
       return false;
     }
     if (alias !== null && known === undefined) {
       this.#aliases ??= new Map();
       this.#aliases.set(topic, alias);
     }
-    connection.write(deps.frames.join(head, message.payload));
+    connection.write(packet);
     return true;
   }
 

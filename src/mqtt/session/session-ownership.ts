@@ -1,7 +1,6 @@
 // Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
 
 import { type Identity, userKeyOf } from "../../auth/identity.ts";
-import { readableText } from "../../base/byte-text.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
 import type { Client } from "../../broker/session/client.ts";
@@ -81,9 +80,7 @@ export function mayTakeOver(
   const mayReceiveAll = (): boolean =>
     session?.subscriptions
       .values()
-      .every(({ subject, queue }) =>
-        permissions.maySubscribe(readableText(subject), readableText(queue)),
-      ) ?? true;
+      .every(({ subject, queue }) => permissions.maySubscribe(subject, queue)) ?? true;
   const { login } = claimant;
   // Permissions can change, so they tell users apart only if the names may not.
   const mayBeAnother =

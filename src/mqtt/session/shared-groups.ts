@@ -1,6 +1,7 @@
 // Passes QoS 1 and 2 messages to the direct members of an account's shared groups: those that do not receive them from the session
 // log. Such a message is their share in a group with persistent members, or was left unacknowledged by a member whose session ended.
 
+import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Host } from "../../ports/host.ts";
 import {
@@ -151,7 +152,7 @@ export class SharedGroups implements Disposable {
     for (const queue of this.#changed) {
       this.#changed.delete(queue);
       groups.push({ queue, members: this.#groups.get(queue)?.local.size ?? 0 });
-      bytes += queue.length;
+      bytes += utf8Length(queue);
       if (bytes >= announcementBytes || this.#changed.size === 0) {
         const announcement = { server, groups: groups.splice(0) };
         client.publish(this.#subject, encode(announcementCodec, announcement));

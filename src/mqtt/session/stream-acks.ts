@@ -2,7 +2,7 @@
 // publish, and is repeated when a stream that has not replied has a leader.
 
 import type { Account } from "../../accounts/account.ts";
-import { byteTextBytes, byteTextOf, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer.ts";
 import type { PendingResponse } from "../../broker/imports/service-response.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -91,7 +91,7 @@ function replierOf(account: Account, reply: Reply): CapturingStream | null {
   return typeof stream === "string"
     ? {
         account,
-        name: byteTextOf(stream),
+        name: stream,
         domain: reply.kind === "ok" ? String(domain ?? "") : null,
       }
     : null;
@@ -103,7 +103,7 @@ function mappingIn(trace: Reply): string | null {
   const to = Array.isArray(events)
     ? events.filter(isJsonObject).find(({ type }) => type === "sm")?.["to"]
     : null;
-  return typeof to === "string" ? byteTextOf(to) : null;
+  return typeof to === "string" ? to : null;
 }
 
 function withoutSuffix(subject: string, suffix: string): string {
@@ -320,7 +320,7 @@ export class StreamAcks implements Disposable {
     this.#pending.delete(pending.reply);
     pending.waiter.onDone(
       isFull ? reasonCode.quotaExceeded : reasonCode.unspecified,
-      `stream ${goQuote(readableText(name))} did not store a message: ${why}`,
+      `stream ${goQuote(name)} did not store a message: ${why}`,
     );
   }
 
@@ -386,7 +386,7 @@ export class StreamAcks implements Disposable {
       if (sent && isStalled && !waiter.isClosed() && streams.some((one) => isSame(one, stream))) {
         pending.repeatAtMillis = repeatAtMillis;
         pending.isTraced = false;
-        const options = { reply: pending.reply + repeatSuffix, headers: byteTextBytes(sent.block) };
+        const options = { reply: pending.reply + repeatSuffix, headers: utf8Bytes(sent.block) };
         this.open(account).client.publish(sent.subject, sent.payload, options);
       }
     }

@@ -1,6 +1,5 @@
 // Keeps one client's subscriptions on its slot in the fabric, and selects the terms on which it receives a message.
 
-import { readableText } from "../../base/byte-text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { denials, maySubscribe } from "../../broker/session/subscription-rules.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
@@ -104,8 +103,7 @@ export class Subscriptions {
     const active: Active = { subscription, refs: [] };
     // The parent level of "a/#" is left out if only the levels below it are permitted.
     const isWanted = (pattern: string): boolean =>
-      pattern === subject ||
-      permissionSet?.permissions.maySubscribe(readableText(pattern), readableText(queue)) !== false;
+      pattern === subject || permissionSet?.permissions.maySubscribe(pattern, queue) !== false;
     if (
       this.#byFilter.size >= maxClientFilters ||
       !patternsOf(subject)
@@ -143,12 +141,8 @@ export class Subscriptions {
     const { deps, connection, account, permissionSet } = this.#device.session;
     const { fabric, imports } = deps.sessions;
     const { queue } = active.subscription;
-    const [subjectText, queueText, sid] = [
-      readableText(pattern),
-      readableText(queue),
-      String(++this.#lastSid),
-    ];
-    if (!maySubscribe(deps.sessions, this.#device.session, subjectText, queueText, sid)) {
+    const sid = String(++this.#lastSid);
+    if (!maySubscribe(deps.sessions, this.#device.session, pattern, queue, sid)) {
       return false;
     }
     const ref = fabric.subscribe({
@@ -158,10 +152,10 @@ export class Subscriptions {
       queue,
       sid,
       receiver: this.#receiver,
-      ...denials(permissionSet?.permissions, subjectText, queueText),
+      ...denials(permissionSet?.permissions, pattern, queue),
     });
     if (ref !== 0) {
-      imports.addShadows(ref, account.index, subjectText);
+      imports.addShadows(ref, account.index, pattern);
       active.refs.push(ref);
       this.#byRef.set(ref, active);
     }

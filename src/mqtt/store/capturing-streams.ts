@@ -3,7 +3,6 @@
 import type { Account } from "../../accounts/account.ts";
 import { exportedSubject } from "../../accounts/destinations.ts";
 import type { ServiceImport } from "../../accounts/imports.ts";
-import { byteTextOf } from "../../base/byte-text.ts";
 import { displaySubject, shadowsFor } from "../../broker/imports/stream-imports.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isJsonObject } from "../../formats/json-fields.ts";
@@ -95,7 +94,7 @@ export class CapturingStreams {
     const copies: (Copy | null)[] = [];
     for (const importer of this.#importers.get(account.name) ?? []) {
       for (const one of importer.isOpen ? importer.streamImports : []) {
-        if (one.exporter === account.name && matches(byteTextOf(one.from), subject)) {
+        if (one.exporter === account.name && matches(one.from, subject)) {
           for (const shadow of shadowsFor(one.to, [one])) {
             copies.push({
               account: importer,
@@ -187,11 +186,11 @@ export class RemoteStreams implements Disposable {
     for (const info of infos) {
       const config = isJsonObject(info) ? info["config"] : null;
       if (isJsonObject(config) && config["no_ack"] !== true) {
-        found.set(textOf(config["name"]), listOf(config["subjects"]).map(textOf));
+        found.set(String(config["name"]), listOf(config["subjects"]).map(String));
       }
     }
     // A stream without a leader is listed by name only.
-    for (const name of missing.map(textOf)) {
+    for (const name of missing.map(String)) {
       found.set(name, this.#subjects.get(name) ?? []);
     }
   }
@@ -209,8 +208,4 @@ export class RemoteStreams implements Disposable {
 
 function listOf(value: unknown): unknown[] {
   return Array.isArray(value) ? value : [];
-}
-
-function textOf(value: unknown): string {
-  return byteTextOf(String(value));
 }

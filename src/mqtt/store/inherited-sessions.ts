@@ -1,7 +1,6 @@
 // Copies the persistent sessions of an imported nats-server store into the session log, once, before the account's first client
 // is accepted. nats-server's streams are only read, apart from one message that holds a lease on this work and then its result.
 
-import { byteTextOf } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { minOf } from "../../base/lists.ts";
 import { plural } from "../../base/plural.ts";
@@ -51,7 +50,6 @@ export interface InheritanceDeps {
 
 interface Stored {
   readonly sequence: number;
-  /** Byte text, like the header block. */
   readonly subject: string;
   readonly block: string;
   readonly body: Uint8Array;
@@ -76,7 +74,7 @@ function millisOf(time: unknown): number {
 
 function filterOf(subject: string): string {
   const levelOf = (token: string): string => wildcards.get(token) ?? topicOfSubject(token) ?? "";
-  return byteTextOf(subject).split(".").map(levelOf).join("/");
+  return subject.split(".").map(levelOf).join("/");
 }
 
 function messageIn({ block, body }: Stored, subject: string): Message {
@@ -195,8 +193,7 @@ export class InheritedSessions {
 
   async #copySession(record: JsonObject): Promise<void> {
     const { store } = this.#deps;
-    const id = String(record["id"]);
-    const client = byteTextOf(id);
+    const client = String(record["id"]);
     const owner = { client, connection: 0, expirySeconds: unsetExpiry };
     await this.#write([{ kind: "attach", ...owner, cleanStart: true, will: null }]);
     const session = store.state.sessions.get(client)?.number;
@@ -212,7 +209,7 @@ export class InheritedSessions {
       options: qosIn(Number(qos)),
       id: 0,
     }));
-    for (const source of [this.#queued(session, record), this.#unreleased(session, id)]) {
+    for (const source of [this.#queued(session, record), this.#unreleased(session, client)]) {
       for await (const operation of source) {
         this.#messages += 1;
         if (operations.push(operation) >= messageBatchSize) {
@@ -283,7 +280,7 @@ export class InheritedSessions {
     const filter = /^[^\s.*>]+$/.test(id) ? `$MQTT.qos2.in.${id}.*` : null;
     let stored = filter === null ? null : await this.#after(unreleasedStream, filter, 0);
     while (filter !== null && stored !== null) {
-      const subject = /\r\nNmqtt-Subject: ?([!-~\x80-\xff]+)\r\n/.exec(stored.block)?.[1];
+      const subject = /\r\nNmqtt-Subject: ?([!-~\x80-\uffff]+)\r\n/.exec(stored.block)?.[1];
       const packetId = Number(/\.(\d{1,5})$/.exec(stored.subject)?.[1] ?? 0);
       const retain = /\r\nNmqtt-Pub: ?2[13579bdf]/.test(stored.block);
       if (subject !== undefined && packetId > 0) {
@@ -323,7 +320,7 @@ export class InheritedSessions {
     return (
       reply && {
         sequence: Number(seq),
-        subject: byteTextOf(String(subject)),
+        subject: String(subject),
         block: fromBase64(String(hdrs)) ?? "",
         body: Uint8Array.fromBase64(String(data)),
         atMillis: millisOf(time),

@@ -2,6 +2,7 @@
 // write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
 
 import { assert } from "../../base/assert.ts";
+import { utf8Length } from "../../base/text.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { QueueLimits } from "../message/delivery-queue.ts";
@@ -76,12 +77,12 @@ function sizeOf({ operation }: Submission): number {
     case "attach":
       return (
         operationOverheadBytes +
-        operation.client.length +
+        utf8Length(operation.client) +
         (operation.will === null ? 0 : messageBytes(operation.will.message))
       );
     case "subscribe":
     case "unsubscribe":
-      return operationOverheadBytes + operation.filter.length;
+      return operationOverheadBytes + utf8Length(operation.filter);
     default:
       return operationOverheadBytes;
   }

@@ -1,5 +1,6 @@
 // Defines the entries of the session log. An entry is one server's batch of operations, which every server applies in log order.
 
+import { utf8Length } from "../../base/text.ts";
 import type { QueueLimits } from "../message/delivery-queue.ts";
 import type { Message } from "../message/message.ts";
 import type { Terms } from "../message/subscription.ts";
@@ -15,6 +16,7 @@ import {
   plain,
   record,
   text,
+  unicode,
   variants,
 } from "./record-codec.ts";
 
@@ -30,8 +32,8 @@ export interface Will {
 /** What the server publishes on behalf of a client, and not through its connection, may not reach the server's own services. */
 export function isPublishableSubject(subject: string): boolean {
   return (
-    /^[!-~\x80-\xff]+$/.test(subject) &&
-    subject.length <= maxWillSubjectBytes &&
+    /^[!-~\x80-\uffff]+$/.test(subject) &&
+    utf8Length(subject) <= maxWillSubjectBytes &&
     !/^(?:\$(?:JS|MQTT|MIDGE|NRG|GR|SYS\.REQ)|_G?R_)\./.test(subject)
   );
 }
@@ -198,7 +200,7 @@ const operationVariants: Codec<Operation> = variants({
     cleanStart: flag,
     expirySeconds: count,
     will: willCodec,
-    user: appended(text),
+    user: appended(unicode),
     login: appended(listOf(text)),
   },
   detach: { client: text, connection: count, expirySeconds: count, unsent: count, keepsWill: flag },
@@ -232,7 +234,7 @@ const operationCodec: Codec<Operation> = {
 export const entryCodec: Codec<Entry> = record({
   format: formatCodec,
   server: text,
-  serverName: text,
+  serverName: unicode,
   number: count,
   atMillis: count,
   operations: listOf(operationCodec),

@@ -1,6 +1,7 @@
 // Exchanges notices with the other servers that serve an account's MQTT clients: how far the session log has been written, which
 // clients have connected, and that this server is alive. Notices are not stored, and losing one loses no data.
 
+import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { internalPrefix } from "../message/topics.ts";
 import {
@@ -78,7 +79,7 @@ export class PeerNotices implements Disposable {
   announce(arrival?: Arrival): void {
     if (arrival !== undefined) {
       this.#arrivals.push(arrival);
-      this.#bytes += arrival.client.length;
+      this.#bytes += utf8Length(arrival.client);
     }
     if (this.#bytes >= noticeBytes) {
       this.#send();

@@ -2,6 +2,7 @@
 // A record is an array of its fields in the order of the description. Fields may be appended; readers ignore unknown ones.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
+import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
 
 export interface Codec<Value> {
   write(value: Value): unknown;
@@ -29,7 +30,13 @@ export function plain<Value>(isValid: (stored: unknown) => stored is Value): Cod
   };
 }
 
-export const text: Codec<string> = plain((stored) => typeof stored === "string");
+/** Text that is always valid UTF-8, such as the name of a server or user. */
+export const unicode: Codec<string> = plain((stored) => typeof stored === "string");
+/** Text from a packet or a message. It is stored with one character for each byte. */
+export const text: Codec<string> = {
+  write: bytesAsLatin1,
+  read: (stored) => textOfLatin1(unicode.read(stored)),
+};
 export const flag: Codec<boolean> = plain((stored) => typeof stored === "boolean");
 export const count: Codec<number> = plain(
   (stored): stored is number => Number.isSafeInteger(stored) && Number(stored) >= 0,
@@ -84,7 +91,7 @@ export function variants<Shapes extends Readonly<Record<string, Shape>>>(
   shapes: Shapes,
 ): Codec<Variants<Shapes>> {
   const codecs = new Map<unknown, Codec<unknown>>(
-    Object.entries(shapes).map(([kind, shape]) => [kind, record({ kind: text, ...shape })]),
+    Object.entries(shapes).map(([kind, shape]) => [kind, record({ kind: unicode, ...shape })]),
   );
   const codecOf = (kind: unknown): Codec<unknown> => {
     const codec = codecs.get(kind);

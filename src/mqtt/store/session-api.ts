@@ -1,6 +1,6 @@
 // Serves the requests that list and delete an account's persistent sessions. One server of the cluster replies to each.
 
-import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import { compareText } from "../../base/text.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -68,7 +68,7 @@ function list({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respo
     Math.max(0, fields.integer("limit", 0)) || defaultLimit,
     maxListedSessions,
   );
-  const start = byteTextOf(fields.string("prefix", "").slice(0, 0xffff));
+  const start = fields.string("prefix", "").slice(0, 0xffff);
   if (fields.problem !== null) {
     respond(failure(400, fields.problem));
     return;
@@ -78,7 +78,7 @@ function list({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respo
     const listed = all
       .values()
       .filter((one) => one.client.startsWith(start) && !keepsOnlyWill(one));
-    const ids = Array.from(listed, ({ client }) => client).sort();
+    const ids = Array.from(listed, ({ client }) => client).sort(compareText);
     const sessions: object[] = [];
     let bytes = 0;
     for (const session of ids.slice(offset, offset + limit).flatMap((id) => all.get(id) ?? [])) {
@@ -100,13 +100,13 @@ function describe(session: StoredSession, defaultSeconds: number | undefined): o
       : undefined;
   const listed = subscriptions.values().take(listedSubscriptions);
   return {
-    client_id: readableText(session.client),
+    client_id: session.client,
     connected: owner !== null,
     server: owner?.serverName,
     disconnected_at: time(session.detachedAtMillis),
     expires_at: time(expiresAtMillis(session, defaultSeconds)),
     subscriptions: Array.from(listed, ({ filter, options }) => ({
-      filter: readableText(filter),
+      filter,
       qos: qosIn(options),
     })),
     num_subscriptions: subscriptions.size,
@@ -117,7 +117,7 @@ function describe(session: StoredSession, defaultSeconds: number | undefined): o
 }
 
 function remove({ reader, writer }: SessionApiDeps, fields: Fields, respond: Respond): void {
-  const client = byteTextOf(fields.string("client_id", "").slice(0, 0x10000));
+  const client = fields.string("client_id", "").slice(0, 0x10000);
   if (client === "") {
     respond(failure(400, "client_id is required"));
     return;

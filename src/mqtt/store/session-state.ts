@@ -2,6 +2,7 @@
 // entries, so all servers that follow the log agree.
 
 import { unreachable } from "../../base/assert.ts";
+import { utf8Length } from "../../base/text.ts";
 import {
   type Delivery,
   DeliveryQueue,
@@ -251,7 +252,7 @@ export class SessionState {
     };
     this.sessions.set(session.client, session);
     this.#byNumber.set(session.number, session);
-    this.#recordBytes += recordBytes + session.client.length;
+    this.#recordBytes += recordBytes + utf8Length(session.client);
     this.#list(session);
     return session;
   }
@@ -383,7 +384,7 @@ export class SessionState {
     }
     this.sessions.delete(session.client);
     this.#byNumber.delete(session.number);
-    this.#recordBytes -= recordBytes + session.client.length;
+    this.#recordBytes -= recordBytes + utf8Length(session.client);
     this.listener?.onChanged(session);
     for (const { message, queue } of left) {
       this.#handOver(message, queue, entry);
@@ -433,7 +434,7 @@ export class SessionState {
     const interest = interestOf(filter);
     if (interest !== null) {
       const subscription = { ...interest, filter, options, id };
-      this.#recordBytes += session.subscriptions.has(filter) ? 0 : recordBytes + filter.length;
+      this.#recordBytes += session.subscriptions.has(filter) ? 0 : recordBytes + utf8Length(filter);
       session.subscriptions.set(filter, subscription);
       this.interest.add(session, subscription);
     }
@@ -441,7 +442,7 @@ export class SessionState {
 
   #unsubscribe(session: StoredSession, filter: string): void {
     if (session.subscriptions.delete(filter)) {
-      this.#recordBytes -= recordBytes + filter.length;
+      this.#recordBytes -= recordBytes + utf8Length(filter);
       this.interest.remove(session, filter);
     }
   }

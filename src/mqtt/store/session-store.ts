@@ -1,7 +1,7 @@
 // Assembles the storage of one account on one server: the session log with its reader, writer and compaction, and the retained
 // messages. It also captures QoS 1 and 2 messages for persistent sessions from publishers that do not write to the log themselves.
 
-import { readableText } from "../../base/byte-text.ts";
+import { bytesAsLatin1 } from "../../base/latin1-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -190,9 +190,10 @@ export class SessionStore implements StateListener, Disposable {
   /** Returns the value for the header that tells other servers not to capture a message. Null binds it to no subject. */
   markOf(subject: string | null): string {
     // The hash makes the mark void if a service passes the headers on under another subject.
+    const bytes = bytesAsLatin1(subject ?? "");
     let hash = 0;
-    for (let at = 0; at < (subject?.length ?? 0); at++) {
-      hash = Math.imul(hash ^ (subject?.charCodeAt(at) ?? 0), 0x01000193);
+    for (let at = 0; at < bytes.length; at++) {
+      hash = Math.imul(hash ^ bytes.charCodeAt(at), 0x01000193);
     }
     return subject === null ? this.#deps.logId : `${this.#deps.logId}.${(hash >>> 0).toString(36)}`;
   }
@@ -286,7 +287,7 @@ export class SessionStore implements StateListener, Disposable {
     const total = this.#overflowed.values().reduce((sum, one) => sum + one, 0);
     const others = this.#overflowed.size - 1;
     this.#deps.warn(
-      `the queue of session ${goQuote(readableText(client))} is full${others > 0 ? `, and so are ${others} more` : ""}; dropped messages: ${total}`,
+      `the queue of session ${goQuote(client)} is full${others > 0 ? `, and so are ${others} more` : ""}; dropped messages: ${total}`,
     );
     this.#overflowed.clear();
     this.#deps.streams.after(dropReportMillis, () => this.#reportDrops());

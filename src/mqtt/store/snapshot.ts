@@ -2,6 +2,7 @@
 // it.
 
 import { unreachable } from "../../base/assert.ts";
+import { utf8Length } from "../../base/text.ts";
 import { type Delivery, deliveryOf } from "../message/delivery-queue.ts";
 import { type Message, messageBytes } from "../message/message.ts";
 import type { Subscription, Terms } from "../message/subscription.ts";
@@ -17,6 +18,7 @@ import {
   orNull,
   record,
   text,
+  unicode,
   variants,
 } from "./record-codec.ts";
 import { SessionState } from "./session-state.ts";
@@ -75,14 +77,14 @@ type SnapshotRecord =
 const fieldsCodec: Codec<SessionFields> = record({
   number: count,
   client: text,
-  owner: orNull(record({ server: text, serverName: text, connection: count })),
+  owner: orNull(record({ server: text, serverName: unicode, connection: count })),
   isResumed: flag,
   expirySeconds: count,
   detachedAtMillis: count,
   will: willCodec,
   unsent: count,
   dropped: count,
-  user: appended(text),
+  user: appended(unicode),
   login: appended(listOf(text)),
 });
 
@@ -169,15 +171,15 @@ function sizeOf(one: SnapshotRecord): number {
   switch (one.kind) {
     case "writer":
       return one.pending?.will
-        ? one.pending.client.length + messageBytes(one.pending.will.message)
+        ? utf8Length(one.pending.client) + messageBytes(one.pending.will.message)
         : 0;
     case "session":
       return (
-        one.fields.client.length +
+        utf8Length(one.fields.client) +
         (one.fields.will === null ? 0 : messageBytes(one.fields.will.message))
       );
     case "subscription":
-      return one.filter.length;
+      return utf8Length(one.filter);
     case "held":
     case "message":
       return messageBytes(one.message);

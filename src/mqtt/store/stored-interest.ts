@@ -1,6 +1,7 @@
 // Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the sessions that receive a message.
 
 import { assert } from "../../base/assert.ts";
+import { compareText } from "../../base/text.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { Message } from "../message/message.ts";
 import { isNoLocal, type Subscription, type Terms, termsOf } from "../message/subscription.ts";
@@ -179,7 +180,7 @@ export class StoredInterest {
   ): void {
     const shared = groups
       .filter(({ queue }) => queue !== "" && !passed?.includes(queue))
-      .sort((one, other) => (one.queue < other.queue ? -1 : 1));
+      .sort((one, other) => compareText(one.queue, other.queue));
     for (const group of shared) {
       const [session, subscription] = preferredMember(group);
       if (session.owner !== null || !served.includes(group.queue)) {

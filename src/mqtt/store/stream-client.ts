@@ -1,14 +1,15 @@
 // Uses JetStream the way a client does, through its public subjects. The streams may therefore be on this server, elsewhere in the
 // cluster, or behind a leaf node link. No callback is called after the client was disposed of.
 
-import { byteTextBytes, readableText } from "../../base/byte-text.ts";
+import { utf8Bytes } from "../../base/bytes.ts";
 import { PendingTable } from "../../base/pending-table.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { blockText, entriesOf } from "../message/message.ts";
+import { entriesOf } from "../message/message.ts";
 import { internalPrefix } from "../message/topics.ts";
 
 /** The pause before a request that got no reply is repeated. */
@@ -115,7 +116,7 @@ export class StreamClient implements Disposable {
     );
   }
 
-  /** `lines` are header lines as byte text. The callback may be called before this returns. */
+  /** `lines` are header lines. The callback may be called before this returns. */
   publish(
     subject: string,
     body: Uint8Array | string,
@@ -141,7 +142,7 @@ export class StreamClient implements Disposable {
   ): void {
     const request = {
       seq: from,
-      next_by_subj: readableText(pattern),
+      next_by_subj: pattern,
       batch: readBatchSize,
       max_bytes: readBatchBytes,
     };
@@ -180,7 +181,7 @@ export class StreamClient implements Disposable {
     subject: string,
     onResult: (result: StreamMessage | "absent" | "failed") => void,
   ): void {
-    const request = JSON.stringify({ last_by_subj: readableText(subject) });
+    const request = JSON.stringify({ last_by_subj: subject });
     this.#request(`${this.#deps.apiPrefix}.DIRECT.GET.${stream}`, request, "", (reply, finish) => {
       finish();
       const { status, headers } = headOf(reply);
@@ -208,7 +209,7 @@ export class StreamClient implements Disposable {
     const receive = (message: PassingMessage | null): void =>
       onReply(message, () => this.#requests.take(reply));
     this.#requests.add(reply, receive, timers, timeoutMillis, () => receive(null));
-    const headers = byteTextBytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
+    const headers = utf8Bytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
     if (client.publish(subject, body, { reply, headers }) <= 0) {
       this.#receive(reply, null);
     }
@@ -243,7 +244,7 @@ function headOf(reply: PassingMessage | null): {
   readonly status: string;
   readonly headers: ReadonlyMap<string, string>;
 } {
-  const block = reply === null ? "" : blockText(reply.headers);
+  const block = reply === null ? "" : textOfBytes(reply.headers);
   const headers = new Map(entriesOf(block.slice(block.indexOf("\r\n") + 2)));
   const status = /^NATS\/1\.0 (\d{3})/.exec(block)?.[1];
   return {

@@ -1,7 +1,9 @@
 // Tests that batches of deliveries and acknowledgements, and the responses to direct gets, match the code that handles one message.
 
 import { expect, test } from "bun:test";
+import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";
+import { textAt, utf8Length } from "../../../src/base/text.ts";
 import { AckNumbers, AckSubject } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
@@ -70,7 +72,20 @@ describeFabrics("batches", (implementation) => {
   test("a filter selects the subjects that the store's filter selects", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "to", "", 1);
-    const subjects = ["a", "a.b", "a.bc", "ab", "a.b.c", "*", "a.*", "a.>", "a*.b", ">a", "\xe9.b"];
+    const subjects = [
+      "a",
+      "a.b",
+      "a.bc",
+      "ab",
+      "a.b.c",
+      "*",
+      "a.*",
+      "a.>",
+      "a*.b",
+      ">a",
+      "上.b",
+      "\udce9.b",
+    ];
     const malformed = ["a.", "a..c", ".b", "a.b."];
     const store = storeOf([...subjects, ...malformed]);
     const patterns = [...subjects, "*.b", "*.*", "a.*.c", "*.>", "a.b.>", "a.b.c.d", "b"];
@@ -80,12 +95,14 @@ describeFabrics("batches", (implementation) => {
         const shown: string[] = [];
         const { rows } = here.fabric;
         here.onRow = (_, row): void => {
-          shown.push(text(rows.bytes, rows.displayStart(row), rows.displayLength(row)));
+          shown.push(textAt(rows.bytes, rows.displayStart(row), rows.displayLength(row)));
         };
         here.fabric.deliverBatch(here.account, batchOf(store, filter));
         here.routeRows();
         expect(shown).toEqual(
-          [...subjects, ...malformed].filter((one) => filter.matchesAt(bytes(one), 0, one.length)),
+          [...subjects, ...malformed].filter((one) =>
+            filter.matchesAt(utf8Bytes(one), 0, utf8Length(one)),
+          ),
         );
       }
     }

@@ -315,13 +315,13 @@ describeFabrics("subscribing", (implementation) => {
     expect<number>(here.fabric.findSubscription(client.slot, "1")).toBe(0);
   });
 
-  test("strings cross the interface as one byte per character", () => {
+  test("bytes that are not UTF-8 cross the interface as escapes", () => {
     const here = stage();
     const client = here.client();
-    const ref = client.subscribe("\xe9\0.*", "\xff\x80");
-    expect(here.fabric.describe(ref)).toMatchObject({ subject: "\xe9\0.*", sid: "\xff\x80" });
-    expect(here.fabric.hasInterest(here.account, "\xe9\0.\xfc")).toBe(true);
-    expect(here.publish("\xe9\0.\xfc", "x", { reply: "\xdf" })).toBe(1);
+    const ref = client.subscribe("\udce9\0.*", "\udcff\udc80");
+    expect(here.fabric.describe(ref)).toMatchObject({ subject: "\udce9\0.*", sid: "\udcff\udc80" });
+    expect(here.fabric.hasInterest(here.account, "\udce9\0.\udcfc")).toBe(true);
+    expect(here.publish("\udce9\0.\udcfc", "x", { reply: "\udcdf" })).toBe(1);
     expect(client.received()).toBe("MSG \xe9\0.\xfc \xff\x80 \xdf 1\r\nx\r\n");
   });
 

@@ -2,6 +2,7 @@
 // tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
+import { utf8Length } from "../../../src/base/text.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
 import {
@@ -128,7 +129,7 @@ class Pair {
     this.store = opened.store;
     this.#dice = dice;
     this.plain = new PlainStore(firstSequence, ({ subject, headers, body }) =>
-      messageCost(opened.cost, subject.length, headers.length, body.length),
+      messageCost(opened.cost, utf8Length(subject), headers.length, body.length),
     );
   }
 
@@ -262,7 +263,7 @@ class Pair {
         tags,
       });
     const count = bodies.length;
-    const contentBytes = subject.length * count + [...headers, ...bodies].join("").length;
+    const contentBytes = utf8Length(subject) * count + [...headers, ...bodies].join("").length;
     const ticket = this.store.written + 1;
     this.store.append({
       count,

@@ -1,7 +1,7 @@
 // Tests a purge by subject that takes many steps: while all messages await their acknowledgement, and while the leader changes.
 
 import { expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
+import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import { LargeStream } from "./large-stream.ts";
 import { lead, succeeded } from "./stored-files.ts";
@@ -58,7 +58,7 @@ test.each([
   async (event, leader, keep) => {
     const stream = new LargeStream(new StreamCluster(1), 0, { num_replicas: 3 });
     const { cluster } = stream;
-    const subjects = Array.from({ length: 2000 }, (_, at) => byteTextOf(`s.${at % 2}.é`));
+    const subjects = Array.from({ length: 2000 }, (_, at) => bytesAsLatin1(`s.${at % 2}.é`));
     await cluster.play(async () => {
       await stream.fill();
       for (let left = 3 * count; left > 0; left -= subjects.length) {
@@ -69,10 +69,10 @@ test.each([
       for (const index of indexes) {
         cluster.machine(index).disk.extraSyncMillis = 200;
       }
-      const body = JSON.stringify({ filter: byteTextOf("s.0.é"), keep });
+      const body = JSON.stringify({ filter: bytesAsLatin1("s.0.é"), keep });
       const reply = cluster.client(0).request("$JS.API.STREAM.PURGE.S", body, "", 60_000);
       await cluster.pause(300);
-      await cluster.ask(0, byteTextOf("s.0.é"), "later", succeeded);
+      await cluster.ask(0, bytesAsLatin1("s.0.é"), "later", succeeded);
       await (event === "a stop" ? cluster.stop(leader) : stream.api("STREAM.LEADER.STEPDOWN.S"));
       const purged = (3 * count) / 2 - keep;
       expect(JSON.parse((await reply)?.body ?? "")).toMatchObject({ success: true, purged });

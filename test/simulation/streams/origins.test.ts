@@ -2,7 +2,7 @@
 // even if leaders are killed or step down.
 
 import { expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
+import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { seeds } from "../../support/seeds.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
@@ -254,8 +254,8 @@ test("an origin's name and filters may have non-ASCII characters", async () => {
     const create = (name: string, config: object): Promise<true> =>
       cluster.ask(
         0,
-        byteTextOf(`$JS.API.STREAM.CREATE.${name}`),
-        byteTextOf(JSON.stringify({ name, ...replicated, ...config })),
+        bytesAsLatin1(`$JS.API.STREAM.CREATE.${name}`),
+        bytesAsLatin1(JSON.stringify({ name, ...replicated, ...config })),
         success,
       );
     await create("café", { subjects: ["o.*"] });
@@ -264,7 +264,12 @@ test("an origin's name and filters may have non-ASCII characters", async () => {
     await create("S", { sources: [{ name: "café", subject_transforms: transforms }] });
     for (const round of [1, 2]) {
       for (const key of ["é", "e", "ü"]) {
-        await cluster.ask(0, byteTextOf(`o.${key}`), `${key === "é" ? "a" : "b"}${round}`, success);
+        await cluster.ask(
+          0,
+          bytesAsLatin1(`o.${key}`),
+          `${key === "é" ? "a" : "b"}${round}`,
+          success,
+        );
       }
       await cluster.pause(3000);
       // The next leader finds its position in the headers of the sourced messages.

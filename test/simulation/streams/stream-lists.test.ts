@@ -1,7 +1,7 @@
 // Tests that a cluster's stream list has the same infos as single requests, whether the leaders return them in batches or not.
 
 import { expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
+import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 interface Info {
@@ -18,7 +18,7 @@ interface Page {
 }
 
 /** The simulated client sends and receives byte text. */
-const note = byteTextOf("é\n<");
+const note = bytesAsLatin1("é\n<");
 
 function api<Reply = Info>(cluster: StreamCluster, subject: string, body = {}): Promise<Reply> {
   return cluster.ask(cluster.alive[0] ?? 0, `$JS.API.STREAM.${subject}`, body, (reply) =>

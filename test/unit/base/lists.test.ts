@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
-import { byteTextAt, byteTextOf, readableText } from "../../../src/base/byte-text.ts";
+import { bytesAsLatin1, textOfLatin1 } from "../../../src/base/latin1-text.ts";
 import { maxOf, minOf, pushAll } from "../../../src/base/lists.ts";
+import { textOfBytes } from "../../../src/base/text.ts";
 
 test("lists may be longer than the arguments of a call", () => {
   const list: number[] = [];
@@ -12,6 +13,6 @@ test("lists may be longer than the arguments of a call", () => {
 test("byte text beyond ASCII may be longer than the arguments of a call", () => {
   const text = "€".repeat(400_000);
   const bytes = new TextEncoder().encode(text);
-  expect(readableText(byteTextOf(text)) === text).toBe(true);
-  expect(byteTextAt(bytes, 0, bytes.length) === byteTextOf(text)).toBe(true);
+  expect(textOfLatin1(bytesAsLatin1(text)) === text).toBe(true);
+  expect(textOfBytes(bytes) === text).toBe(true);
 });

@@ -5,13 +5,13 @@ const bytes = Uint8Array.of(120, 97, 46, 0xe9, 120);
 
 test("a text keeps every byte, whether it is set, copied or pointed at", () => {
   for (const text of [
-    new TextBytes().set("a.\xe9"),
+    new TextBytes().set("a.\udce9"),
     new TextBytes().copy(bytes, 1, 3),
     new TextBytes().point(bytes, 1, 3),
   ]) {
     const into = new Uint8Array(4);
     text.writeTo(into, 1);
-    expect([text.text, [...into]]).toEqual(["a.\xe9", [0, 97, 46, 0xe9]]);
+    expect([text.text, [...into]]).toEqual(["a.\udce9", [0, 97, 46, 0xe9]]);
     const candidates = [
       text.equalsAt(bytes, 1, 3),
       text.equalsAt(bytes, 0, 3),

@@ -1,5 +1,4 @@
 import { beforeEach, expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { type SubszOptions, subsz } from "../../../src/monitor/pages/subsz.ts";
 import type { InterestStats } from "../../../src/system/server-stats.ts";
 import { FakeView, nowText, subscriptionOf } from "./fake-view.ts";
@@ -121,9 +120,7 @@ test("an account filter lists only that account, and nothing for an unknown one"
 });
 
 test("non-ASCII text is read as UTF-8", () => {
-  view.interests.set("A", [
-    { ...subscriptionOf(byteTextOf("über"), "1", byteTextOf("ä")), account: "A", connectionId: 1 },
-  ]);
+  view.interests.set("A", [{ ...subscriptionOf("über", "1", "ä"), account: "A", connectionId: 1 }]);
   expect(pageOf({ subscriptions: true, account: "A", test: "über" })).toMatchObject({
     subscriptions_list: [{ subject: "über", qgroup: "ä" }],
   });

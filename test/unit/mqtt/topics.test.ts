@@ -5,7 +5,7 @@ import { PatternTrie } from "../../../src/subjects/pattern-trie.ts";
 import { isValidLiteral, isValidSubject } from "../../../src/subjects/subject.ts";
 
 const level = fc.string({
-  unit: fc.constantFrom("a", ".", " ", "*", ">", "$", "20", "2A", "\xc3\xa9"),
+  unit: fc.constantFrom("a", ".", " ", "*", ">", "$", "20", "2A", "é", "上"),
   maxLength: 3,
 });
 const topic = fc
@@ -34,14 +34,14 @@ test("every topic becomes a literal subject, and comes back unchanged", () => {
   fc.assert(fc.property(topic, holds), { seed: 1, numRuns: 2000 });
 });
 
-test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\xc2\x85", "\xef\xbf\xbf"])(
+test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\x85", "\uffff"])(
   "%j is not a topic",
   (name) => {
     expect(subjectOfTopic(name)).toBeNull();
   },
 );
 
-test.each(["a.+", "#", "a.\xff", "a\0", "/"])("the subject %j has no topic", (subject) => {
+test.each(["a.+", "#", "a.\udcff", "a\0", "/"])("the subject %j has no topic", (subject) => {
   expect(topicOfSubject(subject)).toBeNull();
 });
 

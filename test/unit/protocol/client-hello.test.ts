@@ -59,5 +59,5 @@ test("arbitrary bytes never cause an exception", () => {
 });
 
 test("bytes outside ASCII are not read as windows-1252", () => {
-  expect(serverNameIn(Uint8Array.from(record(handshake("a\x80\x9f"))))).toBe("a\x80\x9f");
+  expect(serverNameIn(Uint8Array.from(record(handshake("a\x80\x9f"))))).toBe("a\udc80\udc9f");
 });

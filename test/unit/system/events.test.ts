@@ -1,5 +1,4 @@
 import { beforeEach, expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
 import type { ClosedConnectionRecord } from "../../../src/broker/connection/connection-record.ts";
 import { SystemEvents } from "../../../src/system/events.ts";
 import { addSystemImports } from "../../../src/system/system-imports.ts";
@@ -170,6 +169,6 @@ test("non-ASCII names appear in subjects as UTF-8", () => {
   const heard = rig.hear("$SYS.>");
   events.onRefusedClosed({ ...closed, account: "Zoë" });
   expect(heard.map(({ subject, body }) => [subject, body.client])).toEqual([
-    [byteTextOf("$SYS.ACCOUNT.Zoë.DISCONNECT"), expect.objectContaining({ acc: "Zoë" })],
+    ["$SYS.ACCOUNT.Zoë.DISCONNECT", expect.objectContaining({ acc: "Zoë" })],
   ]);
 });

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { shares } from "../../../src/base/scheduler.ts";
 import { GradualList } from "../../../src/formats/gradual-json.ts";
 import { headerBlock } from "../../../src/protocol/headers.ts";
@@ -359,6 +358,6 @@ describe("connection counts on demand", () => {
 });
 
 test("an account with a non-ASCII name is requested by its readable name", () => {
-  rig.askJson(byteTextOf("$SYS.REQ.ACCOUNT.Zoë.INFO"));
+  rig.askJson("$SYS.REQ.ACCOUNT.Zoë.INFO");
   expect(pages.rendered).toEqual([["INFO", "Zoë", 0]]);
 });

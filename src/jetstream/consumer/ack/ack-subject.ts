@@ -6,7 +6,7 @@
 //
 // In the long form, "_" means no domain, and more tokens may follow.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
 import { digitsOf, writeDigits, writeThreeDigits } from "../../../formats/digits.ts";
 import type { MessageView } from "../../store/message-view.ts";
@@ -49,7 +49,7 @@ export class AckSubject {
   #receiverStart = reservedReceiverBytes;
 
   constructor(names: AckSubjectNames) {
-    const prefix = byteTextBytes(ackPrefix(names));
+    const prefix = utf8Bytes(ackPrefix(names));
     this.bytes = new Uint8Array(reservedReceiverBytes + prefix.length + maxNumbersBytes);
     this.bytes.set(prefix, reservedReceiverBytes);
     this.#numbersStart = reservedReceiverBytes + prefix.length;

@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
+import { utf8Length } from "../../../base/text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";
@@ -89,7 +90,9 @@ function checkNames(config: ConsumerConfig): ApiError | null {
       "consumer durable name can not contain '.', '*', '>', '\\', '/'",
     );
   }
-  return config.durable.length > maxNameBytes ? apiErrors.consumerNameTooLong(maxNameBytes) : null;
+  return utf8Length(config.durable) > maxNameBytes
+    ? apiErrors.consumerNameTooLong(maxNameBytes)
+    : null;
 }
 
 function checkReplicas(config: ConsumerConfig, stream: StreamConfig): ApiError | null {

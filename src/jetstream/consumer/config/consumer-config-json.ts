@@ -1,7 +1,6 @@
 // Converts a consumer configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
 // fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { goJson } from "../../../formats/go-json.ts";
@@ -21,7 +20,6 @@ import {
   record,
   type Strictness,
   shape,
-  subjectText,
   textMap,
   timeNanos,
   word,
@@ -43,8 +41,8 @@ const action = word(["", "create", "update"], {
 type ConfigRecord = ConsumerConfig & { readonly deadLetterSubject: string };
 
 const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
-  durable: optional("durable_name", subjectText),
-  name: optional("name", subjectText),
+  durable: optional("durable_name", plainText),
+  name: optional("name", plainText),
   description: optional("description", plainText),
   deliverPolicy: field("deliver_policy", deliverPolicy),
   optStartSequence: optional("opt_start_seq", bits64),
@@ -53,8 +51,8 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   ackWaitNanos: optional("ack_wait", durationNanos),
   maxDeliver: optional("max_deliver", integer),
   backoffNanos: optional("backoff", listOf(durationNanos)),
-  filterSubject: optional("filter_subject", subjectText),
-  filterSubjects: optional("filter_subjects", listOf(subjectText)),
+  filterSubject: optional("filter_subject", plainText),
+  filterSubjects: optional("filter_subjects", listOf(plainText)),
   replay: field("replay_policy", word(["instant", "original"])),
   rateLimitBitsPerSecond: optional("rate_limit_bps", bits64),
   sampleFrequency: optional("sample_freq", plainText),
@@ -65,8 +63,8 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   maxRequestBatch: optional("max_batch", integer),
   maxRequestExpiresNanos: optional("max_expires", durationNanos),
   maxRequestMaxBytes: optional("max_bytes", integer),
-  deliverSubject: optional("deliver_subject", subjectText),
-  deliverGroup: optional("deliver_group", subjectText),
+  deliverSubject: optional("deliver_subject", plainText),
+  deliverGroup: optional("deliver_group", plainText),
   idleHeartbeatNanos: optional("idle_heartbeat", durationNanos),
   inactiveThresholdNanos: optional("inactive_threshold", durationNanos),
   replicas: field("num_replicas", integer),
@@ -79,14 +77,14 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   priorityPolicy: optional("priority_policy", priorityPolicy),
   priorityTimeoutNanos: optional("priority_timeout", durationNanos),
   // A Midge extension. Responses report it in the metadata, so that clients that reject unknown fields accept them.
-  deadLetterSubject: optional("dead_letter_subject", subjectText),
+  deadLetterSubject: optional("dead_letter_subject", plainText),
 });
 
 export const consumerConfigKind: Kind<ConsumerConfig> = mapped(
   configRecord,
   ({ deadLetterSubject, ...config }) => ({
     ...config,
-    metadata: withDeadLetterSubject(config.metadata, readableText(deadLetterSubject)),
+    metadata: withDeadLetterSubject(config.metadata, deadLetterSubject),
   }),
 );
 
@@ -96,14 +94,14 @@ export function consumerConfigJson(config: ConsumerConfig): object {
 }
 
 const requestKind = record<ConsumerRequest>("server.CreateConsumerRequest", {
-  stream: field("stream_name", subjectText),
+  stream: field("stream_name", plainText),
   config: field("config", consumerConfigKind),
   action: field("action", action),
   isPedantic: field("pedantic", flag),
 });
 
 const descriptionKind = shape("description", {
-  name: subjectText,
+  name: plainText,
   created: timeNanos,
   config: consumerConfigKind,
 });
@@ -133,7 +131,7 @@ export interface ConsumerDescription {
 /** Encodes the stored configuration of a consumer. */
 export function encodeConsumerDescription(description: ConsumerDescription): Uint8Array {
   const { name, config, createdNanos } = description;
-  const json = { name: readableText(name), created: goTime(createdNanos) };
+  const json = { name, created: goTime(createdNanos) };
   return utf8Bytes(goJson({ ...json, config: consumerConfigJson(config) }));
 }
 

@@ -1,7 +1,6 @@
 // Reads and validates a consumer's dead letter subject. The subject is kept in the consumer's metadata, so that clients that do
 // not know the option can set it and see no unknown field in responses.
 
-import { byteTextOf } from "../../../base/byte-text.ts";
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
@@ -13,9 +12,9 @@ import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
 
 const subjectKey: string = extensionKeys.consumer.deadLetterSubject;
 
-/** Returns the subject as byte text, or "" if there is none. */
+/** Returns the subject, or "" if there is none. */
 export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata">): string {
-  return byteTextOf(metadata?.[subjectKey] ?? "");
+  return metadata?.[subjectKey] ?? "";
 }
 
 /** Moves the `dead_letter_subject` field of a request into the metadata. An empty subject means that the field was not set. */

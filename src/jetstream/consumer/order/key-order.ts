@@ -2,7 +2,6 @@
 // that ended its message is durable. The ledger persists which messages are held back; their keys are read from the stream.
 
 import { assert } from "../../../base/assert.ts";
-import { readableText } from "../../../base/byte-text.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
 import {
   describeMessage,
@@ -493,7 +492,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       heldBack: key === undefined ? 0 : this.#queues.heldBackOf(key),
       seconds: Math.floor((now - (key?.since ?? now)) / millisPerSecond),
       // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an operator's.
-      ackSubject: isBlocked ? `${readableText(prefix)}0.${sequence}.0.0.0` : "",
+      ackSubject: isBlocked ? `${prefix}0.${sequence}.0.0.0` : "",
     };
   }
 }

@@ -2,7 +2,6 @@
 // key costs no more memory than a short one. Two keys with the same hash are ordered as one, which keeps the order of both.
 
 import { unreachable } from "../../../base/assert.ts";
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { MessageView } from "../../store/message-view.ts";
@@ -65,7 +64,7 @@ export class MessageKey {
       this.#findValue(view);
       return utf8Text(view.bytes.subarray(this.#valueStart, this.#valueEnd));
     }
-    const subject = readableText(view.subject);
+    const { subject } = view;
     if (source.kind === "subject") {
       return subject;
     }

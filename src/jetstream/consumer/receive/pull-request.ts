@@ -75,7 +75,7 @@ export type PullQuota = "regular" | "surplus";
 
 export class PullRequest implements Reportable {
   readonly consumer: string;
-  /** The reply subject, as bytes and as byte text. */
+  /** The reply subject, as bytes and as text. */
   readonly to: Uint8Array;
   readonly reply: string;
   readonly noWait: boolean;

@@ -1,7 +1,7 @@
 // Implements the receiver of a push consumer. It is active while the deliver subject has subscribers, and sends them idle
 // heartbeats. With flow control, it limits the bytes in flight until the client responds to a flow control request.
 
-import { byteTextBytes, readableText } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { type DeliveryBatch, maxAllowanceBytes } from "../../../base/delivery-batch.ts";
 import { newToken } from "../../../base/ids.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -51,7 +51,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#flow = core.config.flowControl ? new DoublingFlow(this) : null;
     this.#heartbeatTimer = new OneShotTimer(core.deps);
     this.#retryTimer = new OneShotTimer(core.deps);
-    this.#to = byteTextBytes(core.config.deliverSubject);
+    this.#to = utf8Bytes(core.config.deliverSubject);
     this.#inactiveSince = core.now;
   }
 
@@ -75,7 +75,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
 
   /** Switches to the configured deliver subject. */
   retarget(): void {
-    this.#to = byteTextBytes(this.#core.config.deliverSubject);
+    this.#to = utf8Bytes(this.#core.config.deliverSubject);
     this.isActive = this.#hasListener;
     this.#watchInterest();
   }
@@ -143,11 +143,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
       this.#flow.state = state.flow;
       if (unanswered !== "") {
         // The response may have gone to the previous leader.
-        this.#core.sender.sendStatus(
-          this.#to,
-          status.flowControlRequest,
-          byteTextBytes(unanswered),
-        );
+        this.#core.sender.sendStatus(this.#to, status.flowControlRequest, utf8Bytes(unanswered));
       }
     }
   }
@@ -232,7 +228,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#watch?.[Symbol.dispose]();
     if (this.isBarred) {
       this.#watch = null;
-      const subject = JSON.stringify(readableText(config.deliverSubject));
+      const subject = JSON.stringify(config.deliverSubject);
       this.#core.warn(
         `cannot deliver messages: ${subject} is reserved by the server. Configure a different deliver subject`,
       );
@@ -292,7 +288,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
   sendRequest(): string {
     const { deps, sender, ackNames } = this.#core;
     const subject = flowControlPrefix(ackNames) + newToken(deps.random, tokenLength);
-    sender.sendStatus(this.#to, status.flowControlRequest, byteTextBytes(subject));
+    sender.sendStatus(this.#to, status.flowControlRequest, utf8Bytes(subject));
     return subject;
   }
 

@@ -14,7 +14,7 @@ export interface Receiver {
    * monotonic time, and `pending` the number of later messages. After sending, the caller calls delivered() or lost().
    */
   choose(size: number, now: number, pending: number): Uint8Array | null;
-  /** The subject that `choose` has just returned, as byte text. */
+  /** The subject that `choose` has just returned. */
   readonly destination: string;
   /** The Nats-Pin-Id value for the message that `choose` was just called for, or "" if there is none. */
   readonly pinId: string;

@@ -1,12 +1,13 @@
 // Builds the header blocks that consumers send: status messages, and headers added to a delivered message. Clients match the
 // status texts exactly.
 
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { writeText } from "../../../base/text.ts";
+import { oneLine } from "../../../protocol/headers.ts";
 import { copyLinesBut } from "../../stream/header-lines.ts";
 import type { OpenPull } from "../../stream/receiver-state.ts";
 
-const encoder: TextEncoder = new TextEncoder();
-
-const versionLine: Uint8Array = encoder.encode("NATS/1.0\r\n");
+const versionLine: Uint8Array = utf8Bytes("NATS/1.0\r\n");
 const lineEndLength = 2;
 
 type StatusName =
@@ -28,13 +29,13 @@ export const status: Readonly<Record<StatusName, Uint8Array>> = {
 
 /** Builds a status without any headers. */
 export function block(statusLine: string): Uint8Array {
-  return encoder.encode(`NATS/1.0 ${statusLine}\r\n\r\n`);
+  return utf8Bytes(`NATS/1.0 ${oneLine(statusLine)}\r\n\r\n`);
 }
 
 /** Builds a status that reports how many messages and bytes of a pull request were not delivered. */
 export function endOfRequest(statusLine: string, messages: number, bytes: number): Uint8Array {
-  return encoder.encode(
-    `NATS/1.0 ${statusLine}\r\nNats-Pending-Messages: ${messages}\r\nNats-Pending-Bytes: ${bytes}\r\n\r\n`,
+  return utf8Bytes(
+    `NATS/1.0 ${oneLine(statusLine)}\r\nNats-Pending-Messages: ${messages}\r\nNats-Pending-Bytes: ${bytes}\r\n\r\n`,
   );
 }
 
@@ -57,7 +58,7 @@ export function idleHeartbeat(
 ): Uint8Array {
   const lag = pending === null ? "" : `Nats-Pending-Messages: ${pending}\r\n`;
   const stall = stalled === "" ? "" : `Nats-Consumer-Stalled: ${stalled}\r\n`;
-  return encoder.encode(
+  return utf8Bytes(
     `NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: ${consumerSequence}\r\nNats-Last-Stream: ${streamSequence}\r\n${stall}${lag}\r\n`,
   );
 }
@@ -97,10 +98,6 @@ export class AddedHeader {
   }
 
   #append(text: string): void {
-    const { bytes, length } = this;
-    for (let at = 0; at < text.length; at++) {
-      bytes[length + at] = text.charCodeAt(at);
-    }
-    this.length += text.length;
+    this.length = writeText(text, this.bytes, this.length);
   }
 }

@@ -1,7 +1,7 @@
 // Describes a stream as every server must know it in order to hold its messages, even a server without JetStream.
 
 import { collide } from "../../../subjects/overlap.ts";
-import { type Codec, flag, list, record, text } from "../../codec.ts";
+import { type Codec, configuredName, flag, list, record, text } from "../../codec.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import { type NamedStream, nameOf, type StreamName } from "../../stream/stream-name.ts";
 
@@ -13,8 +13,8 @@ export interface HeldStream extends StreamName {
 }
 
 export const heldStreamCodec: Codec<HeldStream> = record<HeldStream>({
-  domain: text(),
-  account: text(),
+  domain: configuredName,
+  account: configuredName,
   name: text(),
   subjects: list(text()),
   acknowledges: flag,

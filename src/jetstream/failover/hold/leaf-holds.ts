@@ -1,7 +1,6 @@
 // On a server of a hub, checks the notices of a leaf cluster's stream leaders and passes them on to all servers of the hub. It also has
 // those servers hold a stream's messages when the link of its leader closes.
 
-import { byteTextOf } from "../../../base/byte-text.ts";
 import { leafHoldKey } from "../../../base/holds.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
@@ -160,7 +159,7 @@ export class LeafHolds {
       );
     };
     const id = idAtHub(site, idOf(stream));
-    const key = leafHoldKey(holdKeyOf(stream), byteTextOf(cluster));
+    const key = leafHoldKey(holdKeyOf(stream), cluster);
     const gates = { account, stream, key, skipsPulls: !takesPulls, skips };
     const hold = this.#deps.holds.hold(id, { scope: "hub", ...gates });
     hold?.renew();

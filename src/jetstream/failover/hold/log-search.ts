@@ -1,7 +1,7 @@
 // Searches the fabric's traffic log for the requests that failed stream leaders may have lost. Recent acknowledgements are repeated,
 // and publishes without a response are collected for the next leader.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
@@ -155,7 +155,7 @@ function examineRequest(request: LoggedMessage, log: LogReader, index: SubjectIn
     if (!isAck) {
       examinePublish(request, log, findings);
     } else if (log.responseTo(request) === null && finalAcks.includes(body)) {
-      search.repeatAck(log.client.messageOf({ subject, reply, body: byteTextBytes(body) }), millis);
+      search.repeatAck(log.client.messageOf({ subject, reply, body: utf8Bytes(body) }), millis);
     }
   }
 }

@@ -1,9 +1,10 @@
 // Repeats the direct gets that have no response when a server or a leaf node link fails. Any replica may have been chosen for them, and
 // repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../base/holds.ts";
+import { utf8Length } from "../../../base/text.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../../stream/read/direct-get-request.ts";
 import { LogReader, stepEntries } from "../publishes/log-reader.ts";
@@ -83,7 +84,7 @@ export class LostGets {
     yield* forEachInBatches(gets.single, stepEntries, (get) => {
       const { subject, reply, body, millis } = get;
       const isRepeated = millis >= oldestMillis && !log.responseTo(get);
-      if (isRepeated && log.client.publish(subject, byteTextBytes(body), { reply }) === 0) {
+      if (isRepeated && log.client.publish(subject, utf8Bytes(body), { reply }) === 0) {
         sendNoResponders(log.client, reply);
       }
     });
@@ -116,13 +117,13 @@ export class LostGets {
   /** The log has only the start of a long request. */
   #kindOf({ subject, body }: LoggedMessage): "single" | "batch" | null {
     const mayBeBatch = body.includes('"batch"') || body.includes('"multi_last"');
-    if (!isDirectGet(subject) || body.length === maxLoggedGetBytes) {
+    if (!isDirectGet(subject) || utf8Length(body) === maxLoggedGetBytes) {
       return mayBeBatch ? "batch" : null;
     }
     if (!mayBeBatch) {
       return "single";
     }
-    const request = readRequest(byteTextBytes(body), this.#deps.log);
+    const request = readRequest(utf8Bytes(body), this.#deps.log);
     return typeof request !== "string" && isBatch(request) ? "batch" : "single";
   }
 }

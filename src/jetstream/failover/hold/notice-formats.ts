@@ -2,7 +2,16 @@
 // different builds, and a server shows its support for one by subscribing.
 
 import { required } from "../../../base/assert.ts";
-import { type Codec, flag, list, number, record, text, variants } from "../../codec.ts";
+import {
+  type Codec,
+  configuredName,
+  flag,
+  list,
+  number,
+  record,
+  text,
+  variants,
+} from "../../codec.ts";
 import { type HeldStream, heldStreamCodec as stream } from "./held-stream.ts";
 import type { Sender } from "./holding-deps.ts";
 import type { LeafSite, Notice, Scope } from "./notice.ts";
@@ -29,7 +38,7 @@ type Kinds<Names, Fields> =
 const id = text();
 const round = number;
 const replacement = { id, former: text(), tenure: number, round };
-const from = record<Sender>({ id: text(/^[\w-]+$/), cluster: text() });
+const from = record<Sender>({ id: text(/^[\w-]+$/), cluster: configuredName });
 
 /** A field that the format does not carry. */
 function implied<T>(value: T): Codec<T> {
@@ -46,8 +55,8 @@ function ofHub(prefix: string, isIsolated: boolean): Format {
     leaving: [
       0,
       {
-        account: text(),
-        cluster: text(),
+        account: configuredName,
+        cluster: configuredName,
         stream,
         takesPulls: flag,
         round,
@@ -97,7 +106,7 @@ export const formats: Readonly<Record<Channel, Format>> = {
   domain: batched(
     "$MIDGE.MOVEHOLD.",
     variants<Kinds<"asking" | "flushing" | "release", { isFar: boolean }>>({
-      asking: [0, { account: text(), round }],
+      asking: [0, { account: configuredName, round }],
       leaving: [1, { stream, isFar: flag, round }],
       flushing: [2, { round }],
       holding: [3, { id: implied(""), round, agrees: flag }],

@@ -1,6 +1,5 @@
 // Sends the replies with which a server answers on behalf of a stream that has no leader.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { mqttAckPrefix } from "../../../subjects/reserved.ts";
@@ -26,7 +25,7 @@ export function failPublish(client: InternalClient, stream: HeldStream, reply: s
   if (!(isReported && stream.acknowledges && expectsReply(reply))) {
     return false;
   }
-  client.publish(reply, refusalBody(readableText(stream.name), apiErrors.clusterNotAvail));
+  client.publish(reply, refusalBody(stream.name, apiErrors.clusterNotAvail));
   return true;
 }
 

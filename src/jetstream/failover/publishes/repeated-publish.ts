@@ -2,7 +2,8 @@
 // The header has that leader's server id, the age in milliseconds, the receipt of `lastReply`, `lowestSequence` and `uniqueAfter`. A slash
 // joins the id to a `term`, or else to `byReceipt`, so that the releases which would misread the publish drop it.
 
-import { byteTextBytes } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Length } from "../../../base/text.ts";
 import type { KeptMessage } from "../../../broker/message.ts";
 import { headerValue, withHeader } from "../../../protocol/headers.ts";
 import { natsHeader, natsHeaderNames } from "../../stream/publish/nats-headers.ts";
@@ -41,7 +42,7 @@ export function repeatedPublish(publish: KeptMessage & Repetition, ageMillis: nu
     uniqueAfter = Number.POSITIVE_INFINITY,
     term,
   } = publish;
-  const last = receiptOf(byteTextBytes(lastReply), 0, lastReply.length);
+  const last = receiptOf(utf8Bytes(lastReply), 0, utf8Length(lastReply));
   const target = `${leader}/${term ?? byReceipt}`;
   const value = `${target} ${Math.ceil(ageMillis)} ${last} ${lowestSequence} ${uniqueAfter}`;
   return { ...publish, headers: withHeader(publish.headers, repeatedHeaderName, value) };

@@ -16,7 +16,7 @@ const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 const endedHeader = "Midge-Ended-Pull";
 const continuedHeader = "Midge-Continued-Pull";
 /** `<ms for which it is remembered> <reply subject>` */
-const continuedValue = /^(\d{1,6}) ([!-~]{1,256})$/;
+const continuedValue = /^(\d{1,6}) ([^\0- ]{1,256})$/;
 const unsentHeader = "Midge-Unsent-Deliveries";
 /** `<stream sequence>:<delivery count>` */
 const unsentItem = /(\d{1,16}):(\d{1,10})/g;

@@ -4,6 +4,7 @@
 
 import { entryBuffers } from "../../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../../base/bytes.ts";
+import { utf8Length } from "../../../base/text.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { MessageDraft, SubjectGroup } from "../../stream/publish/message-draft.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "../../stream/stream-entry.ts";
@@ -50,7 +51,7 @@ function estimatedBytes(change: FrequentChange | Uint8Array): number {
   if (change.kind === "append") {
     return maxOverheadBytes * change.total + change.contentBytes;
   }
-  return maxOverheadBytes + (change.kind === "purge" ? change.filter.length : 0);
+  return maxOverheadBytes + (change.kind === "purge" ? utf8Length(change.filter) : 0);
 }
 
 export class ChangesWriter {

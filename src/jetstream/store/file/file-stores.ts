@@ -3,10 +3,16 @@
 
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
+import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import type { Memory } from "../../../ports/memory.ts";
 import { AssetDirectories, directoryProblem } from "../../../storage/asset-directories.ts";
-import { directoryName, nameOfDirectory } from "../../../storage/asset-names.ts";
+import {
+  accountDirectoryName,
+  accountOfDirectory,
+  directoryName,
+  nameOfDirectory,
+} from "../../../storage/asset-names.ts";
 import { releaseIdleBlocks } from "../../../storage/block/idle-blocks.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../../storage/crypto/sealing.ts";
@@ -159,8 +165,10 @@ class FileStores implements Stores {
   find(only?: string): readonly FoundStream[] {
     const { directory } = this.#options;
     const found: FoundStream[] = [];
-    for (const account of only === undefined ? this.#namesIn(directory) : [only]) {
-      const streams = `${this.#pathOf(directory, account)}/${streamsDirectory}`;
+    for (const account of only === undefined
+      ? this.#namesIn(directory, accountOfDirectory)
+      : [only]) {
+      const streams = `${this.#accountPath(directory, account)}/${streamsDirectory}`;
       this.#sweep(streams);
       for (const stream of this.#finishedIn(streams)) {
         found.push(this.#findStream({ account, stream }));
@@ -217,7 +225,7 @@ class FileStores implements Stores {
     const context: FileStoreContext = {
       deps: this.#deps,
       directory: `${stream}/${messagesDirectory}`,
-      name: contextOf(location),
+      name: `${location.account}/${location.stream}`,
       sealer: this.#sealerOf(stream, contextOf(location), options.compression),
       isRelaxed: options.isAsync || this.#options.syncIntervalMillis > 0,
       isReplayable: options.isReplayable ?? false,
@@ -287,7 +295,7 @@ class FileStores implements Stores {
   setAside(location: StreamLocation, directory: string, onDone: OnDone): void {
     const { disk, directory: own } = this.#options;
     const from = this.#streamDirectory(location);
-    const parent = `${this.#pathOf(directory, location.account)}/${streamsDirectory}`;
+    const parent = `${this.#accountPath(directory, location.account)}/${streamsDirectory}`;
     const move = (): void => {
       const to = this.#pathOf(parent, location.stream);
       disk.rename(from, to);
@@ -441,13 +449,17 @@ class FileStores implements Stores {
     this.#removal.remove(path.slice(0, at), path.slice(at + 1), onDone);
   }
 
+  #accountPath(parent: string, account: string): string {
+    return this.#directories.pathOf(parent, accountDirectoryName(account));
+  }
+
   #pathOf(parent: string, name: string): string {
     return this.#directories.pathOf(parent, directoryName(name));
   }
 
   #streamsDirectory({ account }: StreamLocation): string {
     const name = account === memoryStreamFiles ? memoryStreamsDirectory : streamsDirectory;
-    return `${this.#pathOf(this.#options.directory, account)}/${name}`;
+    return `${this.#accountPath(this.#options.directory, account)}/${name}`;
   }
 
   #streamDirectory(location: StreamLocation): string {
@@ -576,11 +588,15 @@ class FileStores implements Stores {
   }
 
   /** Returns the sorted asset names in a directory. An unreadable directory hides only its own contents. */
-  *#namesIn(directory: string): Generator<string, void> {
+  *#namesIn(directory: string, nameOf = nameOfDirectory): Generator<string, void> {
     const { log } = this.#options;
     try {
-      for (const name of new Set(this.#directories.list(directory).map(nameOfDirectory).sort())) {
-        if (name !== null && this.#isAsset(this.#pathOf(directory, name))) {
+      const entries = new Map(this.#directories.list(directory).map((one) => [nameOf(one), one]));
+      for (const name of [...entries.keys()].sort()) {
+        if (
+          name !== null &&
+          this.#isAsset(this.#directories.pathOf(directory, entries.get(name) ?? ""))
+        ) {
           yield name;
         }
       }
@@ -637,6 +653,6 @@ class FileStores implements Stores {
 }
 
 function contextOf(location: StreamLocation, consumer?: string): string {
-  const stream = `${location.account}/${location.stream}`;
-  return consumer === undefined ? stream : `${stream}/${consumer}`;
+  const stream = `${location.account}/${bytesAsLatin1(location.stream)}`;
+  return consumer === undefined ? stream : `${stream}/${bytesAsLatin1(consumer)}`;
 }

@@ -6,6 +6,7 @@ import type { ByteSnapshot, ByteSource } from "../../../base/byte-snapshot.ts";
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
+import { compareText } from "../../../base/text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
 import { SubjectTree } from "../../../subjects/subject-tree.ts";
@@ -687,7 +688,7 @@ export class MessageIndex implements StoreIndex {
     } else if (literal === null) {
       this.#subjects.match(filter.steps, visit, position);
     } else {
-      const entry = literal > position.after ? this.#subjects.find(literal) : 0;
+      const entry = compareText(literal, position.after) > 0 ? this.#subjects.find(literal) : 0;
       position.isComplete = true;
       if (entry !== 0) {
         visit(entry, { text: literal });

@@ -1,7 +1,8 @@
 // Keeps the number of messages per subject for consecutive ranges of a long stream with few subjects, so that a count reads only the
 // records at its ends. A range is forgotten when a message inside it is removed.
 
-import { byteTextAt, byteTextBytes } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { textOfBytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
@@ -107,7 +108,7 @@ export class RangeTotals {
     const writer = new VarintWriter();
     writer.number(this.subjects.length);
     for (const subject of this.subjects) {
-      const bytes = byteTextBytes(hasMessages(subject) ? subject : "");
+      const bytes = utf8Bytes(hasMessages(subject) ? subject : "");
       writer.range(bytes, 0, bytes.length);
     }
     for (const { first, last, counts } of this.#ranges) {
@@ -128,7 +129,7 @@ export class RangeTotals {
     this.#numbers = new Map();
     for (let left = reader.number(); left > 0 && !reader.isAtEnd; left--) {
       const text = reader.range();
-      const subject = byteTextAt(text, 0, text.length);
+      const subject = textOfBytes(text);
       this.#numbers.set(subject, this.subjects.push(subject) - 1);
     }
     while (!reader.isAtEnd) {

@@ -2,7 +2,8 @@
 // also reports the changes to searches and kept counts, so that a message is matched once for all of them.
 
 import { required } from "../../../base/assert.ts";
-import { ByteTextCache } from "../../../base/byte-text-cache.ts";
+import { compareText } from "../../../base/text.ts";
+import { TextCache } from "../../../base/text-cache.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import type { WalkPosition } from "../../../subjects/subject-walk.ts";
 import { KeptCounts, type OnChanged } from "../kept-counts.ts";
@@ -23,7 +24,7 @@ const maxMatchedSubjects = 8192;
 const maxObjectSubjects = 65_536;
 
 /** Gives repeated subjects the same string. It is created on first use, because only a pass for many filters needs it. */
-let subjectTexts: ByteTextCache | null = null;
+let subjectTexts: TextCache | null = null;
 
 /** A count of the matching messages from `from` on. `value` is exact for the part that has been examined. */
 export class RunningCount {
@@ -57,7 +58,7 @@ export class RunningCount {
   changed(subject: string, first: number, last: number, delta: number): void {
     const { walk, from } = this;
     const isChained = walk !== null && subject === this.chainSubject;
-    if (walk !== null && !isChained && !walk.isComplete && subject > walk.after) {
+    if (walk !== null && !isChained && !walk.isComplete && compareText(subject, walk.after) > 0) {
       return;
     }
     const includes = (sequence: number): boolean =>
@@ -269,7 +270,7 @@ export class RunningCounts implements IndexObserver {
         }
       }
     } else {
-      subjectTexts ??= new ByteTextCache();
+      subjectTexts ??= new TextCache();
       for (const group of this.#matching(subjectTexts.at(bytes, subjectStart, subjectLength))) {
         group.matches++;
         group.found?.push(view.sequence);

@@ -1,6 +1,7 @@
 // Implements atomic batches (ADR-50). Messages are staged until the last one arrives, then validated in order and stored all or
 // none. Staging is in memory only, so an uncommitted batch leaves no trace.
 
+import { utf8Length } from "../../../base/text.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -89,7 +90,7 @@ export class AtomicBatches {
     if (!this.#core.config.allowAtomic) {
       return apiErrors.atomicPublishDisabled;
     }
-    if (id.length > maxBatchIdLength) {
+    if (utf8Length(id) > maxBatchIdLength) {
       return apiErrors.atomicPublishInvalidBatchId;
     }
     return sequenceOf(draft) === null ? apiErrors.atomicPublishMissingSeq : null;

@@ -1,7 +1,7 @@
 // Dispatches publishes to the two kinds of batch (ADR-50). An atomic batch is identified by its headers and a fast batch by its
 // reply subject.
 
-import { byteTextAt } from "../../../base/byte-text.ts";
+import { textAt } from "../../../base/text.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { isFastBatchReply } from "../publish/fast-batch-reply.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
@@ -97,6 +97,6 @@ export class Batches {
 
 function publisherReply(draft: MessageDraft): string {
   return draft.publisherReply === ""
-    ? byteTextAt(draft.replyBytes, draft.replyStart, draft.replyLength)
+    ? textAt(draft.replyBytes, draft.replyStart, draft.replyLength)
     : draft.publisherReply;
 }

@@ -1,7 +1,7 @@
 // Implements fast batches (ADR-50). The publisher sends messages without waiting and receives periodic flow acknowledgements. It
 // chooses whether a gap ends the batch or is only reported. Each message is stored individually, without staging.
 
-import { byteTextAt, readableText } from "../../../base/byte-text.ts";
+import { textAt, utf8Length } from "../../../base/text.ts";
 import { withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import {
@@ -65,7 +65,7 @@ export class FastBatches {
   /** On a follower, tracks an applied message that may belong to a fast batch. */
   followed(draft: MessageDraft): void {
     const { replyBytes, replyStart, replyLength } = draft;
-    const reply = byteTextAt(replyBytes, replyStart, replyLength);
+    const reply = textAt(replyBytes, replyStart, replyLength);
     const publish = isFastBatchReply(reply) ? parseFastBatchReply(reply) : null;
     if (publish === null) {
       return;
@@ -122,7 +122,7 @@ export class FastBatches {
       return apiErrors.batchPublishInvalidPattern;
     }
     const { id, sequence, operation } = publish;
-    if (id.length > maxBatchIdLength) {
+    if (utf8Length(id) > maxBatchIdLength) {
       return apiErrors.batchPublishInvalidBatchId;
     }
     const known = this.#batches.byId.get(id);
@@ -266,7 +266,7 @@ export class FastBatches {
     sequence: number,
     isDuplicate: boolean,
   ): void {
-    const id = readableText(batch.id);
+    const { id } = batch;
     this.#core.publishing.reply(draft, batchAck(this.#core, id, sequence, batch.last, isDuplicate));
   }
 

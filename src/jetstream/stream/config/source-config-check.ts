@@ -1,7 +1,6 @@
 // Validates the mirror and sources of a stream configuration: incompatible options, overlapping filters and prefixes, and cycles
 // between the streams of the account.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../formats/go-quote.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { collide } from "../../../subjects/overlap.ts";
@@ -243,7 +242,7 @@ function deliverPrefixRefusal(
 function apiPrefixRefusal(prefix: string): ApiError | null {
   if (!isLiteral(prefix)) {
     return invalid(
-      `stream external api prefix ${goQuote(readableText(prefix))} must be a valid subject without wildcards`,
+      `stream external api prefix ${goQuote(prefix)} must be a valid subject without wildcards`,
     );
   }
   return collide(prefix, apiPrefix) ? apiErrors.streamExternalApiOverlap(prefix, apiPrefix) : null;
@@ -291,14 +290,14 @@ function filterRefusal(config: OpenConfig): ApiError | null {
   const isBad = (origin: StreamSourceConfig): boolean =>
     origin.filterSubject !== "" && !isValidSubject(origin.filterSubject);
   if (mirror !== null && isBad(mirror)) {
-    const filter = readableText(mirror.filterSubject);
+    const filter = mirror.filterSubject;
     return apiErrors.streamCreate(`subject filter '${filter}' for the mirror invalid subject`);
   }
   const source = config.sources.find(isBad);
   return source === undefined
     ? null
     : apiErrors.streamCreate(
-        `subject filter '${readableText(source.filterSubject)}' for the source: invalid subject`,
+        `subject filter '${source.filterSubject}' for the source: invalid subject`,
       );
 }
 

@@ -1,6 +1,5 @@
 // Defines the context and the helpers that the checks of a stream configuration share.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -69,7 +68,7 @@ export function metadataBytes(metadata: StreamConfig["metadata"]): number {
 }
 
 export function badSubject(subject: string): string {
-  return `invalid subject ${readableText(subject)}`;
+  return `invalid subject ${subject}`;
 }
 
 /**

@@ -4,6 +4,7 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { utf8Length } from "../../../base/text.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { inUtc } from "../../../formats/json-kinds.ts";
@@ -90,7 +91,7 @@ function nameRefusal({ name }: OpenConfig): ApiError | null {
   if (!isValidAssetName(name)) {
     return invalid("stream name is required and can not contain '.', '*', '>', '\\', '/'");
   }
-  return name.length > maxNameBytes
+  return utf8Length(name) > maxNameBytes
     ? invalid(`stream name is too long, maximum allowed is ${maxNameBytes}`)
     : null;
 }

@@ -24,7 +24,6 @@ import {
   type Strictness,
   shape,
   smallCount,
-  subjectText,
   textMap,
   timeNanos,
   word,
@@ -61,8 +60,8 @@ export const placementKind: RecordKind<Placement> = record("server.Placement", {
 });
 
 const republishKind = record<RepublishConfig>("server.RePublish", {
-  src: optional("src", subjectText),
-  dest: field("dest", subjectText),
+  src: optional("src", plainText),
+  dest: field("dest", plainText),
   headersOnly: optional("headers_only", flag),
 });
 
@@ -74,25 +73,25 @@ const limitsKind = record<StreamConfig["consumerLimits"]>("server.StreamConsumer
 const compression = word(["none", "s2"], { refusal: () => "unknown compression algorithm" });
 
 const transformKind: RecordKind<SubjectTransformConfig> = record("server.SubjectTransformConfig", {
-  src: field("src", subjectText),
-  dest: field("dest", subjectText),
+  src: field("src", plainText),
+  dest: field("dest", plainText),
 });
 
 const externalKind = record<ExternalStream>("server.ExternalStream", {
-  api: field("api", subjectText),
-  deliver: field("deliver", subjectText),
+  api: field("api", plainText),
+  deliver: field("deliver", plainText),
 });
 
 const consumerKind = record<SourceConsumer>("server.StreamConsumerSource", {
-  name: optional("name", subjectText),
-  deliverSubject: optional("deliver_subject", subjectText),
+  name: optional("name", plainText),
+  deliverSubject: optional("deliver_subject", plainText),
 });
 
 export const sourceKind: RecordKind<StreamSourceConfig> = record("server.StreamSource", {
-  name: field("name", subjectText),
+  name: field("name", plainText),
   optStartSequence: optional("opt_start_seq", bits64),
   optStartTimeNanos: optional("opt_start_time", timeNanos),
-  filterSubject: optional("filter_subject", subjectText),
+  filterSubject: optional("filter_subject", plainText),
   subjectTransforms: optional("subject_transforms", listOf(transformKind)),
   external: optional("external", maybe(externalKind)),
   consumer: optional("consumer", maybe(consumerKind)),
@@ -101,9 +100,9 @@ export const sourceKind: RecordKind<StreamSourceConfig> = record("server.StreamS
 export const externalJson: (external: ExternalStream) => object = externalKind.write;
 
 const streamFields: FieldTable<StreamConfig> = {
-  name: field("name", subjectText),
+  name: field("name", plainText),
   description: optional("description", plainText),
-  subjects: optional("subjects", listOf(subjectText)),
+  subjects: optional("subjects", listOf(plainText)),
   retention: field("retention", word(["limits", "interest", "workqueue"])),
   maxConsumers: field("max_consumers", integer),
   maxMessages: field("max_msgs", count),

@@ -1,6 +1,5 @@
 // Validates the subjects, subject transform and republish settings of a stream configuration.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../formats/go-quote.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { firstCollision } from "../../../subjects/pattern-trie.ts";
@@ -77,7 +76,7 @@ export function republishRefusal(
   return SubjectTransform.parse(src, dest).ok
     ? null
     : invalid(
-        `stream configuration for republish with transform from '${readableText(src)}' to '${readableText(dest)}' not valid`,
+        `stream configuration for republish with transform from '${src}' to '${dest}' not valid`,
       );
 }
 
@@ -92,7 +91,7 @@ function oneSubjectRefusal(subject: string, config: OpenConfig): ApiError | null
 }
 
 function overlapRefusal(subject: string, other: string): ApiError {
-  const [one, another] = [goQuote(readableText(subject)), goQuote(readableText(other))];
+  const [one, another] = [goQuote(subject), goQuote(other)];
   return invalid(`subject ${one} overlaps with ${another}`);
 }
 

@@ -2,8 +2,8 @@
 // size. For a sourced message, the origin's total is stored next to the local one, and the increment is the change in the
 // origin's total.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { compareText } from "../../../base/text.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../formats/json-fields.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
@@ -85,7 +85,7 @@ export function addToCounter(
 
 /** Returns the amount to add. For a sourced message, that is the change in the origin's total, and the new total is recorded. */
 function stepOf(draft: MessageDraft, increment: bigint, sources: CounterSources): bigint | null {
-  const source = readableText(draft.headers.text(natsHeader.streamSource));
+  const source = draft.headers.text(natsHeader.streamSource);
   if (source === "") {
     return increment;
   }
@@ -93,7 +93,7 @@ function stepOf(draft: MessageDraft, increment: bigint, sources: CounterSources)
   if (total === null) {
     return null;
   }
-  const [stream = "", , , , subject = readableText(draft.subject)] = source.split(" ");
+  const [stream = "", , , , subject = draft.subject] = source.split(" ");
   const subjects = sources.get(stream) ?? new Map<string, string>();
   const step = total - (integerOf(subjects.get(subject) ?? "") ?? 0n);
   subjects.set(subject, String(total));
@@ -167,5 +167,5 @@ export function sourcesText(sources: CounterSources): string {
 }
 
 function sortedEntries<T>(map: ReadonlyMap<string, T>): readonly (readonly [string, T])[] {
-  return [...map].sort(([a], [b]) => (a < b ? -1 : 1));
+  return [...map].sort(([a], [b]) => compareText(a, b));
 }

@@ -1,5 +1,7 @@
 // Hashes message IDs to 96 bits, as three integers, in one pass. The objects are reused, so callers copy the values to keep them.
 
+import { TextBytes } from "../../../base/text-bytes.ts";
+
 const primeOne = 0x01000193;
 // The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
 const primeTwo: number = 0x85ebca6b | 0;
@@ -11,17 +13,11 @@ export class IdHash {
   one = 0;
   two = 0;
   three = 0;
-  #text: Uint8Array = new Uint8Array(64);
+  readonly #text: TextBytes = new TextBytes();
 
-  /** `id` is byte text, with one character per byte. */
   ofText(id: string): void {
-    if (id.length > this.#text.length) {
-      this.#text = new Uint8Array(id.length * 2);
-    }
-    for (let at = 0; at < id.length; at++) {
-      this.#text[at] = id.charCodeAt(at);
-    }
-    this.ofBytes(this.#text, 0, id.length);
+    const { bytes, length } = this.#text.set(id);
+    this.ofBytes(bytes, 0, length);
   }
 
   ofBytes(bytes: Uint8Array, start: number, length: number): void {

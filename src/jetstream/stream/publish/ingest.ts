@@ -1,7 +1,6 @@
 // Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at a message
 // and the plain ones that directly follow it, without copying them, and passes the draft to Publishing.
 
-import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
@@ -218,8 +217,8 @@ function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, leng
  * subject.
  */
 function fastReplyIn(info: string): string {
-  const parsed = info.includes(".$FI") ? parseJsonObject(readableText(info)) : null;
-  return parsed?.ok === true ? byteTextOf(new Fields(parsed.value).string("reply", "")) : "";
+  const parsed = info.includes(".$FI") ? parseJsonObject(info) : null;
+  return parsed?.ok === true ? new Fields(parsed.value).string("reply", "") : "";
 }
 
 /** Removes the status from a header block. Returns an empty block if no header remains. */

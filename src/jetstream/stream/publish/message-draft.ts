@@ -57,7 +57,7 @@ export class MessageDraft {
   replyBytes: Uint8Array = noBytes;
   replyStart = 0;
   replyLength = 0;
-  /** The original reply subject of a fast batch that came through a service import, as byte text. Otherwise "". */
+  /** The original reply subject of a fast batch that came through a service import. Otherwise "". */
   publisherReply = "";
   /** The publisher is a client or leaf node of this server. It is set only for a replicated stream. */
   hasEnteredHere = false;
@@ -130,7 +130,7 @@ export class MessageDraft {
 
   // --- the first message
 
-  /** The subject as byte text. Reading it may allocate a string. */
+  /** Reading it may allocate a string. */
   get subject(): string {
     return this.subjectBytes.text;
   }

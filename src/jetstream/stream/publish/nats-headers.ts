@@ -2,8 +2,8 @@
 // first occurrence of a key wins. Callers interpret the values.
 
 import type { Brand } from "../../../base/brand.ts";
-import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
+import { textAt } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { messageTag } from "../../store/message-store.ts";
 
@@ -114,12 +114,10 @@ export class NatsHeaders {
     return start !== absent && (this.#ends[header] ?? 0) > start;
   }
 
-  /** Returns the value as byte text, or "" if the header is absent. */
+  /** Returns the value, or "" if the header is absent. */
   text(header: NatsHeader): string {
     const start = this.#starts[header] ?? absent;
-    return start === absent
-      ? ""
-      : byteTextAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
+    return start === absent ? "" : textAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
   }
 
   /** Points `into` at the value, which is empty if the header is absent. */

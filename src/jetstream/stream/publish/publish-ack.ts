@@ -2,7 +2,6 @@
 // and all that are ready are sent together. The account client holds the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import { goJson } from "../../../formats/go-json.ts";
@@ -25,10 +24,9 @@ export class AckQueue implements Disposable {
   /** The error response that replaces every acknowledgement, once the store has failed. */
   #failure: Uint8Array | null = null;
 
-  /** `name` is the stream's name as byte text. */
   constructor(accountClient: AccountClient, name: string, domain = "") {
     this.#accountClient = accountClient;
-    this.#name = readableText(name);
+    this.#name = name;
     this.#answers = accountClient.openAnswers();
     this.setDomain(domain);
   }

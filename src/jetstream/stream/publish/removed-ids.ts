@@ -10,8 +10,8 @@
 // A tiered stream also keeps the ids of its uploaded messages here before it deletes their local copies. A change with version byte 2
 // holds the sequence (f64) and the full id of what was then the last message.
 
-import { byteTextAt, byteTextBytes } from "../../../base/byte-text.ts";
-import { concatBytes } from "../../../base/bytes.ts";
+import { concatBytes, utf8Bytes } from "../../../base/bytes.ts";
+import { textAt } from "../../../base/text.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -202,7 +202,7 @@ export class RemovedIds {
       this.#append(ids);
     }
     if (lastId !== "" && lastId !== this.uploadedIdOf(uploadedSequence)) {
-      this.#lastId = concatBytes([new Uint8Array(lastIdAt), byteTextBytes(lastId)]);
+      this.#lastId = concatBytes([new Uint8Array(lastIdAt), utf8Bytes(lastId)]);
       this.#lastId[0] = lastIdVersion;
       new DataView(this.#lastId.buffer).setFloat64(1, uploadedSequence, true);
       this.#append(this.#lastId);
@@ -215,7 +215,7 @@ export class RemovedIds {
   uploadedIdOf(sequence: number): string {
     const saved = this.#lastId;
     return saved !== null && new DataView(saved.buffer).getFloat64(1, true) === sequence
-      ? byteTextAt(saved, lastIdAt, saved.length - lastIdAt)
+      ? textAt(saved, lastIdAt, saved.length - lastIdAt)
       : "";
   }
 

@@ -1,7 +1,7 @@
 // Republishes stored messages on another subject (ADR-28), with headers that give their position in the stream. Subscribers can
 // detect gaps with Nats-Last-Sequence.
 
-import { readableText } from "../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
 import type { Log } from "../../../ports/log.ts";
 import { isValidLiteral } from "../../../subjects/subject.ts";
 import type { RandomNumbers } from "../../../subjects/transform.ts";
@@ -58,7 +58,7 @@ export class Republisher {
       this.#hasWarned = true;
       log.warn(
         `JetStream: stream ${name} of account ${account} does not republish to subjects that are reserved by the server, ` +
-          `such as ${JSON.stringify(readableText(destination))}`,
+          `such as ${JSON.stringify(destination)}`,
       );
     }
   }
@@ -83,7 +83,7 @@ export class Republisher {
     if (this.#isHeadersOnly) {
       metadata.line("Nats-Msg-Size: ", draft.bodyLength);
     }
-    const to = Uint8Array.from(destination, (character) => character.charCodeAt(0));
+    const to = utf8Bytes(destination);
     queue.send(ticket, to, metadata.end(), this.#isHeadersOnly ? none : draft.body);
   }
 }

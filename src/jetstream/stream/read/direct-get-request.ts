@@ -9,9 +9,9 @@ import {
   flag,
   type Kind,
   listOf,
+  plainText,
   sequence,
   shape,
-  subjectText,
   timeNanos,
 } from "../../../formats/json-kinds.ts";
 import type { Log } from "../../../ports/log.ts";
@@ -32,12 +32,12 @@ export interface DirectGetRequest {
 
 export const requestShape: Kind<DirectGetRequest> = shape("server.JSApiMsgGetRequest", {
   seq: sequence,
-  last_by_subj: subjectText,
-  next_by_subj: subjectText,
+  last_by_subj: plainText,
+  next_by_subj: plainText,
   batch: count,
   max_bytes: count,
   start_time: timeNanos,
-  multi_last: listOf(subjectText),
+  multi_last: listOf(plainText),
   up_to_seq: sequence,
   up_to_time: timeNanos,
   no_hdr: flag,

@@ -1,8 +1,8 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
 import { required } from "../../../base/assert.ts";
-import { byteTextAt } from "../../../base/byte-text.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
+import { textAt, utf8Length } from "../../../base/text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";
@@ -163,7 +163,7 @@ export class DirectGet {
     };
     for (const prefix of prefixes) {
       subscribe(`${prefix}${stream}`, 0);
-      subscribe(`${prefix}${stream}.>`, prefix.length + stream.length + 1);
+      subscribe(`${prefix}${stream}.>`, utf8Length(prefix + stream) + 1);
     }
     return subscriptions;
   }
@@ -244,7 +244,7 @@ export class DirectGet {
     const { bytes, replyStart, replyLength, headerStart, headerLength, body } = request;
     const { accountClient, name } = this.#stream;
     const subject = `$JS.API.DIRECT.GET.${name}${lastOf === null ? "" : `.${lastOf}`}`;
-    const reply = byteTextAt(bytes, replyStart, replyLength);
+    const reply = textAt(bytes, replyStart, replyLength);
     const headers = bytes.subarray(headerStart, headerStart + headerLength);
     const mayPass = this.#hasEnded && this.#own === null && this.#stream.config.mirror === null;
     if (!mayPass || accountClient.publish(subject, body, { reply, headers }) === 0) {

@@ -1,7 +1,6 @@
 // Tracks when each schedule of a stream is due (ADR-51) and then publishes a copy of the schedule's message, or of the last
 // message on its source subject. The stream is the only persistent record of schedules; this table indexes them by time.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -308,7 +307,7 @@ export class ScheduleTable {
       return null;
     }
     let block = withoutHeaders(this.#view.headers, isOwnHeader);
-    block = withHeader(block, "Nats-Scheduler", readableText(subject));
+    block = withHeader(block, "Nats-Scheduler", subject);
     block = withHeader(block, "Nats-Schedule-Next", next);
     block = ttl === "" ? block : withHeader(block, "Nats-TTL", ttl);
     block = rollup === "" ? block : withHeader(block, "Nats-Rollup", rollup);

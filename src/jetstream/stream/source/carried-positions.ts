@@ -1,7 +1,6 @@
 // Converts the positions in a mirror or sources that a backup or a migration carries to the state of an `origins` journal. Both
 // come from a client, so they are validated here.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import {
@@ -11,7 +10,6 @@ import {
   plainText,
   sequence,
   shape,
-  subjectText,
 } from "../../../formats/json-kinds.ts";
 import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
@@ -41,7 +39,7 @@ export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("BackedUpOrigins
   mirror_offset: sequence,
   sources: listOf(
     shape("SourcePosition", {
-      name: subjectText,
+      name: plainText,
       seq: sequence,
       identity: plainText,
       seen_ms: sequence,
@@ -58,7 +56,7 @@ const migratedKind = shape("SourcePositions", {
 export function backedUpSource(indexName: string, position: Position): object {
   const { sequence: seq, identity, seenMillis = 0, startMicros = 0 } = position;
   return {
-    name: readableText(indexName),
+    name: indexName,
     seq,
     identity,
     seen_ms: omitEmpty(seenMillis),

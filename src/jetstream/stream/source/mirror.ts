@@ -1,6 +1,7 @@
 // Implements a mirror, which stores the messages of an origin stream with their original sequences and timestamps and reproduces
 // the origin's gaps. Nothing else is written to a mirror.
 
+import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
@@ -139,7 +140,8 @@ export class Mirror implements OriginSink {
 /** Returns the input for naming this stream's consumers on its origins. It is stable across restarts. */
 export function readerId(core: StreamCore): string {
   const { domain } = core.settings;
-  return domain === "" ? `${core.name} ${core.account}` : `${core.name} ${core.account} ${domain}`;
+  const id = `${bytesAsLatin1(core.name)} ${core.account}`;
+  return domain === "" ? id : `${id} ${domain}`;
 }
 
 /**

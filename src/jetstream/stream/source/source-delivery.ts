@@ -1,5 +1,6 @@
 // Parses the delivery metadata in the reply subject of a delivered message, from bytes and without creating strings.
 
+import { isTextAt } from "../../../base/text.ts";
 import { digitsIn } from "../publish/nats-headers.ts";
 
 const dot = 0x2e;
@@ -44,19 +45,11 @@ export class SourceDelivery {
     return this.streamSequence > 0 && this.consumerSequence > 0;
   }
 
-  /** Whether the message came from the consumer with this name, given as byte text. */
+  /** Whether the message came from the consumer with this name. */
   isOf(name: string): boolean {
     const start = this.#starts[this.#consumer] ?? 0;
     const end = (this.#starts[this.#consumer + 1] ?? 0) - 1;
-    if (end - start !== name.length) {
-      return false;
-    }
-    for (let at = 0; at < name.length; at++) {
-      if (this.#bytes[start + at] !== name.charCodeAt(at)) {
-        return false;
-      }
-    }
-    return true;
+    return isTextAt(name, this.#bytes, start, end - start);
   }
 
   #split(bytes: Uint8Array, start: number, end: number): number {

@@ -2,6 +2,7 @@
 // records where a sourced message came from, and the identity of the origin stream. It also builds the index name, which
 // distinguishes sources of the same stream by their filters and destinations.
 
+import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { goTime } from "../../../formats/go-time.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
 
@@ -40,10 +41,10 @@ export function sourceIndexName(source: StreamSourceConfig, hashOf: HashOf): str
   const { external, consumer, filterSubject, subjectTransforms } = source;
   let name = source.name;
   if (external !== null) {
-    name += `:${hashOf(external.api)}`;
+    name += `:${hashOf(bytesAsLatin1(external.api))}`;
   }
   if (consumer !== null) {
-    name += `:C=${hashOf(consumer.name)}`;
+    name += `:C=${hashOf(bytesAsLatin1(consumer.name))}`;
   }
   if (subjectTransforms.length === 0) {
     return `${name} ${filterSubject || everything} ${everything}`;

@@ -2,6 +2,7 @@
 // leader proposes the positions as an entry about once a second. Positions after the last such entry are read from the
 // `Nats-Stream-Source` headers of the stored messages. If acknowledgements remove those messages, the entry is proposed at once.
 
+import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
 import { Timer } from "../../../base/timer.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -284,7 +285,7 @@ export class SourcePositions {
       ) {
         const seenMillis = typeof seen === "number" ? seen : 0;
         const startMicros = typeof start === "number" ? start : 0;
-        this.#positions.set(name, { sequence, identity, seenMillis, startMicros });
+        this.#positions.set(textOfLatin1(name), { sequence, identity, seenMillis, startMicros });
       }
     }
     return upTo;
@@ -336,7 +337,8 @@ export function positionsState(positions: Positions, upTo: number): readonly unk
     }
     positions.delete(name);
   }
-  const rows = [...positions].map(([name, { sequence, identity, seenMillis = 0, startMicros }]) => {
+  const rows = [...positions].map(([key, { sequence, identity, seenMillis = 0, startMicros }]) => {
+    const name = bytesAsLatin1(key);
     if (startMicros) {
       return [name, sequence, identity, seenMillis, startMicros];
     }

@@ -3,7 +3,6 @@
 // after the last message taken.
 
 import { backoffMillis } from "../../../base/backoff.ts";
-import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { newToken } from "../../../base/ids.ts";
 import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -254,7 +253,7 @@ export class SourceReader implements Subscriber {
     const label = kind === "mirror" ? "mirror" : "src";
     const metadata: Record<string, string> = {
       [`_nats.${label}.acc`]: core.account,
-      [`_nats.${label}.stream`]: readableText(core.name),
+      [`_nats.${label}.stream`]: core.name,
     };
     if (core.settings.domain !== "") {
       metadata[`_nats.${label}.domain`] = core.settings.domain;
@@ -423,12 +422,12 @@ export class SourceReader implements Subscriber {
     this.#firstFlowRequest = "";
     this.#isAnnounced = false;
     this.#lag.messages = consumer.pending;
-    this.#consumer = byteTextOf(consumer.name);
+    this.#consumer = consumer.name;
     this.#delivered = 0;
     this.#sink.setLinearizable?.(isLinearizable);
     this.#position = this.#sink.opened(consumer, identity);
     this.#subscription = this.#core.accountClient.subscribe(
-      named === null ? byteTextOf(consumer.deliverSubject) : named.deliverSubject,
+      named === null ? consumer.deliverSubject : named.deliverSubject,
       { deliver: this.#core.guarded((message) => this.deliver(message)) },
     );
     this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());

@@ -1,7 +1,6 @@
 // Builds the JetStream API requests with which a mirror or source creates, resets and deletes its consumer on the origin, and
 // parses the responses. The origin may be in another account or domain.
 
-import { readableText } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
 import { nanosPerSecond } from "../../../base/time-units.ts";
 import { exactInteger } from "../../../formats/exact-json.ts";
@@ -25,7 +24,6 @@ const slowMillis = 10_000;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
 export interface OriginRequest {
-  /** Byte text, like the names and subjects in the source's configuration. */
   readonly subject: string;
   readonly body: string;
 }
@@ -77,13 +75,13 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   const slowSeconds = wanted.extraMillis > slowMillis ? Math.ceil(wanted.extraMillis / 1000) : 0;
   const config = {
     name,
-    deliver_subject: readableText(wanted.deliverSubject),
+    deliver_subject: wanted.deliverSubject,
     ...startOf(source, wanted.position),
     ack_policy: "none",
     ack_wait: ackWaitNanos,
     max_deliver: 1,
-    filter_subject: isExtended ? readableText(only) : undefined,
-    filter_subjects: filters.length > 1 ? filters.map(readableText) : undefined,
+    filter_subject: isExtended ? only : undefined,
+    filter_subjects: filters.length > 1 ? filters : undefined,
     replay_policy: "instant",
     flow_control: true,
     idle_heartbeat: heartbeatNanos,
@@ -95,7 +93,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   };
   return {
     subject: apiSubject(source, subject),
-    body: JSON.stringify({ stream_name: readableText(source.name), config, action: "" }),
+    body: JSON.stringify({ stream_name: source.name, config, action: "" }),
   };
 }
 

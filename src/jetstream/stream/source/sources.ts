@@ -1,7 +1,7 @@
 // Implements the sources of a stream. Each source has its own reader. Every stored message gets a Nats-Stream-Source header, so
 // that the position can be recovered after a restart.
 
-import { readableText } from "../../../base/byte-text.ts";
+import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
@@ -162,9 +162,9 @@ class Source implements OriginSink {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
     const header = sourceHeader(
-      readableText(this.#indexName),
+      this.#indexName,
       delivery.streamSequence,
-      readableText(message.displaySubject),
+      message.displaySubject,
       this.identity,
     );
     // If the origin sourced the message itself, its header is replaced.
@@ -204,6 +204,6 @@ function consumerNames(
   const isOnly = all.filter(({ name }) => name === config.name).length === 1;
   const id = readerId(core);
   const nameOf = (base: string): string =>
-    `JS_SRC_${hashOf(isOnly ? base : `${base} ${indexName}`)}`;
+    `JS_SRC_${hashOf(isOnly ? base : `${base} ${bytesAsLatin1(indexName)}`)}`;
   return { current: nameOf(hashOf(id)), former: nameOf(id) };
 }

@@ -4,7 +4,7 @@
 import { utf8Text } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import { TimerSet } from "../../../base/timer.ts";
-import { decodeText, shape, subjectText, timeNanos } from "../../../formats/json-kinds.ts";
+import { decodeText, plainText, shape, timeNanos } from "../../../formats/json-kinds.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { PendingDeletions } from "../../store/pending-deletions.ts";
 import type { Archive } from "../../store/store-tier.ts";
@@ -68,7 +68,7 @@ const resultMillis = 60_000;
 /** The fields of a stored configuration that identify its stream. */
 const identityKind = shape("description", {
   created: timeNanos,
-  config: shape("config", { name: subjectText }),
+  config: shape("config", { name: plainText }),
 });
 
 export class ArchiveCatalog implements Disposable {

@@ -10,7 +10,7 @@ import { Timer } from "../../../base/timer.ts";
 import type { ObjectStore } from "../../../ports/object-store.ts";
 import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
-import { decode, encode, flag, list, record, text } from "../../codec.ts";
+import { configuredName, decode, encode, flag, list, record, text } from "../../codec.ts";
 import type { DeletionStatus, PendingDeletions } from "../../store/pending-deletions.ts";
 import type { StreamName } from "../tiered-storage.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
@@ -31,7 +31,7 @@ const entriesCodec = list(
   record<Entry>({
     directory: text(),
     owner: text(),
-    account: text(),
+    account: configuredName,
     stream: text(),
     isConfirmed: flag,
   }),

@@ -87,7 +87,7 @@ describe("the subject that a shadow delivers", () => {
     ["a.*.c.*", "x.$2.$1", "a.1.c.2", "x.2.1"],
     ["a.*.>", "x.$1.$2", "a.1.2.3", "x.1.2.3"],
     ["a.*", "x.$1.$2.$y", "a.1", "x.1.$2.$y"],
-    ["gr\u00fc\u00dfe.*", "\u00fc.$1", "gr\u00c3\u00bc\u00c3\u009fe.a", "\u00c3\u00bc.a"],
+    ["gr\u00fc\u00dfe.*", "\u00fc.$1", "grüße.a", "ü.a"],
   ];
   test.each(shows)("%s as %s shows %s as %s", (subject, show, published, expected) => {
     const shadowSpec = { exporter: "A", subject, show, allowsTrace: false };

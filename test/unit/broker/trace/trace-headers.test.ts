@@ -75,7 +75,7 @@ describe("the request for a trace", () => {
   test("keeps destination bytes that are not UTF-8", () => {
     const block = bytesOf("NATS/1.0\r\nNats-Trace-Dest: t?\r\n\r\n");
     block[block.indexOf(0x3f)] = 0xff;
-    expect(readTraceRequest(block)?.destination).toBe("t\xff");
+    expect(readTraceRequest(block)?.destination).toBe("t\udcff");
   });
 });
 

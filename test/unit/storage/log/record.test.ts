@@ -51,7 +51,7 @@ describe("a record", () => {
   test("of a message holds its parts in order, however long they are", () => {
     for (const length of [0, 1, 24, 25, 1000]) {
       const [headers, body] = ["H".repeat(length), "b".repeat(length * 2)];
-      const record = written("s.\xe9", headers, body);
+      const record = written("s.\udce9", headers, body);
       const text = String.fromCharCode(...record.subarray(fieldOffset.content, -8));
       expect(text).toBe(`s.\xe9${headers}${body}`);
       const view = new DataView(record.buffer);

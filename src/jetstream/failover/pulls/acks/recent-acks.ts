@@ -1,8 +1,8 @@
 // Remembers the acknowledgements that a replicated consumer has received directly, until they are committed. No other server can repeat
 // them, so a leader that is replaced sends them to its successor.
 
-import { byteTextAt } from "../../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../../base/bytes.ts";
+import { textOfBytes } from "../../../../base/text.ts";
 import type { Lease } from "../../../../replication/lease.ts";
 import type { LeaderNotice, LeaderNotices } from "../../../stream/receiver-state.ts";
 import { ackLoggedMillis, recentAckMillis } from "../../timing.ts";
@@ -58,7 +58,7 @@ export class RecentAcks {
   ): readonly LeaderNotice[] {
     const replies: Map<number, string> = new Map();
     for (const [to, sequence] of this.unconfirmed) {
-      replies.set(sequence, byteTextAt(to, 0, to.length));
+      replies.set(sequence, textOfBytes(to));
     }
     const acks: LeaderNotice[] = [];
     for (let at = records.length - recordLength; at >= 0; at -= recordLength) {

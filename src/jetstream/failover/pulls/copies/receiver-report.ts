@@ -1,7 +1,8 @@
 // Encodes the messages in which a leader reports the receiver state of its consumers. Times travel relative to the moment of sending,
 // so the servers' clocks need not agree.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../../../../base/bytes.ts";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { bytesAsLatin1, textOfLatin1 } from "../../../../base/latin1-text.ts";
 import { hasFeature } from "../../../../formats/peer-features.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import {
@@ -92,7 +93,6 @@ const amount: Codec<number> = mapped(
   (value: number) => Math.max(0, Math.ceil(value)),
   Number,
 );
-const unicode: Codec<string> = mapped(bytes, utf8Bytes, utf8Text);
 const nanos: Codec<bigint> = mapped(text(), String, (digits) =>
   /^\d+$/.test(digits) ? BigInt(digits) : 0n,
 );
@@ -111,10 +111,10 @@ const time: Codec<number> = {
 };
 
 const priority = record<PullPriority>({
-  group: unicode,
+  group: text(),
   minPending: amount,
   minAckPending: amount,
-  id: unicode,
+  id: text(),
   priority: amount,
 });
 const flow = record<FlowState>({
@@ -143,7 +143,7 @@ function stateOf(origin: Codec<PullOrigin>): Codec<ReceiverState> {
         origin,
       },
     ],
-    pin: [2, { consumer, id: text(), group: unicode, pinnedNanos: nanos, lastSeenAt: time }],
+    pin: [2, { consumer, id: text(), group: text(), pinnedNanos: nanos, lastSeenAt: time }],
     push: [3, { consumer, sentAt: time, flow: nullable(flow) }],
     delivery: [
       4,
@@ -212,9 +212,9 @@ export function decodeReport(encoded: Uint8Array, nowMillis: number): ReportMess
 
 const savedStreams = list(
   record<StreamStates>({
-    domain: unicode,
-    account: unicode,
-    name: unicode,
+    domain: text(),
+    account: text(),
+    name: mapped(text(), bytesAsLatin1, textOfLatin1),
     states: list(plainState),
   }),
 );

@@ -2,7 +2,7 @@
 // file merges them by reply subject so that the request is served once.
 
 import { unreachable } from "../../../../base/assert.ts";
-import { byteTextBytes } from "../../../../base/byte-text.ts";
+import { utf8Bytes } from "../../../../base/bytes.ts";
 import { hasReturnAddress } from "../../../../broker/imports/return-address.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import type { WaitingPulls } from "../../../consumer/failover-hooks.ts";
@@ -227,7 +227,7 @@ function requestFrom(pull: OpenPull, now: number): PullRequest {
   const { consumer, reply } = pull;
   const request = new PullRequest(
     consumer,
-    byteTextBytes(reply),
+    utf8Bytes(reply),
     reply,
     { ...pull, expiresMillis: 0 },
     now,

@@ -1,7 +1,6 @@
 // Checks the headers with which a publisher states its expectations or requests a rollup. A message with such headers is always a run
 // of one, so these rules only reject it or not.
 
-import { readableText } from "../../../../base/byte-text.ts";
 import { goQuote } from "../../../../formats/go-quote.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import { mqttLateMillis, mqttRetainedStream } from "../../../../subjects/reserved.ts";
@@ -62,7 +61,7 @@ export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView):
   if (expected === "" || expected === view.lastMessageId) {
     return null;
   }
-  return apiErrors.streamWrongLastMsgId(readableText(view.lastMessageId));
+  return apiErrors.streamWrongLastMsgId(view.lastMessageId);
 }
 
 /** A retained MQTT message may have waited in a partition, while its publisher moved to another server and published a newer one. */
@@ -110,9 +109,7 @@ export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiErr
     return apiErrors.streamRollupFailed("rollup not permitted");
   }
   if (requested !== "sub" && requested !== "all") {
-    return apiErrors.streamRollupFailed(
-      `rollup value invalid: ${goQuote(readableText(requested))}`,
-    );
+    return apiErrors.streamRollupFailed(`rollup value invalid: ${goQuote(requested)}`);
   }
   if (isAllowed) {
     draft.rollup = requested;

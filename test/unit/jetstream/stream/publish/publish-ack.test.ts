@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import type { Answers } from "../../../../../src/base/answers.ts";
-import { byteTextOf } from "../../../../../src/base/byte-text.ts";
 import type { OutgoingMessage } from "../../../../../src/base/outgoing-message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import type { AccountClient } from "../../../../../src/jetstream/client/account-client.ts";
@@ -59,7 +58,7 @@ describe("the queue of acknowledgements", () => {
   });
 
   test("names a stream with non-ASCII characters as its creator did", () => {
-    const sink = new Sink(byteTextOf("café"));
+    const sink = new Sink("café");
     sink.acknowledge(1, 9, "a");
     sink.queue.refuse(1, encoder.encode("b"), apiErrors.streamSealed);
     sink.queue.release(1);

@@ -1,7 +1,7 @@
-// Caches the byte text (see byte-text.ts) of frequently repeated byte ranges such as subjects, so that the same bytes yield the
+// Caches the text of frequently repeated byte ranges such as subjects, so that the same bytes yield the
 // same string without an allocation.
 
-import { byteTextAt } from "./byte-text.ts";
+import { textAt } from "./text.ts";
 
 /** Log2 of the number of cache entries. The cache is direct-mapped: a collision evicts the previous entry. */
 const capacityBits = 14;
@@ -11,7 +11,7 @@ const longestKept = 128;
 const wordsPerEntry = 1 + longestKept / 4;
 const mixer = 0x9e3779b1;
 
-export class ByteTextCache {
+export class TextCache {
   readonly #texts: string[] = new Array<string>(2 ** capacityBits).fill("");
   readonly #words: Int32Array = new Int32Array(2 ** capacityBits * wordsPerEntry);
   /** The most recently used entry. It is checked first because consecutive lookups are usually for the same text. */
@@ -24,7 +24,7 @@ export class ByteTextCache {
     const start = offset | 0;
     const length = byteLength | 0;
     if (length === 0 || length > longestKept) {
-      return byteTextAt(bytes, start, length);
+      return textAt(bytes, start, length);
     }
     if (bytes !== this.#bytes) {
       this.#bytes = bytes;
@@ -35,7 +35,7 @@ export class ByteTextCache {
     }
     const entry = this.#entryOf(start, length);
     if (!this.#isAt(entry, start, length)) {
-      this.#texts[entry] = byteTextAt(bytes, start, length);
+      this.#texts[entry] = textAt(bytes, start, length);
       this.#keep(entry, start, length);
     }
     this.#last = entry;
