@@ -3,25 +3,36 @@
 import { concatBytes } from "../base/bytes.ts";
 import type { Host } from "../ports/host.ts";
 import type { WebRequest } from "../ports/http.ts";
+import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";
 import { type CallerConnection, tooLarge } from "./caller-connection.ts";
-import { callerLeft, causedBy, HttpFailure } from "./http-failure.ts";
+import { callerLeft, HttpFailure } from "./http-failure.ts";
 import type { ParameterName } from "./parameters.ts";
 import type { Session } from "./sessions.ts";
+import type { WebhookSettings } from "./webhooks.ts";
 
+/** Several filters are joined with spaces. */
 export type Arguments = ReadonlyMap<ParameterName, string>;
 
 export class Call {
   readonly host: Host;
   readonly request: WebRequest;
   readonly connection: CallerConnection;
+  readonly settings: WebhookSettings;
   readonly #session: Session;
   readonly #arguments: Arguments;
   #resources: DisposableStack | null = null;
   #reservedBytes = 0;
   #hasEnded = false;
 
-  constructor(host: Host, request: WebRequest, given: Arguments, session: Session) {
+  constructor(
+    host: Host,
+    request: WebRequest,
+    given: Arguments,
+    session: Session,
+    settings: WebhookSettings,
+  ) {
+    this.settings = settings;
     this.host = host;
     this.request = request;
     this.connection = session.connection;
@@ -35,6 +46,12 @@ export class Call {
 
   get wantsJson(): boolean {
     return this.request.headers.get("accept")?.includes("application/json") ?? false;
+  }
+
+  /** Omits a filter that another one contains, because a consumer would reject it. */
+  get filters(): readonly string[] {
+    const all = [...new Set(this.#arguments.get("filter")?.split(" "))];
+    return all.filter((one) => !all.some((other) => other !== one && isSubset(one, other)));
   }
 
   /** Returns "" if the parameter is absent. */
@@ -80,9 +97,7 @@ export class Call {
 
   /** Resolves with null at the end of the body. */
   readPart(): Promise<Uint8Array | null> {
-    return this.request.read().catch((cause: unknown) => {
-      throw causedBy(cause, 400, "the body is incomplete");
-    });
+    return this.#session.readBodyPart(this.request);
   }
 
   /** Counts memory towards the session's limit until the call ends. */

@@ -35,6 +35,13 @@ const lineEnd = utf8Bytes("\r\n");
 const connectionClosed = new HttpFailure(503, "the server closed the connection");
 const timedOut = new HttpFailure(504, "the request timed out");
 
+/** Sends a request without a permission check. The reply is null if there are no responders. */
+export type ServerRequest = (
+  subject: string,
+  body: string,
+  onReply: (text: string | null) => void,
+) => Disposable | null;
+
 /** What a client library would know from its configuration, or could not know at all. */
 export interface ClientFacts {
   maxControlLine(): number;
@@ -46,6 +53,8 @@ export interface ClientFacts {
   permissions(clientId: number): object | null;
   /** An auth callout or an OIDC issuer vouched for the login. Neither reports a revocation. */
   isLoginDelegated(clientId: number): boolean;
+  /** The result acts in the client's account, also after the client has disconnected. */
+  serverRequestFor(clientId: number): ServerRequest;
   wasThrottledSince(clientId: number, monotonicMillis: number): boolean;
 }
 
@@ -55,7 +64,7 @@ export interface CallerConnectionDeps {
   readonly address: string;
   readonly pipeBytes: number;
   accept(socket: Socket): SocketHandlers;
-  onClosed(): void;
+  onClosed(reason: HttpFailure): void;
 }
 
 export interface Receiver {
@@ -72,6 +81,8 @@ interface Waiter {
 }
 
 export class CallerConnection {
+  /** Only for account-streams.ts. */
+  requestAsServer: ServerRequest;
   readonly #deps: CallerConnectionDeps;
   readonly #socket: Socket;
   /** The server enforces max_payload. */
@@ -90,6 +101,7 @@ export class CallerConnection {
   constructor(deps: CallerConnectionDeps) {
     const { host, clients, address, accept, pipeBytes } = deps;
     this.#deps = deps;
+    this.requestAsServer = clients.serverRequestFor(this.#clientId);
     this.#confirmations = new Confirmations({
       clock: host.clock,
       timers: host.timers,
@@ -146,6 +158,7 @@ export class CallerConnection {
     );
     if (this.#state === "connecting") {
       this.#state = "open";
+      this.requestAsServer = this.#deps.clients.serverRequestFor(this.#clientId);
     }
   }
 
@@ -226,7 +239,7 @@ export class CallerConnection {
     }
     this.#confirmations.close();
     this.#socket.end();
-    this.#deps.onClosed();
+    this.#deps.onClosed(reason);
   }
 
   async #subscribeToReplies(): Promise<string> {

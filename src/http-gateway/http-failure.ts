@@ -11,6 +11,7 @@ export const failureStatuses = {
   409: "Conflict",
   412: "Precondition Failed",
   413: "Content Too Large",
+  416: "Range Not Satisfiable",
   429: "Too Many Requests",
   500: "Internal Server Error",
   502: "Bad Gateway",

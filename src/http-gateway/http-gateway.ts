@@ -8,11 +8,12 @@ import { callerAddress, type ProxySettings } from "./caller-address.ts";
 import { failureStatuses, HttpFailure, reasonHeader, shuttingDown } from "./http-failure.ts";
 import { openApiDescription } from "./openapi.ts";
 import { jsonReply, type Reply } from "./route.ts";
-import { type Match, matchRequest, methods } from "./router.ts";
+import { isDownload, type Match, matchRequest, methods } from "./router.ts";
 import { Sessions, type SessionsDeps } from "./sessions.ts";
 import { containedFailure, retryReply } from "./streamed-replies.ts";
+import type { WebhookSettings } from "./webhooks.ts";
 
-interface HttpGatewaySettings extends ProxySettings {
+interface HttpGatewaySettings extends ProxySettings, WebhookSettings {
   readonly allowedOrigins: readonly string[];
 }
 
@@ -73,6 +74,10 @@ export class HttpGateway {
     }
     let match: Match | null = null;
     try {
+      if (path === "/v1/healthz" && (request.method === "GET" || request.method === "HEAD")) {
+        this.sessions.checkRunning();
+        return this.#response({ body: null, headers: {} }, origin);
+      }
       match = matchRequest(request);
       return this.#response(await this.#run(request, match), origin, match.route.status);
     } catch (error) {
@@ -86,12 +91,19 @@ export class HttpGateway {
     this.sessions.endEventStreams(new HttpFailure(503, "allowed_origins has changed"));
   }
 
-  #allows(origin: string | null, { headers }: WebRequest): boolean {
-    if (origin === null) {
-      // An image, frame or link on another site sends no Origin.
-      const site = headers.get("sec-fetch-site");
-      return site !== "cross-site" && site !== "same-site";
+  #allows(origin: string | null, request: WebRequest): boolean {
+    if (origin !== null) {
+      return this.#isListed(origin);
     }
+    // A video, image, frame or link on another site sends no Origin, but names its page in Referer.
+    const site = request.headers.get("sec-fetch-site");
+    return (
+      (site !== "cross-site" && site !== "same-site") ||
+      (isDownload(request) && this.#isListed(request.headers.get("referer") ?? ""))
+    );
+  }
+
+  #isListed(origin: string): boolean {
     const wanted = normalOrigin(origin);
     return (
       wanted !== null &&
@@ -111,7 +123,7 @@ export class HttpGateway {
     const session = route.returns.includes("events")
       ? this.sessions.openExclusive(caller)
       : this.sessions.share(caller);
-    const call = new Call(host, request, given, session);
+    const call = new Call(host, request, given, session, settings);
     let reply: Reply | null = null;
     try {
       await session.loggedIn;

@@ -41,7 +41,12 @@ export function fieldsAt(parent: Fields, name: string): Fields {
 }
 
 async function requestJson(call: Call, message: Publication): Promise<JsonObject> {
-  const parsed = parseJsonObject(utf8Text((await call.connection.request(message)).payload));
+  return parseResponse(utf8Text((await call.connection.request(message)).payload));
+}
+
+/** Throws the error in a response. */
+export function parseResponse(text: string): JsonObject {
+  const parsed = parseJsonObject(text);
   if (!parsed.ok) {
     throw invalidResponse;
   }

@@ -1,13 +1,12 @@
 // Defines the parameters of paths, queries and headers. One definition both validates a value and describes it in OpenAPI.
 
-import { protocolWord } from "../client/client-connection.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { isValidLiteral, isValidSubject } from "../subjects/subject.ts";
 
 /** The listener's idle timeout is longer. */
 const maxWaitMillis = 60_000;
 export const defaultWaitMillis = 2000;
 const maxFetchedMessages = 1000;
+export const maxFilters = 64;
 
 export interface Parameter {
   readonly description: string;
@@ -18,7 +17,15 @@ export interface Parameter {
 }
 
 export type PathName = "subject" | "bucket" | "key" | "name" | "stream" | "consumer" | "ack";
-export type HeaderName = "Idempotency-Key" | "If-Match" | "If-None-Match" | "Last-Event-ID";
+export type HeaderName =
+  | "Idempotency-Key"
+  | "If-Match"
+  | "If-None-Match"
+  | "If-Modified-Since"
+  | "If-Unmodified-Since"
+  | "If-Range"
+  | "Range"
+  | "Last-Event-ID";
 export type QueryName =
   | "action"
   | "batch"
@@ -43,8 +50,24 @@ function text(description: string, form: string, accepts: Parameter["accepts"]):
   return { description, form, accepts, schema: { type: "string" } };
 }
 
+/** JSON Schema has no flags, and many of its validators lack Unicode properties. */
 function matching(description: string, form: string, pattern: RegExp): Parameter {
-  return text(description, form, (value) => pattern.test(value));
+  return {
+    ...text(description, form, (value) => pattern.test(value)),
+    schema: {
+      type: "string",
+      pattern: pattern.source.replaceAll("\\0", "\\x00").replaceAll("@[", "@\\["),
+    },
+  };
+}
+
+/** HTTP requires that an invalid value of such a header causes no error. */
+function lenient(description: string, form: string): Parameter {
+  return text(description, `${form} to take effect`, () => true);
+}
+
+function repeatable(parameter: Parameter): Parameter {
+  return { ...parameter, schema: { type: "array", items: parameter.schema, maxItems: maxFilters } };
 }
 
 function integer(description: string, minimum = 0, maximum = Number.MAX_SAFE_INTEGER): Parameter {
@@ -67,45 +90,60 @@ function flag(description: string): Parameter {
 
 function subject(description: string): Parameter {
   const form = "a subject without empty tokens, whitespace or control characters";
-  return text(description, form, (value) => protocolWord.test(value) && isValidSubject(value));
+  return matching(
+    description,
+    form,
+    /^(?:(?:[^\s\0- \x7f-\x9f.>]|[^\s\0- \x7f-\x9f.]{2,})\.)*[^\s\0- \x7f-\x9f.]+$/,
+  );
 }
+
+/** Describes the check of `Call.literal`. */
+export const withoutWildcards: JsonObject = { not: { pattern: /(?:^|\.)[*>](?:\.|$)/.source } };
 
 function assetName(description: string): Parameter {
   return matching(
     description,
     "a name without whitespace, dots, slashes or wildcards",
-    /^[^\s\p{Cc}.*>/\\]{1,255}$/u,
+    /^[^\s\0- \x7f-\x9f.*>/\\]{1,255}$/u,
   );
 }
 
 export const parameters: Readonly<Record<ParameterName, Parameter>> = {
   subject: subject("The subject. Only a subscription may have wildcards."),
-  bucket: matching("The bucket.", "letters, digits, - and _", /^[\w-]{1,250}$/),
-  key: text(
-    "The key.",
-    "tokens of letters, digits and -/_= with dots between them",
-    (value) => /^[\w/=.-]+$/.test(value) && isValidLiteral(value),
+  bucket: matching(
+    "The bucket.",
+    "letters, digits, non-ASCII characters, - and _",
+    /^[^\s\0-,./:-@[-^`{-\x9f]{1,250}$/u,
   ),
-  name: matching("The object's name.", "at most 1,024 characters", /^.{1,1024}$/s),
+  key: matching(
+    "The key.",
+    "tokens of letters, digits, non-ASCII characters and -/_= with dots between them",
+    /^[^\s\0-,.:-<>-@[-^`{-\x9f]+(?:\.[^\s\0-,.:-<>-@[-^`{-\x9f]+)*$/,
+  ),
+  name: matching("The object's name.", "at most 1,024 characters", /^[\s\S]{1,1024}$/u),
   stream: assetName("The stream."),
   consumer: assetName("A pull consumer."),
   ack: matching("Identifies a delivery.", "the ack field of a fetched message", /^[\w-]+$/),
 
   "Idempotency-Key": matching(
     "Becomes Nats-Msg-Id. In a bucket, it applies to each key separately.",
-    "1 to 256 printable ASCII characters",
-    /^[ -~]{1,256}$/,
+    "1 to 256 printable characters",
+    /^(?:[ -~]|[^\0-\x9f]){1,256}$/u,
   ),
   "If-Match": matching(
-    "Write only if this is the current ETag.",
-    'one ETag, such as "7"',
-    /^"\d{1,15}"$/,
+    "Proceed only if one of these is the current ETag, or with *, if there is one.",
+    '* or a list of ETags, such as "7", "8"',
+    /^(?:\*|[\s,]*(?:W\/)?"[^"\s]*"(?:\s*,[\s,]*(?:W\/)?"[^"\s]*")*[\s,]*)$/,
   ),
   "If-None-Match": matching(
-    "In a get, known ETags. In a put, * to create the key.",
+    "Proceed only if none of these is the current ETag, or with *, if there is none.",
     "ETags or *",
-    /^[ -~]+$/,
+    /^[\t -~]+$/,
   ),
+  "If-Modified-Since": lenient("Respond with 304 unless the object is newer.", "an HTTP date"),
+  "If-Unmodified-Since": lenient("Respond with 412 if the object is newer.", "an HTTP date"),
+  "If-Range": lenient("Ignore Range unless this is the current version.", "an ETag or a date"),
+  Range: lenient("A part of the object.", "one range, such as bytes=0-99,"),
   "Last-Event-ID": matching(
     "Resume after this event.",
     "an event ID or a sequence",
@@ -115,7 +153,9 @@ export const parameters: Readonly<Record<ParameterName, Parameter>> = {
   action: choice("The kind of acknowledgement. Default: ack.", ["ack", "nak", "term", "progress"]),
   batch: integer("The number of messages. Default: 1.", 1, maxFetchedMessages),
   delay: integer("With nak, the milliseconds until the redelivery.", 0, 2 ** 32),
-  filter: subject("Selects keys or subjects, and may have wildcards."),
+  filter: repeatable(
+    subject("Selects keys or subjects, and may have wildcards. An object store accepts only >."),
+  ),
   from: matching(
     "The first message. Default: all.",
     "all, last, new or a sequence",
@@ -134,7 +174,7 @@ export const parameters: Readonly<Record<ParameterName, Parameter>> = {
   metaOnly: flag("Return the object's info instead of its bytes."),
   previousRevision: integer("Write only if this is the current revision."),
   purge: flag("Also remove the key's history."),
-  queue: matching("The queue group.", "a name without whitespace", protocolWord),
+  queue: matching("The queue group.", "a name without whitespace", /^[^\s\0- \x7f-\x9f]+$/),
   reply: subject("The reply subject."),
   resumeRevision: integer("The first revision."),
   revision: integer("A revision instead of the latest."),

@@ -9,30 +9,38 @@ import type { Reply } from "./route.ts";
 import { type Selection, StreamReader } from "./stream-reader.ts";
 import { eventReply, eventText } from "./streamed-replies.ts";
 
-export interface Feed extends Pick<Selection, "stream" | "filter"> {
+/** A stream with more interior deletions is not asked to list them. */
+const maxListedDeletions = 10_000;
+
+export interface Feed extends Pick<Selection, "stream" | "filters"> {
   /** Applies if the request has no Last-Event-ID. */
   readonly start: Selection["start"] | "new";
   readonly event: string;
+  /** The caller continues from an earlier state, which a removed message may have changed. */
+  readonly reportsGap?: boolean;
   /** Returns null to omit the message. */
   dataOf(delivery: Delivery): object | null;
 }
 
 export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
-  const { stream, filter, event, dataOf } = feed;
+  const { stream, filters, event, dataOf } = feed;
   const { created, start, isReset } = await positionOf(call, feed);
   let { permissions } = call.connection;
   let position = start;
-  let reader = await StreamReader.follow(call, { stream, filter, start });
+  let reader = await StreamReader.follow(call, { stream, filters, start });
   const firstSequence = typeof start === "number" ? start : 0;
   // With this ID, a caller that reconnects before the first message misses nothing.
   const startId = firstSequence > 0 ? `${firstSequence - 1}-${created}` : "";
-  return eventReply(call, eventText(isReset ? "reset" : "ready", {}, startId), async () => {
+  const isResumed = feed.reportsGap === true && !isReset && firstSequence > 1;
+  const hasGap = isResumed && (await mayHaveGap(call, stream, firstSequence, reader.pending));
+  const first = eventText(isReset ? "reset" : "ready", hasGap ? { gap: true } : {}, startId);
+  return eventReply(call, first, async () => {
     const deliveries = await reader.next();
     if (call.connection.permissions !== permissions) {
       // A consumer keeps the filter that was allowed when it was created, so it is replaced.
       permissions = call.connection.permissions;
       reader[Symbol.dispose]();
-      reader = await StreamReader.follow(call, { stream, filter, start: position });
+      reader = await StreamReader.follow(call, { stream, filters, start: position });
       return "";
     }
     let text = "";
@@ -46,6 +54,33 @@ export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
     }
     return text;
   });
+}
+
+/**
+ * Whether a message from the sequence `first` on may have been removed. A stream does not record
+ * whether that was an overwritten value or a deletion marker. `pending` messages are known to exist.
+ */
+async function mayHaveGap(
+  call: Call,
+  stream: string,
+  first: number,
+  pending: number,
+): Promise<boolean> {
+  const operation = `STREAM.INFO.${stream}`;
+  let state = fieldsAt(await callApi(call, operation), "state");
+  if (first + pending > state.number("last_seq", 0)) {
+    return false;
+  }
+  const deletions = state.number("num_deleted", 0);
+  if (deletions > 0 && deletions <= maxListedDeletions) {
+    state = fieldsAt(await callApi(call, operation, { deleted_details: true }), "state");
+  }
+  const deleted = state.array("deleted");
+  return (
+    state.number("first_seq", 0) > first ||
+    state.number("num_deleted", 0) > deleted.length ||
+    deleted.some((sequence) => Number(sequence) >= first)
+  );
 }
 
 async function positionOf(

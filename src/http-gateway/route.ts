@@ -14,14 +14,23 @@ export interface Route {
   readonly path: string;
   readonly query?: readonly QueryName[];
   readonly headers?: readonly HeaderName[];
-  readonly body?: "bytes" | SchemaName;
+  readonly body?: "bytes" | "file" | SchemaName;
   /** The status of a success. Default: 200. */
   readonly status?: 201;
-  /** The forms of a successful response. */
-  readonly returns: readonly ("bytes" | "events" | SchemaName)[];
+  /** The forms of a successful response. A file has a content type of its own. */
+  readonly returns: readonly ("bytes" | "file" | "events" | SchemaName)[];
   /** Rate limits do not hold this request back. */
   readonly isUnmetered?: true;
   handle(call: Call): Promise<Reply>;
+}
+
+/** EventSource and media elements cannot set headers. */
+export function acceptsQueryLogin({ returns }: Route): boolean {
+  return returns.includes("events") || returns.includes("file");
+}
+
+export function acceptsHead({ method, returns }: Route): boolean {
+  return method === "GET" && !returns.includes("events");
 }
 
 export interface Reply {

@@ -5,8 +5,8 @@ import { TrieRouter } from "hono/router/trie-router";
 import type { WebRequest } from "../ports/http.ts";
 import type { Arguments } from "./call.ts";
 import { causedBy, HttpFailure } from "./http-failure.ts";
-import { type ParameterName, type PathName, parameters } from "./parameters.ts";
-import type { Route } from "./route.ts";
+import { maxFilters, type ParameterName, type PathName, parameters } from "./parameters.ts";
+import { acceptsHead, acceptsQueryLogin, type Route } from "./route.ts";
 import { coreRoutes } from "./routes/core.ts";
 import { keyValueRoutes } from "./routes/key-values.ts";
 import { objectRoutes } from "./routes/objects.ts";
@@ -18,7 +18,7 @@ export const routes: readonly Route[] = [
   ...objectRoutes,
   ...streamRoutes,
 ];
-export const methods: readonly string[] = ["GET", "PUT", "POST", "DELETE"];
+export const methods: readonly string[] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
 export interface Match {
   readonly route: Route;
@@ -32,11 +32,17 @@ for (const route of routes) {
   const pattern = route.path
     .replace(/\{(subject|key|name)\}/, ":$1{.+}")
     .replace(/\{(\w+)\}/g, ":$1");
-  router.add(route.method, `/v1${pattern}`, { route, names: pathNamesOf(route) });
+  for (const method of acceptsHead(route) ? ["GET", "HEAD"] : [route.method]) {
+    router.add(method, `/v1${pattern}`, { route, names: pathNamesOf(route) });
+  }
 }
 
 export function pathNamesOf({ path }: Route): readonly PathName[] {
   return Array.from(path.matchAll(/\{(\w+)\}/g), ([, name]) => name as PathName);
+}
+
+export function isDownload({ method, path }: WebRequest): boolean {
+  return router.match(method, path)[0][0]?.[0].route.returns.includes("file") ?? false;
 }
 
 /** Throws HttpFailure. */
@@ -56,15 +62,18 @@ export function matchRequest({ method, headers, path, query }: WebRequest): Matc
       given.set(name, checked(name, value));
     }
   }
-  checkWriteHeaders(route, headers);
+  checkWriteHeaders(route, headers, given);
   const inQuery = query === "" ? "" : readQuery(route, query, given);
   return { route, given, authorization: headers.get("authorization") ?? inQuery };
 }
 
 /** A write must not ignore its condition, or store the rest of a resumed upload as the whole value. */
-function checkWriteHeaders(route: Route, headers: WebRequest["headers"]): void {
+function checkWriteHeaders(route: Route, headers: WebRequest["headers"], given: Arguments): void {
   if (route.body !== undefined && headers.has("content-range")) {
     throw new HttpFailure(400, "Content-Range is not supported: send the whole body");
+  }
+  if (route.method !== "GET" && given.has("If-None-Match")) {
+    checked("If-None-Match", given.get("If-None-Match") ?? "", parameters["If-Match"]);
   }
   for (const name of ["If-Match", "If-None-Match"] as const) {
     if (
@@ -83,17 +92,34 @@ function readQuery(route: Route, query: string, given: Map<ParameterName, string
   for (const [key, value] of new URLSearchParams(query)) {
     const name = route.query?.find((known) => known === key);
     if (key === "authorization") {
-      if (!route.returns.includes("events")) {
-        throw new HttpFailure(401, "only event streams accept credentials in the query");
+      if (!acceptsQueryLogin(route)) {
+        throw new HttpFailure(
+          401,
+          "only event streams and downloads accept credentials in the query",
+        );
       }
       authorization = value;
     } else if (name === undefined) {
       throw new HttpFailure(400, `unknown query parameter ${JSON.stringify(key)}`);
     } else if (value !== "" || name === "previousRevision") {
-      given.set(name, checked(name, value));
+      given.set(name, combined(name, given.get(name), checked(name, value)));
     }
   }
   return authorization;
+}
+
+/** Only `filter` can have several values. */
+function combined(name: ParameterName, earlier: string | undefined, value: string): string {
+  if (earlier === undefined || earlier === value) {
+    return value;
+  }
+  if (name !== "filter") {
+    throw new HttpFailure(400, `${name} is given more than once`);
+  }
+  if (earlier.split(" ").length >= maxFilters) {
+    throw new HttpFailure(400, `more than ${maxFilters} filters`);
+  }
+  return `${earlier} ${value}`;
 }
 
 function unmatched(path: string): HttpFailure {
@@ -103,8 +129,7 @@ function unmatched(path: string): HttpFailure {
     : new HttpFailure(405, `this path allows ${allow}`, { headers: { allow } });
 }
 
-function checked(name: ParameterName, value: string): string {
-  const { accepts, form } = parameters[name];
+function checked(name: ParameterName, value: string, { accepts, form } = parameters[name]): string {
   if (!accepts(value)) {
     throw new HttpFailure(400, `${name} must be ${form}`);
   }

@@ -10,6 +10,7 @@ export type SchemaName =
   | "Message"
   | "Names"
   | "ObjectInfo"
+  | "ObjectStoreSettings"
   | "PubAck"
   | "Revision"
   | "StreamMessage"
@@ -20,7 +21,7 @@ const integer = { type: "integer" };
 const boolean = { type: "boolean" };
 const base64 = { type: "string", contentEncoding: "base64" };
 const time = { type: "string", description: "A time in RFC 3339." };
-const ttl = { type: "integer", description: "In nanoseconds; 0 is no limit." };
+const ttl = { type: "integer", minimum: 0, description: "In nanoseconds; 0 is no limit." };
 const strings = { type: "array", items: string };
 const stringMap = { type: "object", additionalProperties: string };
 const headers = { headers: stringMap, header: { type: "object", additionalProperties: strings } };
@@ -37,16 +38,22 @@ export function schemaReference(name: SchemaName): JsonObject {
   return { $ref: `#/components/schemas/${name}` };
 }
 
-export const bucketSettings: JsonObject = {
-  description: string,
-  max_value_size: integer,
-  history: integer,
+export const maxHistory = 64;
+
+const objectStoreSettings: JsonObject = {
+  description: { ...string, maxLength: 4096 },
   ttl,
   max_bytes: integer,
   storage: { type: "string", enum: ["file", "memory"] },
-  replicas: integer,
+  replicas: { ...integer, minimum: 0, maximum: 5 },
   compression: boolean,
   metadata: stringMap,
+};
+
+export const bucketSettings: JsonObject = {
+  ...objectStoreSettings,
+  max_value_size: integer,
+  history: { ...integer, minimum: 0, maximum: maxHistory, description: "0 means 1." },
 };
 
 export const schemas: Readonly<Record<SchemaName, JsonObject>> = {
@@ -91,6 +98,11 @@ export const schemas: Readonly<Record<SchemaName, JsonObject>> = {
     revision: integer,
     options: { type: "object" },
   }),
+  ObjectStoreSettings: {
+    type: "object",
+    properties: objectStoreSettings,
+    additionalProperties: false,
+  },
   PubAck: object({ stream: string, seq: integer }, { duplicate: boolean, domain: string }),
   Revision: integer,
   StreamMessage: object(

@@ -5,6 +5,7 @@ import { utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { Timer } from "../base/timer.ts";
 import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import type { Host } from "../ports/host.ts";
+import type { WebRequest } from "../ports/http.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { CallerConnection, type ClientFacts } from "./caller-connection.ts";
 import { asFailure, causedBy, HttpFailure, shuttingDown } from "./http-failure.ts";
@@ -46,6 +47,9 @@ export class Session {
   readonly openedMillis: number;
   /** "idle" has had no request since the last sweep. "last" closes when its requests have ended. */
   #state: "used" | "idle" | "last" = "used";
+  /** Rejects the reads of request bodies that are in progress. */
+  readonly #bodyReads: Set<(failure: HttpFailure) => void> = new Set();
+  #interruption: HttpFailure | null = null;
   #requests = 0;
   #bufferedBytes = 0;
 
@@ -72,6 +76,25 @@ export class Session {
     this.#requests += 1;
     if (this.#state === "idle") {
       this.#state = "used";
+    }
+  }
+
+  /** Resolves with null at the end of the body. */
+  readBodyPart(request: WebRequest): Promise<Uint8Array | null> {
+    if (this.#interruption !== null) {
+      return Promise.reject(this.#interruption);
+    }
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | null>();
+    this.#bodyReads.add(reject);
+    request.read().then(resolve, (cause) => reject(causedBy(cause, 400, "the body is incomplete")));
+    return promise.finally(() => this.#bodyReads.delete(reject));
+  }
+
+  /** Makes current and later reads of request bodies fail. */
+  interruptBodies(reason: HttpFailure): void {
+    this.#interruption = reason;
+    for (const reject of this.#bodyReads) {
+      reject(reason);
     }
   }
 
@@ -132,7 +155,7 @@ export class Sessions {
 
   /** Begins a request in the caller's shared session. */
   share(caller: Caller): Session {
-    this.#checkRunning();
+    this.checkRunning();
     const { authorization, address, isDirect } = caller;
     const key = `${address} ${isDirect} ${authorization && this.#digest(authorization)}`;
     const session = this.#findShared(key) ?? this.#openShared(key, caller);
@@ -171,7 +194,7 @@ export class Sessions {
 
   /** Begins the only request of a new session. */
   openExclusive(caller: Caller): Session {
-    this.#checkRunning();
+    this.checkRunning();
     const session = this.#open(caller, eventPipeBytes, () => this.#exclusive.delete(session));
     this.#exclusive.add(session);
     session.beginRequest();
@@ -197,13 +220,20 @@ export class Sessions {
     return this.#drained.promise;
   }
 
+  /** Fails the requests of a stopping server that still await their bodies. */
+  interruptBodies(): void {
+    for (const session of [...this.#shared.values(), ...this.#retired]) {
+      session.interruptBodies(shuttingDown);
+    }
+  }
+
   #checkDrained(): void {
     if (this.size === 0) {
       this.#drained?.resolve();
     }
   }
 
-  #checkRunning(): void {
+  checkRunning(): void {
     if (this.#drained !== null) {
       throw shuttingDown;
     }
@@ -221,7 +251,8 @@ export class Sessions {
       pipeBytes,
       address: caller.address,
       accept: (socket) => accept(socket, caller),
-      onClosed: () => {
+      onClosed: (reason) => {
+        session.interruptBodies(reason);
         forget();
         this.#checkDrained();
       },
@@ -230,7 +261,13 @@ export class Sessions {
       connection.close();
       throw error;
     });
-    return new Session(connection, loggedIn, attempt, host.clock.monotonicMillis());
+    const session: Session = new Session(
+      connection,
+      loggedIn,
+      attempt,
+      host.clock.monotonicMillis(),
+    );
+    return session;
   }
 
   async #logIn(

@@ -5,11 +5,15 @@ import { required } from "../base/assert.ts";
 import { freeBuffer, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { newNuid } from "../base/ids.ts";
 import { goTime } from "../formats/go-time.ts";
+import { wholeSecondsOf } from "../formats/http-date.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Hasher } from "../ports/host.ts";
 import { headerBlock } from "../protocol/headers.ts";
+import { mirrorConfigOf, purgeOwnChunks } from "./account-streams.ts";
+import { withLayout } from "./bucket-layout.ts";
 import type { Call } from "./call.ts";
-import { asFailure, HttpFailure, hasStatus } from "./http-failure.ts";
+import { damaged, findChunk } from "./chunk-search.ts";
+import { asFailure, HttpFailure, hasStatus, noResponders } from "./http-failure.ts";
 import {
   callApi,
   expectedRevisionHeader,
@@ -19,15 +23,17 @@ import {
   type StoredMessage,
   store,
 } from "./jetstream-api.ts";
+import { type ByteRange, checkWrite, type Version } from "./preconditions.ts";
 import { StreamReader } from "./stream-reader.ts";
 
 const maxChunkBytes: number = 128 * 1024;
+const maxTagIdLength = 64;
 const maxChunksInFlight = 8;
 /** Attempts to replace an object's info while other writers replace it too. */
 const maxCommitAttempts = 16;
 /** Left to itself, the runtime lets hundreds of megabytes of used chunks accumulate. */
 const collectionIntervalBytes: number = 4 * 1024 * 1024;
-const damaged = new HttpFailure(502, "the object is damaged, or was replaced during the download");
+const readOnly = new HttpFailure(400, "the bucket is a mirror: write to its origin");
 
 export interface ObjectInfo {
   readonly name: string;
@@ -41,6 +47,7 @@ export interface ObjectInfo {
   readonly deleted: boolean;
   readonly revision: number;
   readonly options: JsonObject;
+  readonly headers?: unknown;
 }
 
 /** Stored info is a user's input. A message that is not JSON counts as a deleted object. */
@@ -56,7 +63,7 @@ export function objectInfoOf(bucket: string, message: StoredMessage): ObjectInfo
     description: fields.string("description", ""),
     // A wildcard here would select the chunks of other objects.
     nuid: /^[\w-]+$/.test(nuid) ? nuid : "",
-    size: fields.integer("size", 0),
+    size: Math.max(0, fields.integer("size", 0)),
     chunks: fields.integer("chunks", 0),
     digest: fields.string("digest", ""),
     mtime: message.time,
@@ -66,12 +73,22 @@ export function objectInfoOf(bucket: string, message: StoredMessage): ObjectInfo
   };
 }
 
+/** The chunks' ID keeps the ETag unique when a bucket is deleted and created again. */
+export function versionOf({ revision, nuid, mtime }: ObjectInfo): Version {
+  return {
+    etag: `"${revision}.${nuid.slice(0, maxTagIdLength)}"`,
+    modifiedSeconds: wholeSecondsOf(mtime),
+  };
+}
+
 export class StoredObject {
   readonly #call: Call;
   readonly #bucket: string;
   readonly #name: string;
   readonly #stream: string;
-  readonly #infoSubject: string;
+  /** The bucket's name in subjects, which differs in a mirror. */
+  #stored: string;
+  #nameBytes: Uint8Array;
   #uncollectedBytes = 0;
 
   constructor(call: Call, bucket: string = call.text("bucket"), name: string = call.text("name")) {
@@ -79,15 +96,57 @@ export class StoredObject {
     this.#bucket = bucket;
     this.#name = name;
     this.#stream = `OBJ_${bucket}`;
-    this.#infoSubject = `$O.${bucket}.M.${utf8Bytes(name).toBase64({ alphabet: "base64url" })}`;
+    this.#stored = bucket;
+    this.#nameBytes = utf8Bytes(name);
   }
 
-  async info(): Promise<ObjectInfo> {
-    const info = await this.#latestInfo();
-    if (info === null || info.deleted) {
-      throw new HttpFailure(404, "object not found");
+  /** Must precede a read. */
+  info(): Promise<ObjectInfo> {
+    return withLayout(
+      this.#call,
+      { streamPrefix: "OBJ_", name: this.#bucket },
+      async ({ stored }) => {
+        this.#stored = stored;
+        const info = await this.#latestInfo();
+        if (info === null || info.deleted) {
+          throw new HttpFailure(404, "object not found");
+        }
+        return info;
+      },
+    );
+  }
+
+  /** The digest cannot verify a part, so each chunk's position is checked instead. */
+  async *readRange(info: ObjectInfo, { start, end }: ByteRange): AsyncGenerator<Uint8Array> {
+    if (info.nuid === "") {
+      throw damaged;
     }
-    return info;
+    const [stream, subject] = [this.#stream, this.#chunkSubject(info.nuid)];
+    const chunks = {
+      stream,
+      subject,
+      size: info.size,
+      count: info.chunks,
+      maxChunkBytes: new Fields(info.options).integer("max_chunk_size", 0),
+    };
+    let { sequence, index, offset } = await findChunk(this.#call, chunks, start);
+    const selection = { stream, filters: [subject], start: sequence };
+    for await (const { payload, pending } of StreamReader.readAll(this.#call, selection)) {
+      const part = payload.subarray(Math.max(0, start - offset), end - offset);
+      index += 1;
+      offset += payload.length;
+      if (index + pending !== info.chunks) {
+        break;
+      }
+      this.#collectAfter(payload.length);
+      if (part.length > 0) {
+        yield moved(part);
+      }
+      if (offset >= end) {
+        return;
+      }
+    }
+    throw damaged;
   }
 
   /** Yields the last chunk only if the digest matches. */
@@ -98,7 +157,7 @@ export class StoredObject {
     const hasher = this.#call.host.newSha256();
     const selection = {
       stream: this.#stream,
-      filter: this.#chunkSubject(nuid),
+      filters: [this.#chunkSubject(nuid)],
       start: "all",
     } as const;
     let remaining = size;
@@ -110,7 +169,7 @@ export class StoredObject {
       remaining -= payload.length;
       if (remaining > 0) {
         yield moved(payload);
-      } else if (normalDigest(digestOf(hasher)) === normalDigest(digest)) {
+      } else if (remaining === 0 && normalDigest(digestOf(hasher)) === normalDigest(digest)) {
         yield payload;
         return;
       } else {
@@ -121,17 +180,16 @@ export class StoredObject {
   }
 
   /** Stores the request's body. The earlier version remains until the new one is complete. */
-  async write(expected: number | null): Promise<ObjectInfo> {
+  async write(contentType: string | null): Promise<ObjectInfo> {
     const { host, connection } = this.#call;
     const chunkBytes = Math.max(1, Math.min(maxChunkBytes, connection.maxPayload));
     this.#call.reserve(chunkBytes * maxChunksInFlight);
     const former = await this.#latestInfo();
-    if (expected !== null && expected !== (former?.revision ?? 0)) {
-      throw new HttpFailure(409, `wrong last sequence: ${former?.revision ?? 0}`);
-    }
+    this.#checkConditions(former);
     const nuid = newNuid(host.random);
     const content = await this.#writeChunks(nuid, chunkBytes).catch(async (error: unknown) => {
-      await this.#purgeChunks(nuid);
+      await this.#rejectIfMirror(error);
+      await purgeOwnChunks(this.#call, this.#stream, this.#chunkSubject(nuid));
       const { status, message, details } = asFailure(error);
       throw new HttpFailure(status, message, { ...details, mayBeStored: false });
     });
@@ -144,12 +202,13 @@ export class StoredObject {
       mtime: goTime(host.clock.wallNanos()),
       deleted: false,
       options: { max_chunk_size: chunkBytes },
+      ...(contentType !== null && { headers: { "Content-Type": [contentType] } }),
     };
     try {
-      return { ...info, revision: await this.#commit(info, former, expected === null) };
+      return { ...info, revision: await this.#commit(info, former) };
     } catch (error) {
       if (!asFailure(error).mayBeStored) {
-        await this.#purgeChunks(nuid);
+        await purgeOwnChunks(this.#call, this.#stream, this.#chunkSubject(nuid));
       }
       throw error;
     }
@@ -157,6 +216,10 @@ export class StoredObject {
 
   async delete(): Promise<void> {
     const former = await this.info();
+    if (this.#stored !== this.#bucket) {
+      throw readOnly;
+    }
+    this.#checkConditions(former);
     const marker = {
       ...former,
       revision: undefined,
@@ -165,14 +228,51 @@ export class StoredObject {
       chunks: 0,
       digest: "",
     };
-    await this.#commit(marker, former, true);
+    await this.#commit(marker, former);
   }
 
+  #checkConditions(current: ObjectInfo | null): void {
+    const expected = this.#call.number("previousRevision");
+    if (expected !== null && expected !== (current?.revision ?? 0)) {
+      throw new HttpFailure(409, `wrong last sequence: ${current?.revision ?? 0}`);
+    }
+    checkWrite(this.#call, current === null || current.deleted ? null : versionOf(current));
+  }
+
+  async #rejectIfMirror(error: unknown): Promise<void> {
+    const mirror =
+      error === noResponders
+        ? await mirrorConfigOf(this.#call, this.#stream).catch(asFailure)
+        : null;
+    if (mirror instanceof Fields && mirror.has("name")) {
+      throw readOnly;
+    }
+  }
+
+  /** nats.js encodes a name as Latin-1 in the subject. An object that it has stored stays there. */
   async #latestInfo(): Promise<ObjectInfo | null> {
+    const info = await this.#infoAt(this.#nameBytes);
+    if (info !== null || !/^[\0-\x7f]*[\x80-\xff][\0-\xff]*$/.test(this.#name)) {
+      return info;
+    }
+    const latin1 = Uint8Array.from(this.#name, (character) => character.charCodeAt(0));
+    const other = await this.#infoAt(latin1);
+    if (other?.name !== this.#name || other.deleted) {
+      return null;
+    }
+    this.#nameBytes = latin1;
+    return other;
+  }
+
+  async #infoAt(nameBytes: Uint8Array): Promise<ObjectInfo | null> {
     const message = await getFromLeader(this.#call, this.#stream, {
-      last_by_subj: this.#infoSubject,
+      last_by_subj: this.#infoSubject(nameBytes),
     });
     return message && objectInfoOf(this.#bucket, message);
+  }
+
+  #infoSubject(nameBytes: Uint8Array): string {
+    return `$O.${this.#stored}.M.${nameBytes.toBase64({ alphabet: "base64url" })}`;
   }
 
   #collectAfter(bytes: number): void {
@@ -184,7 +284,7 @@ export class StoredObject {
   }
 
   #chunkSubject(nuid: string): string {
-    return `$O.${this.#bucket}.C.${nuid}`;
+    return `$O.${this.#stored}.C.${nuid}`;
   }
 
   async #writeChunks(
@@ -231,7 +331,7 @@ export class StoredObject {
   }
 
   /** Replaces the info by compare-and-set, so that exactly the replaced version loses its chunks. Returns the new revision. */
-  async #commit(info: object, known: ObjectInfo | null, mayRetry: boolean): Promise<number> {
+  async #commit(info: object, known: ObjectInfo | null): Promise<number> {
     let former = known;
     for (let attempt = 1; ; attempt++) {
       const headers = headerBlock([
@@ -240,17 +340,18 @@ export class StoredObject {
       ]);
       try {
         const { seq } = await store(this.#call, this.#stream, {
-          subject: this.#infoSubject,
+          subject: this.#infoSubject(this.#nameBytes),
           headers,
           payload: jsonBytes(info),
         });
         await this.#purgeChunks(former?.nuid ?? "");
         return seq;
       } catch (error) {
-        if (!hasStatus(error, 409) || !mayRetry || attempt === maxCommitAttempts) {
+        if (!hasStatus(error, 409) || attempt === maxCommitAttempts) {
           throw error;
         }
         former = await this.#latestInfo();
+        this.#checkConditions(former);
       }
     }
   }

@@ -21,8 +21,8 @@ const lostDelivery = new HttpFailure(503, "a delivery was lost");
 
 export interface Selection {
   readonly stream: string;
-  /** "" selects every subject. */
-  readonly filter: string;
+  /** Empty selects every subject. */
+  readonly filters: readonly string[];
   /** A sequence or a deliver policy. */
   readonly start: number | "all" | "last" | "last_per_subject";
   readonly isHeadersOnly?: boolean;
@@ -56,7 +56,7 @@ export class StreamReader implements Disposable {
 
   /** Yields messages until none is pending. */
   static async *readAll(call: Call, selection: Selection): AsyncGenerator<Delivery> {
-    const reader = new StreamReader(call, selection, finitePullMillis);
+    using reader = new StreamReader(call, selection, finitePullMillis);
     await reader.#open();
     while (reader.#pending > 0) {
       yield* await reader.next();
@@ -64,6 +64,19 @@ export class StreamReader implements Disposable {
         await reader.#refreshPending();
       }
     }
+  }
+
+  /** Counts the selected messages without reading them. */
+  static async count(call: Call, selection: Selection): Promise<number> {
+    const reader = new StreamReader(call, selection, finitePullMillis);
+    await reader.#createConsumer();
+    await reader.#deleteConsumer();
+    return reader.#pending;
+  }
+
+  /** The selected messages that have not been read yet. */
+  get pending(): number {
+    return this.#pending;
   }
 
   /** The result may be empty. */
@@ -96,12 +109,27 @@ export class StreamReader implements Disposable {
     }
   }
 
+  /** Unlike disposing, waits until the consumer no longer counts towards the stream's limit. */
+  async #deleteConsumer(): Promise<void> {
+    this.#hasConsumer = false;
+    await callApi(this.#call, `CONSUMER.DELETE.${this.#selection.stream}.${this.#name}`).catch(
+      asFailure,
+    );
+  }
+
   async #open(): Promise<void> {
-    const { stream, filter, start, isHeadersOnly } = this.#selection;
     this.#call.reserve(maxBatchBytes);
+    await this.#createConsumer();
+    await this.#puller.subscribe(() => this[Symbol.dispose]());
+    await this.#pull();
+  }
+
+  async #createConsumer(): Promise<void> {
+    const { stream, filters, start, isHeadersOnly } = this.#selection;
+    const filter = filters.length === 1 ? filters.join() : "";
     const config = {
       name: this.#name,
-      filter_subject: filter,
+      ...(filters.length > 1 ? { filter_subjects: filters } : { filter_subject: filter }),
       ...(typeof start === "number"
         ? { deliver_policy: "by_start_sequence", opt_start_seq: start }
         : { deliver_policy: start }),
@@ -125,8 +153,6 @@ export class StreamReader implements Disposable {
     this.#call.use(this);
     this.#batch = Math.min(this.#batch, fieldsAt(info, "config").number("max_batch", this.#batch));
     this.#pending = info.number("num_pending", 0);
-    await this.#puller.subscribe(() => this[Symbol.dispose]());
-    await this.#pull();
   }
 
   #pull(): Promise<void> {

@@ -9,8 +9,11 @@ import type { Reply } from "./route.ts";
 
 const minCommentMillis = 1000;
 const maxCommentMillis = 15_000;
-/** Sets the reconnection delay of EventSource, and makes the runtime send the response headers. */
-const preamble = "retry: 1000\n\n";
+/**
+ * Sets the reconnection delay of EventSource, and makes the runtime send the response headers. No
+ * empty line follows it or a comment, because some clients would report an empty event.
+ */
+const preamble = "retry: 1000\n";
 const eventHeaders = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
 
 /** The data is JSON, which has no line breaks, so a user's text cannot become a field. */
@@ -44,7 +47,7 @@ export function eventReply(call: Call, first: string, next: () => Promise<string
     controller.enqueue(utf8Bytes(preamble + first));
     const comment = (): void => {
       if (controller.desiredSize === 0) {
-        controller.enqueue(utf8Bytes(":\n\n"));
+        controller.enqueue(utf8Bytes(":\n"));
       }
     };
     call.use(call.host.timers.every(commentMillis, comment));

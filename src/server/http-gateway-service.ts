@@ -22,6 +22,10 @@ import type { Pending, ServerParts, Service } from "./service.ts";
 
 /** A stopping server waits this long for HTTP requests to finish. */
 const maxFinishMillis = 2000;
+/** Uploads that still await their bodies then fail, which leaves time to remove their chunks. */
+const maxUploadFinishMillis = 1500;
+/** The gateway cancels its requests sooner. */
+const maxServerRequestMillis = 60_000;
 
 export class HttpGatewayService implements Service {
   /** Null unless the gateway has started. */
@@ -90,6 +94,9 @@ export class HttpGatewayService implements Service {
   async #finish({ sessions }: HttpGateway): Promise<void> {
     const late = Promise.withResolvers<void>();
     using _timer = this.#deps.host.timers.after(maxFinishMillis, late.resolve);
+    using _uploads = this.#deps.host.timers.after(maxUploadFinishMillis, () =>
+      sessions.interruptBodies(),
+    );
     await Promise.race([sessions.drain(), late.promise]);
   }
 
@@ -169,6 +176,21 @@ function clientFactsOf(server: ServerParts): ClientFacts {
     isLoginDelegated: (id) => {
       const identity = sessionOf(id)?.identity;
       return identity?.oidc !== undefined || identity?.token?.isByCallout === true;
+    },
+    serverRequestFor: (id) => {
+      const account = sessionOf(id)?.account;
+      return (subject, body, onReply) => {
+        const { broker } = server;
+        if (!account || broker.accountNamed(account.name) !== account) {
+          onReply(null);
+          return null;
+        }
+        return broker
+          .internalClient(account)
+          .request(subject, body, maxServerRequestMillis, (reply) =>
+            onReply(reply?.bodyText() ?? null),
+          );
+      };
     },
     wasThrottledSince: (id, millis) =>
       sessionOf(id)?.connection.limited?.throttle.hasWaitedSince(millis) ?? false,

@@ -362,7 +362,8 @@ export class Server implements RunningState {
   }
 
   #stopServices(): void {
-    this.#after(this.#links?.drain.isWanted ? this.#leave() : null, () =>
+    // HTTP requests need JetStream to finish, or to remove the chunks of an interrupted upload.
+    this.#after(this.#links?.drain.isWanted ? this.#leave() : this.httpGateway.leave(), () =>
       this.#after(this.services.stop(), () =>
         this.#after(this.#links?.drain.flushLinks() ?? null, () => this.#stopBroker()),
       ),

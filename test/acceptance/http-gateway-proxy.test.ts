@@ -1,8 +1,9 @@
 // Tests how the HTTP gateway treats proxies, and runs the manual's configuration of nginx.
 
 import { describe, expect, test } from "bun:test";
+import { jetstreamManager } from "@nats-io/jetstream";
 import { createUser } from "@nats-io/nkeys";
-import { basic, rawExchange, TestGateway } from "../support/http-gateway.ts";
+import { basic, patterned, rawExchange, TestGateway } from "../support/http-gateway.ts";
 import { lacksNginx, startNginx } from "../support/nginx.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
 
@@ -89,6 +90,38 @@ describe.skipIf(lacksNginx())("behind nginx", () => {
     using events = await gateway.events("/nats/subjects/a", basic("ann"));
     expect(await gateway.status(publish, basic("ann"))).toBe(200);
     expect((await events.next()).event).toBe("msg");
+  });
+
+  test("the recipe passes health checks, large objects and compressed compare-and-set", async () => {
+    await using gateway = await TestGateway.startDirect(local);
+    await gateway.useNginx("recipe", "gzip on; gzip_types *;");
+    const ann = basic("ann");
+    expect(await gateway.status("GET /healthz")).toBe(200);
+    for (const [kind, bytes] of [
+      ["kv", patterned(1000)],
+      ["obj", patterned(3_000_000)],
+    ] as const) {
+      await gateway.call(`POST /${kind}m/buckets/b`, ann);
+      await gateway.call(`PUT /${kind}/b/k`, ann, bytes);
+      const got = await gateway.call(`GET /${kind}/b/k`, ann);
+      const etag = got.headers.get("etag") ?? "";
+      expect([got.bytes, etag.slice(0, 2)]).toEqual([bytes, "W/"]);
+      const put = () => gateway.status(`PUT /${kind}/b/k`, { ...ann, "if-match": etag });
+      expect([await put(), await put()]).toEqual([201, 412]);
+    }
+    await gateway.server.stop();
+    expect((await fetch(`${gateway.url}/v1/healthz`)).ok).toBe(false);
+  });
+
+  test("an incomplete download fails", async () => {
+    await using gateway = await TestGateway.startDirect(local);
+    await gateway.call("POST /objm/buckets/o");
+    await gateway.call("PUT /obj/o/x", {}, patterned(2_000_000));
+    await (await jetstreamManager(await gateway.client())).streams.deleteMessage("OBJ_o", 9);
+    await gateway.useNginx("bare");
+    const response = await fetch(`${gateway.url}/v1/obj/o/x`, { headers: basic("ann") });
+    expect(response.headers.get("content-length")).toBe("2000000");
+    expect(await response.bytes().catch(() => "failed")).toBe("failed");
   });
 
   test("the dashboard needs credentials", async () => {

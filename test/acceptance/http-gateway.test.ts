@@ -8,10 +8,14 @@ import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
+import { headers as natsHeaders } from "@nats-io/transport-node";
 import fc from "fast-check";
+import { protocolWord } from "../../src/client/client-connection.ts";
+import { parameters } from "../../src/http-gateway/parameters.ts";
 import { pathNamesOf, routes } from "../../src/http-gateway/router.ts";
 import { createCluster } from "../../src/index.ts";
-import { TestGateway } from "../support/http-gateway.ts";
+import { isValidSubject } from "../../src/subjects/subject.ts";
+import { patterned, rawExchange, TestGateway, utf8Header } from "../support/http-gateway.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const json = { accept: "application/json" };
@@ -25,10 +29,6 @@ const createWorker = [
   {},
   '{"stream_name":"S","config":{"durable_name":"w","ack_policy":"explicit"}}',
 ] as const;
-
-function patterned(length: number): Uint8Array<ArrayBuffer> {
-  return new Uint8Array(length).map((_, at) => at % 251);
-}
 
 async function fetched(gateway: TestGateway, query = ""): Promise<{ seq: number; ack: string }[]> {
   return JSON.parse((await gateway.call(`POST /streams/S/consumers/w/fetch${query}`)).text);
@@ -332,6 +332,8 @@ test("bad input gets a 4xx status, and does not disturb the session", async () =
       fc.string({ unit: "binary" }),
       fc.string(),
     )
+    // nginx rejects these itself.
+    .filter((text) => gateway.url === gateway.server.httpGatewayUrl || !text.includes("\0"))
     .map(encodeURIComponent);
   const route = fc.constantFrom(
     ...routes.filter(({ returns, id }) => !returns.includes("events") && id !== "request"),
@@ -391,3 +393,179 @@ test("every member of a local cluster has a gateway, also after a restart", asyn
   await cluster.servers[2]?.restart();
   expect(await (await fetch(`${c}/obj/o/x`)).bytes()).toEqual(patterned(3_000_000));
 }, 60_000);
+
+test("a reply has its headers, and a service's error an error status", async () => {
+  await using gateway = await TestGateway.start("", false);
+  const client = await gateway.client();
+  client.subscribe("pay", {
+    callback: (_, message) => {
+      const headers = natsHeaders();
+      for (const [name, value] of Object.entries(message.json<Record<string, string>>())) {
+        headers.set(name, value);
+      }
+      message.respond("", { headers });
+    },
+  });
+  await client.flush();
+  const ask = (reply: object, headers = {}) =>
+    gateway.call("POST /nats/subjects/pay?timeout=20000", headers, JSON.stringify(reply));
+  const good = await ask({ Long: "x".repeat(5000), "Set-Cookie": "上海", "a(b": "c\0d" });
+  expect([good.status, good.headers.get("set-cookie")]).toEqual([200, null]);
+  expect(good.headers.toJSON()).toMatchObject({
+    "natsh-set-cookie": utf8Header("上海"),
+    "natsh-a%28b": "c%00d",
+    "x-nats-omitted-headers": "1",
+  });
+  for (const [code, status] of [
+    ["402", 402],
+    ["500", 500],
+    ["503", 502],
+    ["200", 502],
+    ["E1", 502],
+  ]) {
+    const error = { "Nats-Service-Error": "отказ", "Nats-Service-Error-Code": code };
+    expect(await ask(error)).toMatchObject({ status, json: { message: "отказ" } });
+    expect(await ask(error, json)).toMatchObject({ status: 200, json: { headers: error } });
+  }
+});
+
+test("conditions on a key take lists, * and the tags of a compressing proxy", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  for (const [method, name, value, status] of [
+    ["PUT", "if-match", "*", 412],
+    ["PUT", "if-none-match", '"1"', 201],
+    ["PUT", "if-none-match", '"9", "1"', 412],
+    ["PUT", "if-none-match", "1", 400],
+    ["PUT", "if-match", "1", 400],
+    ["PUT", "if-match", '"a,b", "1"', 201],
+    ["PUT", "if-match", '"1", "02"', 412],
+    ["PUT", "if-match", 'W/"2"', 201],
+    ["PUT", "if-match", '"3-gzip"', 201],
+    ["GET", "if-match", '"3"', 412],
+    ["HEAD", "if-none-match", '"1", W/"4"', 304],
+    ["DELETE", "if-match", "*", 200],
+    ["PUT", "if-match", "*", 412],
+    ["PUT", "if-none-match", "*", 201],
+  ] as const) {
+    expect([name, value, await gateway.status(`${method} /kv/b/k`, { [name]: value })]).toEqual([
+      name,
+      value,
+      status,
+    ]);
+  }
+  const race = async (tags: string) =>
+    (
+      await Promise.all([1, 2, 3].map(() => gateway.status("PUT /kv/b/k", { "if-match": tags })))
+    ).sort();
+  expect(await race('"1", "6"')).toEqual([201, 412, 412]);
+  expect(await race("*")).toEqual([201, 201, 201]);
+});
+
+test("a resumed watch reports a gap, and replays nothing", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  await Array.fromAsync("abbc", (key) => gateway.call(`PUT /kv/b/${key}`));
+  const resume = async (
+    query: string,
+    headers: Record<string, string> = { "last-event-id": "3" },
+  ) => {
+    using watch = await gateway.events(`/kvm/buckets/b/watch${query}`, headers);
+    return [(await watch.next()).data, (await watch.next()).data["key"]];
+  };
+  await gateway.call("DELETE /kv/b/b");
+  expect([await resume(""), await resume("?filter=c")]).toEqual(Array(2).fill([{}, "c"]));
+  await gateway.call("DELETE /kvm/buckets/b/purge");
+  expect(await resume("")).toEqual([{ gap: true }, "c"]);
+  await gateway.call("PUT /kv/b/d");
+  expect(await resume("?resumeRevision=5", {})).toEqual([{ gap: true }, "d"]);
+  expect(await resume("?resumeRevision=6", {})).toEqual([{}, "d"]);
+});
+
+test("every filter applies, and other parameters cannot be repeated", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  await Array.fromAsync(["a.x", "b.y", "c.x"], (key) => gateway.call(`PUT /kv/b/${key}`));
+  for (const query of ["filter=a.x&filter=c.x", "filter=a.*&filter=*.x&filter=a.x"]) {
+    expect((await gateway.call(`GET /kvm/buckets/b/keys?${query}`)).json).toEqual(["a.x", "c.x"]);
+  }
+  expect(await gateway.status("PUT /kv/b/a.x?previousRevision=9&previousRevision=1")).toBe(400);
+});
+
+test("another stream stores the republished copy of a message", async () => {
+  await using gateway = await TestGateway.start();
+  const client = await gateway.client();
+  const { streams } = await jetstreamManager(client);
+  await streams.add({ name: "S", subjects: ["s"], republish: { src: "s", dest: "t" } });
+  await streams.add({ name: "T", subjects: ["t"] });
+  // As in nats-server, a client's own expectation stays in the copy.
+  await jetstream(client).publish("s", "client", { expect: { streamName: "S" } });
+  await gateway.call("POST /streams/S/messages/s", {}, "http");
+  using copies = await gateway.events("/streams/T/messages");
+  await copies.next();
+  expect((await copies.next()).data["data"]).toBe(btoa("http"));
+});
+
+test.each(["kv", "obj"])("mirrors of a bucket can be read under /%s", async (kind) => {
+  await using gateway = await TestGateway.start();
+  const { streams } = await jetstreamManager(await gateway.client());
+  const [prefix, root] = kind === "kv" ? ["KV_", "$KV"] : ["OBJ_", "$O"];
+  await gateway.call(`POST /${kind}m/buckets/origin`);
+  await gateway.call(`PUT /${kind}/origin/k`, {}, "value");
+  for (const [name, origin, transforms] of [
+    ["m", "origin", []],
+    ["renamed", "origin", [{ src: `${root}.origin.>`, dest: `${root}.renamed.>` }]],
+    ["second", "m", []],
+  ] as const) {
+    await streams.add({
+      name: prefix + name,
+      allow_direct: true,
+      mirror: { name: prefix + origin, subject_transforms: [...transforms] },
+    });
+    using watch = await gateway.events(`/${kind}m/buckets/${name}/watch`);
+    await watch.next();
+    expect((await watch.next()).data[kind === "kv" ? "key" : "name"]).toBe("k");
+    expect((await gateway.call(`GET /${kind}/${name}/k`)).text).toBe("value");
+    expect((await gateway.call(`GET /${kind}m/buckets/${name}/keys`)).json).toEqual(["k"]);
+    expect(await gateway.status(`GET /${kind}/${name}/other`)).toBe(404);
+  }
+  expect([
+    await gateway.status(`PUT /${kind}/second/new`, {}, "x"),
+    // A mirror could respond to a direct get in the origin's place.
+    (await gateway.call(`GET /${kind}m/buckets/origin/keys`)).json,
+  ]).toEqual(kind === "kv" ? [201, ["k", "new"]] : [400, ["k"]]);
+});
+
+test.each(["münchen", "上张", "😀"])("%s works as a name, key and header value", async (word) => {
+  await using gateway = await TestGateway.start();
+  const headers = { "natsh-city": utf8Header(word), "idempotency-key": utf8Header(word) };
+  for (const kind of ["kv", "obj"]) {
+    await gateway.call(`POST /${kind}m/buckets/${word}`);
+    await gateway.call(`PUT /${kind}/${word}/${word}`, headers, word);
+    expect((await gateway.call(`GET /${kind}/${word}/${word}`)).text).toBe(word);
+    expect(await gateway.status(`GET /${kind}/${word}/other`)).toBe(404);
+    expect((await gateway.call(`GET /${kind}m/buckets/${word}/keys`)).json).toEqual([word]);
+  }
+  const { streams } = await jetstreamManager(await gateway.client());
+  await streams.add({ name: word, subjects: [word] });
+  expect(await gateway.status(`POST /streams/${word}/messages/${word}`, headers)).toBe(201);
+  using events = await gateway.events(`/streams/${word}/messages?filter=${word}`);
+  await events.next();
+  expect((await events.next()).data).toMatchObject({
+    subject: word,
+    headers: { City: word, "Nats-Msg-Id": word },
+  });
+  expect(await rawExchange(gateway.url, `GET /v1/${word} HTTP/1.0\r\n\r\n`)).toContain(
+    "percent-encode",
+  );
+});
+
+test("the described pattern of a subject accepts exactly the valid subjects", () => {
+  const pattern = new RegExp(`${parameters.subject.schema["pattern"]}`, "u");
+  fc.assert(
+    fc.property(fc.string({ unit: fc.constantFrom(..."aa上😀..>>* \x85") }), (text) => {
+      expect(pattern.test(text)).toBe(protocolWord.test(text) && isValidSubject(text));
+    }),
+    { numRuns: 2000 },
+  );
+});

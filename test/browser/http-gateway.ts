@@ -1,14 +1,16 @@
-// Checks the HTTP gateway in a browser: the example page, and an EventSource that reads through a proxy while servers restart and
-// crash. Run alone with `bun test/browser/http-gateway.ts`.
+// Checks the HTTP gateway in a browser: the example page, stored files, and an EventSource that reads
+// through a proxy while servers restart and crash. Run alone with `bun test/browser/http-gateway.ts`.
 
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { freePorts } from "../support/held-ports.ts";
+import { lacksNginx, startNginx } from "../support/nginx.ts";
 import { ServerCluster, serverNames } from "../support/server-cluster.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { BrowserChecks, ensure } from "./browser-checks.ts";
+import { checkFiles } from "./http-gateway-files.ts";
 import { launchBrowser } from "./launch-browser.ts";
 
 const limitMillis = 90_000;
@@ -78,6 +80,21 @@ export async function checkHttpGateway(checks: BrowserChecks, browser: Browser):
       await page.getByRole("cell", { name: "still live" }).waitFor();
     },
   );
+  const direct = `http://127.0.0.1:${ports[0]}`;
+  await using nginx = lacksNginx() ? null : await startNginx(direct, "recipe");
+  if (nginx !== null) {
+    await checks.check("the example page survives a restart behind nginx", async () => {
+      await page.goto(`${site.url}nginx#gateway=${nginx.url}&token=${token}`);
+      await page.getByRole("cell", { name: "still live" }).waitFor();
+      await cluster.stop(0, "SIGTERM");
+      await page.getByText("If this lasts").waitFor();
+      await post(writing, "/kv/demo/meanwhile", "back again");
+      await cluster.start(0);
+      await page.getByRole("cell", { name: "back again" }).waitFor();
+    });
+  }
+  await post(writing, "/objm/buckets/files", '{"replicas":3}');
+  await checkFiles(checks, page, `${nginx?.url ?? direct}/v1/obj/files`, token);
 }
 
 async function readThroughFailures(

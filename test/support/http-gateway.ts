@@ -192,23 +192,25 @@ export class TestGateway implements AsyncDisposable {
     hasBody: boolean,
   ): string | undefined {
     const { paths, components } = required(description, "the description is loaded");
-    let described = components.responses.Failure;
+    const path = Object.keys(paths).find((template) => {
+      const pattern = template
+        .replace(/\{(?:subject|key|name)\}/, ".+")
+        .replace(/\{\w+\}/g, "[^/]+");
+      return new RegExp(`^/v1${pattern}$`).test(new URL(url).pathname);
+    });
+    const operation = paths[path ?? ""]?.[method.toLowerCase()];
+    const failure = operation?.responses["4XX"];
+    let described =
+      failure === undefined || "$ref" in failure ? components.responses.Failure : failure;
     if (status < 400) {
-      const path = Object.keys(paths).find((template) => {
-        const pattern = template
-          .replace(/\{(?:subject|key|name)\}/, ".+")
-          .replace(/\{\w+\}/g, "[^/]+");
-        return new RegExp(`^/v1${pattern}$`).test(new URL(url).pathname);
-      });
-      const operation = required(paths[path ?? ""]?.[method.toLowerCase()], `${url} is described`);
-      described = required(operation.responses[status], `${status} of ${url} is described`);
-      this.succeeded.add(operation.operationId);
+      described = required(operation?.responses[status], `${status} of ${url} is described`);
+      this.succeeded.add(operation?.operationId ?? "");
     }
     if (described.content === undefined && !hasBody) {
       return undefined;
     }
     return required(
-      described.content?.[headers.get("content-type") ?? ""],
+      described.content?.[headers.get("content-type") ?? ""] ?? described.content?.["*/*"],
       `the type of ${url} is described`,
     ).schema?.$ref;
   }
@@ -220,7 +222,7 @@ async function* eventsOf({ body }: Response): AsyncGenerator<ServerEvent, undefi
   for await (const chunk of body ?? []) {
     const blocks = (rest + decoder.decode(chunk, { stream: true })).split("\n\n");
     rest = blocks.pop() ?? "";
-    for (const block of blocks.filter((one) => !/^(?::|retry: \d+)$/.test(one))) {
+    for (const block of blocks.map((one) => one.replace(/^(?::|retry: \d+)\n/gm, ""))) {
       const fields = /^event: (\w+)\n(?:id: ([\d-]+)\n)?data: ([^\r\n]*)$/.exec(block);
       const [, event = "", id = "", data = ""] = required(fields, "the event is well-formed");
       yield { event, id, data: JSON.parse(data) };
@@ -234,4 +236,13 @@ export async function rawExchange(url: string, request: string): Promise<string>
   const socket = dial(Number(new URL(url).port), "127.0.0.1");
   socket.write(request);
   return Buffer.concat(await socket.toArray()).toString();
+}
+
+export function patterned(length: number): Uint8Array<ArrayBuffer> {
+  return new Uint8Array(length).map((_, at) => at % 251);
+}
+
+/** Returns the form in which `fetch` sends and receives a header value in UTF-8. */
+export function utf8Header(text: string): string {
+  return Buffer.from(text).toString("latin1");
 }

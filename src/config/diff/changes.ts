@@ -395,6 +395,8 @@ function fixedMqttPart(mqtt: MqttOptions | null): ListenOptions | null {
 const httpGatewaySettings = [
   ["requiresCredentials", "require_credentials", "authorization"],
   ["trustedProxies", "trusted_proxies", "http-gateway"],
+  ["webhookHeaders", "webhook_headers", "http-gateway"],
+  ["webhookIdHeaders", "webhook_id_headers", "http-gateway"],
   ["addressHeader", "address_header", "http-gateway"],
 ] as const;
 

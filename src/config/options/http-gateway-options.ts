@@ -17,6 +17,10 @@ export interface HttpGatewayOptions extends ListenOptions {
   readonly trustedProxies: readonly AddressRange[];
   /** In lower case. */
   readonly addressHeader: string;
+  /** Request headers that enter a message, in addition to those of well-known webhook senders. */
+  readonly webhookHeaders: readonly string[];
+  /** The same, for headers that identify a delivery. */
+  readonly webhookIdHeaders: readonly string[];
   readonly maxSessions: number;
 }
 
@@ -29,5 +33,7 @@ export const defaultHttpGatewayOptions: HttpGatewayOptions = {
   requiresCredentials: false,
   trustedProxies: [],
   addressHeader: "x-forwarded-for",
+  webhookHeaders: [],
+  webhookIdHeaders: [],
   maxSessions: 10_000,
 };

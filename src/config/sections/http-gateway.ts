@@ -2,7 +2,7 @@
 
 import { type AddressRange, parseAddressOrRange } from "../../formats/address-range.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import { isHeaderName } from "../../formats/http-header.ts";
+import { isHeaderName, isPrivateHeader } from "../../formats/http-header.ts";
 import {
   defaultHttpGatewayOptions,
   type HttpGatewayOptions,
@@ -25,6 +25,8 @@ const readers: BlockKeys<HttpGatewayOptions> = {
   require_credentials: field("requiresCredentials", booleanOf),
   trusted_proxies: field("trustedProxies", rangesOf),
   address_header: field("addressHeader", (node) => headerName(node, stringOf(node)).toLowerCase()),
+  webhook_headers: field("webhookHeaders", webhookHeadersOf),
+  webhook_id_headers: field("webhookIdHeaders", webhookHeadersOf),
   max_sessions: field("maxSessions", (node) => integerBetween(node, 1, 1_000_000)),
 };
 
@@ -35,6 +37,18 @@ function rangesOf(node: ConfigNode): readonly AddressRange[] {
       throw new WrongType(node, `${goQuote(text)} is not an IP address or a CIDR range`);
     }
     return range;
+  });
+}
+
+function webhookHeadersOf(node: ConfigNode): readonly string[] {
+  return stringsOf(node).map((name) => {
+    if (isPrivateHeader(name)) {
+      throw new WrongType(
+        node,
+        `${goQuote(name)} cannot be stored: it is a credential, a cookie or a control header`,
+      );
+    }
+    return headerName(node, name);
   });
 }
 

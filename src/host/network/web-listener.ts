@@ -34,11 +34,17 @@ export class NodeWebListener implements WebListener {
   readonly host: string;
   readonly port: number;
   readonly #handler: WebHandler;
+  readonly #idleMillis: number;
   /** Includes the connections of servers that `renewTls` has replaced. */
   readonly #sockets: Set<Socket> = new Set();
   #server: Server;
 
-  constructor({ host, port, tls }: HttpAddress, handler: WebHandler) {
+  constructor(
+    { host, port, tls }: HttpAddress,
+    handler: WebHandler,
+    idleMillis: number = maxIdleMillis,
+  ) {
+    this.#idleMillis = idleMillis;
     this.host = host;
     this.#handler = handler;
     this.#server = listenOn(host, port, (hostname) => this.#listen(hostname, port, tls));
@@ -65,14 +71,15 @@ export class NodeWebListener implements WebListener {
 
   #listen(hostname: string, port: number, tls: TlsSettings | null): Server {
     const server = createServer(tls);
-    server.timeout = maxIdleMillis;
+    server.timeout = this.#idleMillis;
     server.on("connection", (socket) => {
       this.#sockets.add(socket);
       socket.once("close", () => this.#sockets.delete(socket));
     });
     server.on("request", (incoming, outgoing) => {
       loneClient.onRead(server, 0);
-      const exchange = new Exchange(incoming, outgoing);
+      latestResponses.set(incoming.socket, outgoing);
+      const exchange = new Exchange(incoming, outgoing, this.#idleMillis);
       this.#handler(exchange)
         .then((response) => exchange.send(response, !server.listening))
         .catch((error: unknown) => setImmediate(rethrowFatal, error));
@@ -108,11 +115,15 @@ const malformedReasons: Readonly<Record<string, readonly [status: string, messag
   HPE_HEADER_OVERFLOW: ["431 Request Header Fields Too Large", "the headers are too large"],
 };
 
-/** The sockets on which a body is being streamed. An error response would become part of it. */
-const streamingSockets: WeakSet<Duplex> = new WeakSet();
+/** An error must not be sent in place of a response that is pending, or inside its body. */
+const latestResponses: WeakMap<Duplex, ServerResponse> = new WeakMap();
 
 function rejectMalformed({ code = "" }: NodeJS.ErrnoException, socket: Duplex): void {
-  if (!socket.writable || !code.startsWith("HPE_") || streamingSockets.has(socket)) {
+  if (
+    !socket.writable ||
+    !code.startsWith("HPE_") ||
+    latestResponses.get(socket)?.writableEnded === false
+  ) {
     socket.destroy();
     return;
   }
@@ -133,10 +144,11 @@ class Exchange implements WebRequest {
   isAborted = false;
   readonly #incoming: IncomingMessage;
   readonly #outgoing: ServerResponse;
+  readonly #idleMillis: number;
   readonly #abortActions: (() => void)[] = [];
   #wakeReader: (() => void) | null = null;
 
-  constructor(incoming: IncomingMessage, outgoing: ServerResponse) {
+  constructor(incoming: IncomingMessage, outgoing: ServerResponse, idleMillis: number) {
     const { method = "", url = "", socket, httpVersion, rawHeaders } = incoming;
     ({ path: this.path, query: this.query } = targetOf(url));
     this.method = method;
@@ -144,6 +156,7 @@ class Exchange implements WebRequest {
     this.isHttp10 = httpVersion === "1.0";
     this.#incoming = incoming;
     this.#outgoing = outgoing;
+    this.#idleMillis = idleMillis;
     for (let at = 0; at < rawHeaders.length; at += 2) {
       const name = rawHeaders[at]?.toLowerCase() ?? "";
       const value = decodedValue(rawHeaders[at + 1] ?? "");
@@ -188,11 +201,8 @@ class Exchange implements WebRequest {
       fields[name] = typeof value === "string" ? encodedValue(value) : value.map(encodedValue);
     }
     if (body instanceof ReadableStream) {
-      const { socket } = this.#incoming;
       outgoing.writeHead(status, fields);
-      streamingSockets.add(socket);
       await this.#stream(body).catch(() => outgoing.destroy());
-      streamingSockets.delete(socket);
       return;
     }
     if (status !== 204 && status !== 304) {
@@ -216,6 +226,8 @@ class Exchange implements WebRequest {
         this.#outgoing.end();
         return;
       }
+      // Unlike Node.js, Bun does not count a write as activity.
+      this.#incoming.socket.setTimeout(this.#idleMillis);
       if (!this.#outgoing.write(value) && !this.isAborted) {
         await new Promise<void>((resolve) => {
           wake = resolve;

@@ -3,6 +3,7 @@
 import { utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
+import { type Bucket, layoutOf } from "../bucket-layout.ts";
 import type { Call } from "../call.ts";
 import { HttpFailure } from "../http-failure.ts";
 import { callApi, fieldsAt } from "../jetstream-api.ts";
@@ -27,14 +28,22 @@ export interface BucketKind {
   readonly streamPrefix: string;
   /** The part of the stream's configuration that is specific to this kind. */
   configOf(bucket: string, settings: Fields): object;
-  /** The subjects of the entries that the request selects. */
-  filterOf(call: Call): string;
+  /** The subjects of the entries that the request selects. `stored` is from the layout. */
+  filtersOf(call: Call, stored: string): readonly string[];
   /** Returns null for a message that is not a valid entry. */
   entryOf(call: Call, delivery: Delivery): BucketEntry | null;
 }
 
 export function streamOf(kind: BucketKind, call: Call): string {
   return kind.streamPrefix + call.text("bucket");
+}
+
+export function bucketOf({ streamPrefix }: BucketKind, call: Call): Bucket {
+  return { streamPrefix, name: call.text("bucket") };
+}
+
+async function filtersOf(kind: BucketKind, call: Call): Promise<readonly string[]> {
+  return kind.filtersOf(call, (await layoutOf(call, bucketOf(kind, call))).stored);
 }
 
 export function bucketRoutes(kind: BucketKind): readonly Route[] {
@@ -55,7 +64,7 @@ export function bucketRoutes(kind: BucketKind): readonly Route[] {
       summary: "Create a bucket",
       method: "POST",
       path,
-      body: "BucketSettings",
+      body: name === "Kv" ? "BucketSettings" : "ObjectStoreSettings",
       returns: ["BucketStatus"],
       handle: (call) => create(kind, call),
     },
@@ -156,10 +165,10 @@ function statusReply(call: Call, info: Fields): Reply {
 }
 
 /** Yields the latest message of each entry, without the values of keys. */
-export function latestEntries(kind: BucketKind, call: Call): AsyncGenerator<Delivery> {
-  return StreamReader.readAll(call, {
+export async function* latestEntries(kind: BucketKind, call: Call): AsyncGenerator<Delivery> {
+  yield* StreamReader.readAll(call, {
     stream: streamOf(kind, call),
-    filter: kind.filterOf(call),
+    filters: await filtersOf(kind, call),
     start: "last_per_subject",
     isHeadersOnly: kind.name === "Kv",
   });
@@ -184,12 +193,15 @@ async function listKeys(kind: BucketKind, call: Call): Promise<Reply> {
 
 const watchStarts: Readonly<Record<string, Feed["start"]>> = { allHistory: 1, updatesOnly: "new" };
 
-function watch(kind: BucketKind, call: Call): Promise<Reply> {
+async function watch(kind: BucketKind, call: Call): Promise<Reply> {
   return resumableEvents(call, {
     stream: streamOf(kind, call),
-    filter: kind.filterOf(call),
+    filters: await filtersOf(kind, call),
     start: call.number("resumeRevision") || watchStarts[call.text("include")] || "last_per_subject",
     event: "update",
+    reportsGap:
+      !call.flag("ignoreDeletes") &&
+      (call.text("Last-Event-ID") !== "" || Boolean(call.number("resumeRevision"))),
     dataOf: (delivery) => {
       const entry = kind.entryOf(call, delivery);
       return entry === null || (entry.isDeleted && call.flag("ignoreDeletes")) ? null : entry.json;

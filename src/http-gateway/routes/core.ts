@@ -1,14 +1,17 @@
 // Implements the routes of core NATS: publish, request and subscribe.
 
-import type { Publication } from "../../client/client-connection.ts";
+import type { Publication, ReceivedMessage } from "../../client/client-connection.ts";
+import { headerValue } from "../../protocol/headers.ts";
 import type { Call } from "../call.ts";
 import { Mailbox } from "../mailbox.ts";
-import { messageHeaders, messageJson } from "../messages.ts";
+import { messageHeaders, messageJson, responseHeaders } from "../messages.ts";
 import { defaultWaitMillis } from "../parameters.ts";
 import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
 import { eventReply, eventText } from "../streamed-replies.ts";
 
 const path = "/nats/subjects/{subject}";
+/** These would ask for another login, or claim that the request has reached no service. */
+const reservedStatuses: ReadonlySet<string> = new Set(["401", "407", "408", "421", "503"]);
 
 export const coreRoutes: readonly Route[] = [
   {
@@ -60,7 +63,22 @@ async function publish(call: Call): Promise<Reply> {
 async function request(call: Call): Promise<Reply> {
   const millis = call.number("timeout") ?? defaultWaitMillis;
   const reply = await call.connection.request(await messageOf(call), millis);
-  return call.wantsJson ? jsonReply(messageJson(reply)) : bytesReply(reply.payload);
+  return call.wantsJson ? jsonReply(messageJson(reply)) : rawReply(reply);
+}
+
+function rawReply({ header, payload }: ReceivedMessage): Reply {
+  const headers = responseHeaders(header);
+  const message = headerValue(header, "Nats-Service-Error");
+  const code = headerValue(header, "Nats-Service-Error-Code") ?? "";
+  if (message === null && code === "") {
+    return bytesReply(payload, headers);
+  }
+  const status = /^[45]\d\d$/.test(code) && !reservedStatuses.has(code) ? Number(code) : 502;
+  const error = { message: message ?? "", may_be_stored: true };
+  return {
+    ...(payload.length > 0 ? bytesReply(payload, headers) : jsonReply(error, headers)),
+    status,
+  };
 }
 
 async function subscribe(call: Call): Promise<Reply> {

@@ -3,21 +3,33 @@
 import type { JsonObject } from "../../formats/json-fields.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
+import { type Layout, layoutOf, withLayout } from "../bucket-layout.ts";
 import type { Call } from "../call.ts";
 import { noBytes } from "../caller-connection.ts";
 import { asFailure, HttpFailure, hasStatus } from "../http-failure.ts";
 import {
   callApi,
   expectedRevisionHeader,
+  getFromLeader,
   getMessage,
   type StoredMessage,
   store,
 } from "../jetstream-api.ts";
 import { messageHeaders } from "../messages.ts";
+import { checkWrite, isNotModified, tagsIn } from "../preconditions.ts";
 import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
-import { type BucketKind, bucketRoutes, headerText, latestEntries, streamOf } from "./buckets.ts";
+import { maxHistory } from "../schemas.ts";
+import {
+  type BucketKind,
+  bucketOf,
+  bucketRoutes,
+  headerText,
+  latestEntries,
+  streamOf,
+} from "./buckets.ts";
 
-const maxHistory = 64;
+/** Attempts of a write whose condition remains true while other writers change the key. */
+const maxWriteAttempts = 64;
 const keyNotFound = new HttpFailure(404, "key not found");
 
 const kind: BucketKind = {
@@ -36,7 +48,8 @@ const kind: BucketKind = {
       deny_delete: true,
     };
   },
-  filterOf: (call) => subjectOf(call, call.text("filter") || ">"),
+  filtersOf: ({ filters }, stored) =>
+    (filters.length > 0 ? filters : [">"]).map((filter) => `$KV.${stored}.${filter}`),
   entryOf: (call, delivery) => {
     const json = entryJson(call, delivery, delivery.pending);
     return { name: json.key, isDeleted: json.operation !== "PUT", json };
@@ -52,9 +65,9 @@ function keyRoutes(path: string, suffix: string): readonly Route[] {
       method: "GET",
       path,
       query: ["revision"],
-      headers: ["If-None-Match"],
+      headers: ["If-Match", "If-None-Match"],
       returns: ["bytes", "KvEntry"],
-      handle: get,
+      handle: (call) => withLayout(call, bucketOf(kind, call), (layout) => get(call, layout)),
     },
     {
       ...writing,
@@ -62,7 +75,7 @@ function keyRoutes(path: string, suffix: string): readonly Route[] {
       summary: "Create a key unless it exists",
       method: "POST",
       headers: ["Idempotency-Key"],
-      handle: create,
+      handle: post,
     },
     {
       ...writing,
@@ -71,7 +84,7 @@ function keyRoutes(path: string, suffix: string): readonly Route[] {
       method: "PUT",
       query: ["previousRevision"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
-      handle: withPreconditions(put),
+      handle: async (call) => writeIfAllowed(call, await call.body()),
     },
     {
       id: `deleteKey${suffix}`,
@@ -79,9 +92,9 @@ function keyRoutes(path: string, suffix: string): readonly Route[] {
       method: "DELETE",
       path,
       query: ["purge", "previousRevision"],
-      headers: ["If-Match"],
+      headers: ["If-Match", "If-None-Match"],
       returns: [],
-      handle: withPreconditions(remove),
+      handle: remove,
     },
   ];
 }
@@ -100,8 +113,8 @@ export const keyValueRoutes: readonly Route[] = [
   },
 ];
 
-function subjectOf(call: Call, key = call.text("key")): string {
-  return `$KV.${call.text("bucket")}.${key}`;
+function subjectIn(bucket: string, call: Call): string {
+  return `$KV.${bucket}.${call.text("key")}`;
 }
 
 function operationOf({ header }: StoredMessage): "PUT" | "DEL" | "PURGE" {
@@ -123,7 +136,7 @@ function entryJson(
 ): JsonObject & { key: string; operation: string } {
   return {
     bucket: call.text("bucket"),
-    key: message.subject.slice(subjectOf(call, "").length),
+    key: message.subject.slice(message.subject.indexOf(".", "$KV.".length) + 1),
     created: message.time,
     revision: message.sequence,
     delta,
@@ -132,8 +145,8 @@ function entryJson(
   };
 }
 
-async function get(call: Call): Promise<Reply> {
-  const subject = subjectOf(call);
+async function get(call: Call, { stored }: Layout): Promise<Reply> {
+  const subject = subjectIn(stored, call);
   const seq = call.number("revision");
   const message = await getMessage(
     call,
@@ -145,15 +158,14 @@ async function get(call: Call): Promise<Reply> {
   }
   const headers = {
     etag: `"${message.sequence}"`,
-    "x-nats-kv-bucket": call.text("bucket"),
-    "x-nats-kv-name": call.text("bucket"),
+    "x-nats-kv-bucket": headerText(call.text("bucket")),
+    "x-nats-kv-name": headerText(call.text("bucket")),
     "x-nats-kv-revision": `${message.sequence}`,
     "x-nats-kv-created": headerText(message.time),
     "x-nats-kv-delta": "0",
     "x-nats-kv-operation": "PUT",
   };
-  const known = call.text("If-None-Match");
-  if (known === "*" || known.includes(headers.etag)) {
+  if (isNotModified(call, headers)) {
     return { status: 304, body: null, headers };
   }
   return call.wantsJson
@@ -161,71 +173,109 @@ async function get(call: Call): Promise<Reply> {
     : bytesReply(message.payload, headers);
 }
 
-/** HTTP has its own status for a conflict with a conditional header. */
-function withPreconditions(handle: Route["handle"]): Route["handle"] {
-  return async (call) => {
-    const given = (["If-Match", "If-None-Match", "previousRevision"] as const).filter(
-      (name) => call.text(name) !== "",
-    );
-    if (given.length > 1) {
-      throw new HttpFailure(400, `${given.join(" and ")} cannot be combined`);
-    }
-    try {
-      return await handle(call);
-    } catch (error) {
-      if (hasStatus(error, 409) && given[0]?.startsWith("If-")) {
-        throw error.withStatus(412);
-      }
-      throw error;
-    }
-  };
-}
-
-function expectedRevision(call: Call): number | null {
-  const tag = call.text("If-Match");
-  return tag === "" ? call.number("previousRevision") : Number(tag.slice(1, -1));
+interface Write {
+  readonly call: Call;
+  readonly layout: Layout;
+  readonly payload: Uint8Array;
+  readonly marker?: Readonly<Record<string, string>>;
 }
 
 async function write(
-  call: Call,
-  payload: Uint8Array,
+  { call, layout, payload, marker }: Write,
   expected: number | null,
-  own: Readonly<Record<string, string>> = {},
 ): Promise<Reply> {
   const id = call.text("Idempotency-Key");
   const headers = messageHeaders(call, {
-    ...own,
+    ...marker,
     ...(expected !== null && { [expectedRevisionHeader]: `${expected}` }),
     // A stream deduplicates across subjects, so the bare ID would discard a write to another key.
     ...(id !== "" && { "Nats-Msg-Id": `${call.text("key")}:${id}` }),
   });
-  const { seq } = await store(call, streamOf(kind, call), {
-    subject: subjectOf(call),
-    headers,
-    payload,
-  });
+  const subject = layout.originApi + subjectIn(layout.origin, call);
+  const { seq } = await store(call, streamOf(kind, call), { subject, headers, payload });
   return jsonReply(seq, { etag: `"${seq}"`, "x-nats-kv-sequence": `${seq}` });
 }
 
-async function put(call: Call): Promise<Reply> {
-  const absent = call.text("If-None-Match");
-  if (absent !== "" && absent !== "*") {
-    throw new HttpFailure(400, "If-None-Match must be * in a put");
+function writeIfAllowed(
+  call: Call,
+  payload: Uint8Array,
+  marker: Write["marker"] = {},
+): Promise<Reply> {
+  const revision = call.number("previousRevision");
+  const isConditional = call.text("If-Match") !== "" || call.text("If-None-Match") !== "";
+  if (isConditional && revision !== null) {
+    throw new HttpFailure(
+      400,
+      "previousRevision cannot be combined with If-Match or If-None-Match",
+    );
   }
-  return absent === "*" ? create(call) : write(call, await call.body(), expectedRevision(call));
+  return withLayout(call, bucketOf(kind, call), (layout) => {
+    const change = { call, layout, payload, marker };
+    // HTTP has its own status for a conflict with a conditional header.
+    return isConditional
+      ? writeByHeaders(change).catch((error: unknown) =>
+          Promise.reject(hasStatus(error, 409) ? error.withStatus(412) : error),
+        )
+      : write(change, revision);
+  });
 }
 
-async function create(call: Call): Promise<Reply> {
+/** One revision and "create" need no permission to read. Other conditions read the key first. */
+async function writeByHeaders(change: Write): Promise<Reply> {
+  const { call } = change;
+  const [wanted, unwanted] = [call.text("If-Match"), call.text("If-None-Match")];
+  const revision = /^"(0|[1-9]\d{0,14})"$/.exec(tagsIn(wanted).join())?.[1];
+  if (revision !== undefined && unwanted === "") {
+    return write(change, Number(revision));
+  }
+  if (wanted === "" && unwanted === "*") {
+    return create(change);
+  }
+  const layout = await layoutOf(call, bucketOf(kind, call));
+  for (let attempt = 0; attempt < maxWriteAttempts; attempt++) {
+    const last = await latestForCondition(call, layout);
+    checkWrite(call, last && operationOf(last) === "PUT" ? { etag: `"${last.sequence}"` } : null);
+    try {
+      return await write({ ...change, layout }, last?.sequence ?? 0);
+    } catch (error) {
+      if (!hasStatus(error, 409)) {
+        throw error;
+      }
+    }
+  }
+  throw new HttpFailure(503, "the key changes too often to evaluate the condition");
+}
+
+/** Prefers the leader of the origin, because a replica or mirror may have an older revision. */
+function latestForCondition(
+  call: Call,
+  { stored, origin, originApi }: Layout,
+): Promise<StoredMessage | null> {
+  const nearest = (): Promise<StoredMessage | null> =>
+    getMessage(call, streamOf(kind, call), { last_by_subj: subjectIn(stored, call) });
+  return originApi === ""
+    ? getFromLeader(call, kind.streamPrefix + origin, {
+        last_by_subj: subjectIn(origin, call),
+      }).catch((error: unknown) => (hasStatus(error, 403) ? nearest() : Promise.reject(error)))
+    : nearest();
+}
+
+async function post(call: Call): Promise<Reply> {
   const payload = await call.body();
+  return withLayout(call, bucketOf(kind, call), (layout) => create({ call, layout, payload }));
+}
+
+async function create(change: Write): Promise<Reply> {
+  const { call, layout } = change;
   try {
-    return await write(call, payload, 0);
+    return await write(change, 0);
   } catch (error) {
     if (!hasStatus(error, 409)) {
       throw error;
     }
     // A deleted key still has a revision, that of its marker.
     const last = await getMessage(call, streamOf(kind, call), {
-      last_by_subj: subjectOf(call),
+      last_by_subj: subjectIn(layout.stored, call),
     }).catch(asFailure);
     if (last instanceof HttpFailure) {
       throw last.status === 403 ? error : last;
@@ -233,7 +283,7 @@ async function create(call: Call): Promise<Reply> {
     if (last !== null && operationOf(last) === "PUT") {
       throw error;
     }
-    return write(call, payload, last?.sequence ?? 0);
+    return write(change, last?.sequence ?? 0);
   }
 }
 
@@ -241,7 +291,7 @@ async function remove(call: Call): Promise<Reply> {
   const marker = call.flag("purge")
     ? { "KV-Operation": "PURGE", "Nats-Rollup": "sub" }
     : { "KV-Operation": "DEL" };
-  await write(call, noBytes, expectedRevision(call), marker);
+  await writeIfAllowed(call, noBytes, marker);
   return emptyReply;
 }
 

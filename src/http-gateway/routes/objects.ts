@@ -1,12 +1,15 @@
 // Implements the routes of object stores.
 
+import { httpDate } from "../../formats/http-date.ts";
 import { Fields } from "../../formats/json-fields.ts";
 import type { Call } from "../call.ts";
 import { HttpFailure } from "../http-failure.ts";
 import { fieldsAt } from "../jetstream-api.ts";
+import { contentHeaders, mediaTypeOf } from "../media-types.ts";
 import { parameters } from "../parameters.ts";
-import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
-import { type ObjectInfo, objectInfoOf, StoredObject } from "../stored-object.ts";
+import { isNotModified, requestedRange } from "../preconditions.ts";
+import { emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
+import { type ObjectInfo, objectInfoOf, StoredObject, versionOf } from "../stored-object.ts";
 import { downloadBody } from "../streamed-replies.ts";
 import { type BucketKind, bucketRoutes, headerText } from "./buckets.ts";
 
@@ -20,11 +23,11 @@ const kind: BucketKind = {
     }
     return { subjects: [`$O.${bucket}.C.>`, `$O.${bucket}.M.>`] };
   },
-  filterOf: (call) => {
+  filtersOf: (call, stored) => {
     if (!["", ">"].includes(call.text("filter"))) {
       throw new HttpFailure(400, "object names cannot be filtered");
     }
-    return `$O.${call.text("bucket")}.M.>`;
+    return [`$O.${stored}.M.>`];
   },
   entryOf: (call, delivery) => {
     const json = objectInfoOf(call.text("bucket"), delivery);
@@ -32,14 +35,20 @@ const kind: BucketKind = {
   },
 };
 
+const conditions = ["If-Match", "If-None-Match", "If-Unmodified-Since"] as const;
+
 function routesAt(
   path: string,
   suffix: string,
   putResult: "Revision" | "ObjectInfo",
 ): readonly Route[] {
   const put = async (call: Call): Promise<Reply> => {
-    const info = await new StoredObject(call).write(call.number("previousRevision"));
-    return jsonReply(putResult === "Revision" ? info.revision : info);
+    const info = await new StoredObject(call).write(
+      mediaTypeOf(call.request.headers.get("content-type") ?? ""),
+    );
+    return jsonReply(putResult === "Revision" ? info.revision : info, {
+      etag: versionOf(info).etag,
+    });
   };
   return [
     {
@@ -48,7 +57,8 @@ function routesAt(
       method: "GET",
       path,
       query: ["metaOnly"],
-      returns: ["bytes", "ObjectInfo"],
+      headers: [...conditions, "If-Modified-Since", "Range", "If-Range"],
+      returns: ["file", "ObjectInfo"],
       handle: get,
     },
     {
@@ -57,7 +67,8 @@ function routesAt(
       method: "PUT",
       path,
       query: ["previousRevision"],
-      body: "bytes",
+      headers: conditions,
+      body: "file",
       status: 201,
       returns: [putResult],
       handle: put,
@@ -67,6 +78,7 @@ function routesAt(
       summary: "Delete an object",
       method: "DELETE",
       path,
+      headers: conditions,
       returns: [],
       handle: (call) => new StoredObject(call).delete().then(() => emptyReply),
     },
@@ -88,7 +100,10 @@ async function get(call: Call): Promise<Reply> {
     "x-nats-obj-link-name": headerText(link.name),
   };
   if (call.flag("metaOnly")) {
-    return jsonReply(info, { ...headersOf(info), ...linkHeaders });
+    const headers = { ...headersOf(info), ...linkHeaders };
+    return isNotModified(call, versionOf(info))
+      ? { status: 304, body: null, headers }
+      : jsonReply(info, headers);
   }
   if (link !== null && parameters.bucket.accepts(link.bucket) && link.name !== "") {
     object = new StoredObject(call, link.bucket, link.name);
@@ -97,10 +112,29 @@ async function get(call: Call): Promise<Reply> {
   if (linkOf(info) !== null) {
     throw new HttpFailure(400, "the object is a link to a bucket or to another link");
   }
-  return bytesReply(await downloadBody(call, object.read(info)), {
-    ...headersOf(info),
-    ...linkHeaders,
-  });
+  const reply = await download(call, object, info);
+  return { ...reply, headers: { ...headersOf(info), ...linkHeaders, ...reply.headers } };
+}
+
+async function download(call: Call, object: StoredObject, info: ObjectInfo): Promise<Reply> {
+  const { size } = info;
+  const version = versionOf(info);
+  if (isNotModified(call, version)) {
+    return { status: 304, body: null };
+  }
+  const range = requestedRange(call, version, size);
+  const { start, end } = range ?? { start: 0, end: size };
+  const parts = end - start === size ? object.read(info) : object.readRange(info, { start, end });
+  return {
+    status: range === null ? 200 : 206,
+    body: call.request.method === "HEAD" ? null : await downloadBody(call, parts),
+    headers: {
+      ...contentHeaders(info.headers),
+      "accept-ranges": "bytes",
+      "content-length": `${end - start}`,
+      ...(range !== null && { "content-range": `bytes ${start}-${end - 1}/${size}` }),
+    },
+  };
 }
 
 function linkOf({ options }: ObjectInfo): { bucket: string; name: string } | null {
@@ -122,7 +156,12 @@ function headersOf(info: ObjectInfo): Record<string, string> {
     revision,
     "mod-time": mtime,
   };
-  return Object.fromEntries(
-    Object.entries(values).map(([key, value]) => [`x-nats-obj-${key}`, headerText(`${value}`)]),
-  );
+  const { etag, modifiedSeconds = null } = versionOf(info);
+  return {
+    ...Object.fromEntries(
+      Object.entries(values).map(([key, value]) => [`x-nats-obj-${key}`, headerText(`${value}`)]),
+    ),
+    ...(modifiedSeconds !== null && { "last-modified": httpDate(modifiedSeconds) }),
+    etag,
+  };
 }

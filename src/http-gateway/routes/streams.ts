@@ -3,6 +3,7 @@
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
+import { expectOnceHeader } from "../../protocol/expectation-scope.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import type { Call } from "../call.ts";
 import { HttpFailure } from "../http-failure.ts";
@@ -67,7 +68,7 @@ export const streamRoutes: readonly Route[] = [
 async function publish(call: Call): Promise<Reply> {
   const stream = call.text("stream");
   const subject = call.literal("subject");
-  const headers = messageHeaders(call, { "Nats-Expected-Stream": stream });
+  const headers = messageHeaders(call, { "Nats-Expected-Stream": stream, [expectOnceHeader]: "1" });
   return jsonReply(await store(call, stream, { subject, headers, payload: await call.body() }));
 }
 
@@ -75,7 +76,7 @@ function read(call: Call): Promise<Reply> {
   const from = call.text("from");
   return resumableEvents(call, {
     stream: call.text("stream"),
-    filter: call.text("filter"),
+    filters: call.filters,
     start: from === "new" || from === "last" ? from : Number(from) || 1,
     event: "msg",
     dataOf: deliveryJson,

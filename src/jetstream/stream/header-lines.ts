@@ -30,6 +30,16 @@ export function copyLinesBut(
   return written;
 }
 
+/** `key` includes its colon. */
+export function hasLine(key: string, bytes: Uint8Array, start: number, end: number): boolean {
+  for (let line = start; line < end; line = lineStop(bytes, line, end) + lineEndLength) {
+    if (startsAt(bytes, line, end, key)) {
+      return true;
+    }
+  }
+  return false;
+}
+
 function startsWithAny(
   keys: readonly string[],
   bytes: Uint8Array,

@@ -6,7 +6,8 @@ import { utf8Length, writeText } from "../../base/text.ts";
 import { microsPerSecond } from "../../base/time-units.ts";
 import { digitsOf, writeDigits } from "../../formats/digits.ts";
 import { goTime } from "../../formats/go-time.ts";
-import { copyLinesBut } from "./header-lines.ts";
+import { expectOnceHeader } from "../../protocol/expectation-scope.ts";
+import { copyLinesBut, hasLine } from "./header-lines.ts";
 
 const firstCapacity = 512;
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -30,6 +31,14 @@ const writtenKeys: Readonly<Record<MetadataPurpose, readonly string[]>> = {
   batch: [...positionKeys, "Nats-Num-Pending:", "Nats-Last-Sequence:"],
   republish: [...positionKeys, "Nats-Last-Sequence:"],
   bare: [...positionKeys, "Nats-Last-Sequence:", "Nats-Msg-Size:"],
+};
+
+const expectOnceKey = `${expectOnceHeader}:`;
+const expectationKeys = [expectOnceKey, "Nats-Expected-Stream:"];
+/** Replaces `writtenKeys` for a message that has `expectOnceHeader`. */
+const keysWithExpectation: Partial<typeof writtenKeys> = {
+  republish: [...writtenKeys.republish, ...expectationKeys],
+  bare: [...writtenKeys.bare, ...expectationKeys],
 };
 
 const secondsPerDay = 86_400;
@@ -60,8 +69,11 @@ export class MessageMetadata {
     const own = length - lineEnd.length;
     if (own > 0) {
       this.#reserve(own);
+      const keys = keysWithExpectation[purpose];
       this.length = copyLinesBut(
-        writtenKeys[purpose],
+        keys && hasLine(expectOnceKey, headerBytes, start, start + own)
+          ? keys
+          : writtenKeys[purpose],
         headerBytes,
         start,
         start + own,

@@ -28,6 +28,11 @@ export const pointers: readonly Pointer[] = [
     "only a trusted proxy",
   ],
   ["http_gateway: require_credentials", "acceptance/http-gateway-proxy", "require_credentials"],
+  [
+    "http_gateway: webhook_headers webhook_id_headers",
+    "acceptance/http-gateway-webhooks",
+    "settings add",
+  ],
   ["http_gateway: max_sessions", "acceptance/http-gateway-access", "sessions are shared"],
   ["rate_limit: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],
   ["rate_limit.per_user: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],

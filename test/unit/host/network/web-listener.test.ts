@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { NodeWebListener } from "../../../../src/host/network/web-listener.ts";
+
+const anyPort = { host: "127.0.0.1", port: 0, tls: null };
+
+test("the idle timeout ends a silent response, but not an older one that sends", async () => {
+  let hasSilentEnded = false;
+  const sending = new ReadableStream<Uint8Array>({
+    pull: async (controller) => {
+      await Bun.sleep(10);
+      controller.enqueue(new Uint8Array(1));
+      if (hasSilentEnded) {
+        controller.close();
+      }
+    },
+  });
+  const silent = new ReadableStream<Uint8Array>({
+    start: (controller) => controller.enqueue(new Uint8Array(1)),
+    cancel: () => {
+      hasSilentEnded = true;
+    },
+  });
+  using listener = new NodeWebListener(
+    anyPort,
+    async ({ path }) => ({ status: 200, headers: {}, body: path === "/silent" ? silent : sending }),
+    2000,
+  );
+  const responses = await Array.fromAsync(["sending", "silent"], (path) =>
+    fetch(`http://127.0.0.1:${listener.port}/${path}`),
+  );
+  const results = await Promise.allSettled(responses.map((response) => response.bytes()));
+  expect(results.map(({ status }) => status)).toEqual(["fulfilled", "rejected"]);
+}, 30_000);
+
+test("a port in use is refused at once, and a released one is not", () => {
+  const handler = async () => ({ status: 200, headers: {}, body: null });
+  const first = new NodeWebListener(anyPort, handler);
+  const address = { ...anyPort, port: first.port };
+  expect(() => new NodeWebListener(address, handler)).toThrow("address already in use");
+  first[Symbol.dispose]();
+  using second = new NodeWebListener(address, handler);
+  expect(second.port).toBe(first.port);
+});
