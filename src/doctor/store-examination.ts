@@ -1,6 +1,7 @@
 // Opens a store directory as the server would at startup, and reports what is unreadable or lost and what to do about it. It uses
 // a disk wrapper that discards writes, so the files are not modified.
 
+import { atOnce } from "../base/gradual.ts";
 import { plural } from "../base/plural.ts";
 import { DiskError, failureOf } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
@@ -18,9 +19,12 @@ import {
 } from "../jetstream/public/store-inspection.ts";
 import type { Stores } from "../jetstream/public/stores.ts";
 import { type Diagnostic, formatRanges } from "../monitor/diagnosis/diagnostic.ts";
+import { checkAsideData } from "../monitor/diagnosis/disk-checks.ts";
 import type { Host } from "../ports/host.ts";
 import type { AdjustableLog } from "../ports/log.ts";
+import { clusterEnding } from "../server/jetstream-settings.ts";
 import { openStores } from "../server/jetstream-stores.ts";
+import { treeBytes } from "../storage/file/tree-size.ts";
 import { UntouchedDisk } from "../storage/file/untouched-disk.ts";
 
 /** Every store has this file. */
@@ -101,6 +105,8 @@ function* examineVolume({ disk }: Host, directory: string): Iterable<Diagnostic>
         "free disk space, or set stream limits: streams reject new messages when the disk is full",
     };
   }
+  const aside = `${directory}${clusterEnding}/aside`;
+  yield* checkAsideData({ directory: aside, bytes: atOnce(treeBytes(disk, aside)) });
   if (!disk.exists(`${directory}/${cleanName}`)) {
     yield {
       severity: "note",

@@ -27,7 +27,6 @@ import { SharedWindows } from "./consumer/receive/shared-window.ts";
 import type { ClusteredEngineDeps } from "./control/cluster-deps.ts";
 import type { EngineCluster } from "./control/engine-cluster.ts";
 import { LocalCatalog } from "./control/local-catalog.ts";
-import type { DiskSpace } from "./disk-headroom.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { loadEngineCluster } from "./on-demand.ts";
 import { reservationError, ServerResources } from "./resources.ts";
@@ -77,7 +76,6 @@ interface EngineDeps
   readonly onOutOfStorage: () => void;
   /** Whether the store's volume is out of space for all streams. */
   readonly isStorageFull: () => boolean;
-  readonly diskSpace?: DiskSpace;
   /** If omitted, entries are not recorded. */
   readonly recorderOf?: RecorderOf;
   /** Called once the stores are open. Returns null on a standalone server. */
@@ -123,7 +121,7 @@ export class Engine {
     this.#deps = deps;
     this.#settings = settings;
     const max = { memory: settings.maxMemory, file: settings.maxStore };
-    this.resources = new ServerResources(max, log, clock, deps.diskSpace);
+    this.resources = new ServerResources(max, log, clock);
     const wake = (): void => turnEnd.want();
     this.stores = deps.openStores(wake);
     this.#turns = deps.timers.scheduler.attach("delivery", wake);
@@ -635,7 +633,7 @@ export class Engine {
 
   /** Requests a restart if more space would cure this storage failure. */
   checkSpace(reason: string, stream = ""): void {
-    const { log, serverName, serverId, isStorageFull, onOutOfStorage } = this.#deps;
+    const { log, isStorageFull, onOutOfStorage } = this.#deps;
     if (this.#isStopped || !lacksSpace(reason)) {
       return;
     }
@@ -643,10 +641,14 @@ export class Engine {
     if (this.#fullReason === null && isOutOfSpace(reason) && isStorageFull()) {
       this.#fullReason = reason;
       this.#cluster?.noteFullDisk();
-      this.#systemAdvisories.outOfStorage(serverName, serverId, stream);
+      this.adviseFullDisk(stream);
       log.error("JetStream out of File resources: writes fail until the disk has space again");
     }
     onOutOfStorage();
+  }
+
+  adviseFullDisk(stream = ""): void {
+    this.#systemAdvisories.outOfStorage(this.#deps.serverName, this.#deps.serverId, stream);
   }
 
   /** The reason of a failure that more space would cure, or null. A full disk outlasts its stream, because shared files fail too. */

@@ -3,8 +3,8 @@
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
+import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
-import { DiskHeadroom, type DiskSpace } from "./disk-headroom.ts";
 import { RemoteBudget, RemoteTotals } from "./remote-usage.ts";
 import type { Storage } from "./stream/config/stream-config.ts";
 import type { StorageBudget } from "./stream/stream-deps.ts";
@@ -70,18 +70,11 @@ export class ServerResources {
   residentBytes = 0;
   readonly remote: RemoteTotals = new RemoteTotals();
   readonly max: Amounts;
-  readonly disk: DiskHeadroom;
   readonly #log: Log;
   readonly #clock: Clock;
   #lastAlertMillis = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    max: { readonly memory: number; readonly file: number },
-    log: Log,
-    clock: Clock,
-    diskSpace: DiskSpace = () => null,
-  ) {
-    this.disk = new DiskHeadroom(diskSpace, clock, log);
+  constructor(max: { readonly memory: number; readonly file: number }, log: Log, clock: Clock) {
     this.max = { ...max };
     this.#log = log;
     this.#clock = clock;
@@ -194,11 +187,16 @@ export class AccountResources {
   }
 }
 
+/** The disk space of one stream: that of its volume, or of a quorum of its replicas. */
+export type StreamSpace = Pick<DiskBudget, "roomBytes" | "availableFor">;
+
 /** Counts the bytes that one stream holds and reserves towards the totals of its account and the server. */
 export class StreamBudget implements StorageBudget, Disposable {
   readonly remote: RemoteBudget;
   /** Whether the messages are in this process's memory. It must be set before the first change. */
   isResident = false;
+  /** Null for a stream without files. */
+  space: StreamSpace | null = null;
   readonly #account: AccountResources;
   readonly #storage: Storage;
   #replicas = 1;
@@ -220,7 +218,12 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#replicas = replicas;
   }
 
-  mayStore(bytes: number, bytesInFlight: number, overdraftBytes = 0): ApiError | null {
+  mayStore(
+    bytes: number,
+    bytesInFlight: number,
+    overdraftBytes = 0,
+    isRemoval = false,
+  ): ApiError | null {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
@@ -235,8 +238,7 @@ export class StreamBudget implements StorageBudget, Disposable {
       server.alert(storage);
       return apiErrors.insufficientResources;
     }
-    if (growth + bytes > this.#roomOnDisk()) {
-      server.disk.alert();
+    if (!this.#fitsOnDisk(Math.max(bytesInFlight, 0) + bytes, isRemoval || overdraftBytes > 0)) {
       return apiErrors.insufficientResources;
     }
     if ((growth + bytes) * this.#replicas <= account.availableBytes(storage, this.#replicas)) {
@@ -252,14 +254,20 @@ export class StreamBudget implements StorageBudget, Disposable {
     const ofServer = server.max[storage] - server.used[storage];
     return Math.min(
       ofServer,
-      this.#roomOnDisk(),
+      this.space?.roomBytes ?? Number.POSITIVE_INFINITY,
       this.#account.availableBytes(storage, this.#replicas) / this.#replicas,
     );
   }
 
-  #roomOnDisk(): number {
-    const { server } = this.#account;
-    return this.#hasTier ? server.disk.room(server.used.file) : Number.POSITIVE_INFINITY;
+  /** As at `max_file_store`, the last message may cross the limit, so the volume then counts as full. */
+  #fitsOnDisk(bytes: number, isRemoval: boolean): boolean {
+    const { space } = this;
+    if (space === null) {
+      return true;
+    }
+    return isRemoval
+      ? bytes <= space.availableFor("removal")
+      : space.roomBytes > 0 && bytes <= space.availableFor("lastMessage");
   }
 
   changed(_messages: number, bytes: number): void {

@@ -18,6 +18,9 @@ export const noSnapshotPoint: SnapshotPoint = { index: 0, term: 0, members: noMe
 export class RaftLog {
   #snapshotPoint: SnapshotPoint;
   readonly #entries: Entry[] = [];
+  /** For each entry, the value of `#appendedBytes` before it. */
+  readonly #offsets: number[] = [];
+  #appendedBytes = 0;
   /** The membership at the snapshot point, followed by those of the membership entries in the log. */
   #memberships: Membership[];
   #damaged = 0;
@@ -100,6 +103,14 @@ export class RaftLog {
     return into;
   }
 
+  /** The payload size of the entries after `index`, as they were appended. */
+  bytesAfter(index: number): number {
+    const position = Math.max(index - this.#snapshotPoint.index, 0);
+    return position < this.#offsets.length
+      ? this.#appendedBytes - (this.#offsets[position] ?? 0)
+      : 0;
+  }
+
   /** The highest index that can be compacted while retaining about `keptBytes` of entries. */
   indexBefore(keptBytes: number): number {
     let index = this.lastIndex;
@@ -127,6 +138,8 @@ export class RaftLog {
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, "log entries are not consecutive");
     this.#entries.push(entry);
+    this.#offsets.push(this.#appendedBytes);
+    this.#appendedBytes += entry.bytes.length;
     this.#count(entry, 1);
     if (entry.kind === entryKind.members) {
       const members = decodeMembers(entry.bytes);
@@ -141,6 +154,8 @@ export class RaftLog {
       from > this.#snapshotPoint.index,
       "cannot truncate the log at or before the snapshot index",
     );
+    this.#appendedBytes -= this.bytesAfter(from - 1);
+    this.#offsets.splice(from - this.#snapshotPoint.index - 1);
     for (const entry of this.#entries.splice(from - this.#snapshotPoint.index - 1)) {
       this.#count(entry, -1);
     }
@@ -175,6 +190,7 @@ export class RaftLog {
     const isKnown = this.termAt(snapshotPoint.index) === snapshotPoint.term;
     const gone = isKnown ? snapshotPoint.index - this.#snapshotPoint.index : this.#entries.length;
     const dropped = this.#entries.splice(0, gone);
+    this.#offsets.splice(0, gone);
     for (const entry of dropped) {
       this.#count(entry, -1);
     }

@@ -374,6 +374,17 @@ export class RaftNode {
     }
   }
 
+  /**
+   * Takes an append request without its entries, for lack of disk space. The leader gets no
+   * acceptance, so it repeats the request after a timeout. Meanwhile the member requests a
+   * snapshot, which is smaller than the entries if their data has been removed since.
+   */
+  decline(from: MemberId, message: Append): void {
+    if (this.#error === null && this.#isOfThisTerm(from, message)) {
+      this.#takeFromLeader(from, { ...message, entries: [] }, true);
+    }
+  }
+
   // --- requests
 
   /** The reason why proposals are currently rejected, or null. */
@@ -684,7 +695,7 @@ export class RaftNode {
     this.#timeout.restart(this.#leader !== noMember);
   }
 
-  #takeFromLeader(from: MemberId, message: Append | InstallSnapshot): void {
+  #takeFromLeader(from: MemberId, message: Append | InstallSnapshot, isDeclined = false): void {
     if (this.#leader !== noMember && this.#leader !== from) {
       this.halt(`members ${this.#leader} and ${from} both lead in term ${this.term}`);
       return;
@@ -697,7 +708,7 @@ export class RaftNode {
     if (message.kind === "installSnapshot") {
       this.#takeSnapshotOffer(from, message.snapshotPoint);
     } else {
-      this.#takeAppend(from, message);
+      this.#takeAppend(from, message, isDeclined);
     }
   }
 
@@ -712,7 +723,7 @@ export class RaftNode {
     this.#requestSnapshot(from, snapshotPoint);
   }
 
-  #takeAppend(from: MemberId, message: Append): void {
+  #takeAppend(from: MemberId, message: Append, isDeclined: boolean): void {
     const { previousIndex, previousTerm, entries, round } = message;
     const { log } = this;
     const isAccepted =
@@ -725,19 +736,17 @@ export class RaftNode {
       this.diverge();
       return;
     }
-    if (this.#catchUpIndex === null || !isAccepted || this.#isAfterSnapshot) {
+    if (this.#catchUpIndex === null || !isAccepted || isDeclined || this.#isAfterSnapshot) {
       this.#isAfterSnapshot = false;
       this.#catchUpTo(message.committed);
     }
-    if (isAccepted) {
-      this.#outbox.answer(
-        from,
-        true,
-        Math.max(previousIndex + entries.length, this.committed),
-        round,
-      );
-    } else {
+    if (!isAccepted) {
       this.#outbox.answer(from, false, previousIndex, round, hintFor(this.#store, message));
+    } else if (!isDeclined) {
+      const index = Math.max(previousIndex + entries.length, this.committed);
+      this.#outbox.answer(from, true, index, round);
+    } else if (message.committed > this.committed) {
+      this.#outbox.requestSnapshot(from, log.snapshotPoint);
     }
   }
 

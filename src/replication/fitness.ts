@@ -40,6 +40,8 @@ const diskHandicaps: Readonly<Record<DiskState, number>> = {
   failed: 2 ** 20,
 };
 const unreachedHandicap = 2;
+/** A leader with a full disk serves only consumers. */
+const fullHandicap = 2 ** 10;
 /** These are below `minDelayingHandicap` even together, because they do not delay replication. */
 const clockHandicap = 0.25;
 const bucketHandicap = 0.5;
@@ -64,6 +66,7 @@ const reportFields = [
   "sinceSyncMillis",
   "restartPhase",
   "bucket",
+  "full",
 ] as const;
 const maxReportedNumber = 2 ** 30;
 
@@ -81,6 +84,7 @@ const omitted: Numbers = {
   sinceSyncMillis: maxReportedNumber,
   restartPhase: 0,
   bucket: bucketState.unknown,
+  full: 0,
 };
 
 interface Report extends Fitness, Numbers {
@@ -112,6 +116,8 @@ export class ServerFitness {
   readonly clocks: ClockFitness;
   readonly #deps: FitnessDeps;
   readonly #reports: Map<PeerId, Report> = new Map();
+  /** The servers, including this one, that have only the reserve of their disk left. */
+  readonly #full: Set<PeerId> = new Set();
   #disk: DiskState = "ok";
   /** This server's handicap at the last review. */
   #handicap = 0;
@@ -151,6 +157,23 @@ export class ServerFitness {
     return peer === this.#deps.self ? this.#disk : (this.#reports.get(peer)?.disk ?? "ok");
   }
 
+  get hasFullPeers(): boolean {
+    return this.#full.size > 0;
+  }
+
+  isFull(peer: PeerId): boolean {
+    return this.#full.has(peer);
+  }
+
+  /** Returns whether this is a change. */
+  setFull(isFull: boolean, peer: PeerId = this.#deps.self): boolean {
+    const isChanged = isFull !== this.isFull(peer);
+    if (isChanged && !this.#full.delete(peer)) {
+      this.#full.add(peer);
+    }
+    return isChanged;
+  }
+
   /** 0 for a server that is not known to be unfit. The lower the number, the better the server is as a leader. */
   handicapOf(peer: PeerId): number {
     const report = this.#reports.get(peer);
@@ -158,7 +181,8 @@ export class ServerFitness {
       peer === this.#deps.self
         ? handicapFor(this.#disk, this.#unreached, this.bucket.state)
         : handicapFor(report?.disk ?? "ok", report?.unreached ?? 0, report?.bucket ?? 0);
-    return reported + (this.clocks.offsetOf(peer) === 0 ? 0 : clockHandicap);
+    const ofSpace = this.isFull(peer) ? fullHandicap : 0;
+    return reported + ofSpace + (this.clocks.offsetOf(peer) === 0 ? 0 : clockHandicap);
   }
 
   /** True while the disk may be about to count as stalled, so that reviews should be frequent. */
@@ -167,7 +191,8 @@ export class ServerFitness {
   }
 
   encodeFor(peer: PeerId): readonly number[] {
-    if (!(isSuspect(this.own) || isSuspect(this.of(peer)))) {
+    const isFull = this.isFull(this.#deps.self);
+    if (!(isFull || isSuspect(this.own) || isSuspect(this.of(peer)))) {
       return [this.#reached];
     }
     const { delayMillis, peakMillis, sinceSyncMillis } = this.#deps.storage.progress;
@@ -180,6 +205,7 @@ export class ServerFitness {
       peakMillis,
       sinceSyncMillis,
       restartPhase: this.restarts.phase,
+      full: Number(isFull),
     };
     return reportFields.map((name) => Math.min(Math.round(all[name]), maxReportedNumber));
   }
@@ -190,6 +216,7 @@ export class ServerFitness {
     if (numbers.length === 1 && known?.isBrief && known.reached === numbers[0]) {
       return;
     }
+    this.setFull(numbers[reportFields.indexOf("full")] === 1, peer);
     const disk = diskStates[numbers[reportFields.indexOf("state")] ?? 0];
     if (disk === undefined || numbers.length === 0) {
       this.#reports.delete(peer);

@@ -16,6 +16,8 @@ import { raftTickMillis } from "./ticker.ts";
 /** The request is repeated every `retryTicks`. The transfer is abandoned after `timeoutTicks` and two round trips without a response. */
 const retryTicks = 10;
 const timeoutTicks = 50;
+/** A request for a chunk that cannot be due tells the sender to end the transfer. */
+const cancellingChunk = 2 ** 30;
 
 export interface IncomingSnapshotDeps {
   readonly address: Address;
@@ -71,6 +73,12 @@ export class IncomingSnapshot {
     this.#target ??= this.deps.state.receiveSnapshot(snapshotPoint.index, this.deps.continuesLog);
     if (chunk.bytes.length > 0) {
       this.#target.add(chunk.bytes.slice());
+    }
+    if (this.#target.isRefused === true) {
+      this.#chunk = cancellingChunk;
+      this.#request();
+      this.abandon();
+      return null;
     }
     this.#chunk++;
     this.#ticks = 0;

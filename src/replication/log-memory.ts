@@ -1,7 +1,9 @@
-// Counts the Raft logs of a server towards its memory budget, and keeps them within their share.
+// Counts the Raft logs of a server towards its memory and disk budgets, and keeps them within
+// their share.
 
 import type { MemoryBudget } from "../base/memory-budget.ts";
 import type { Message } from "../raft/message.ts";
+import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
 /** Applied entries that are kept for lagging followers may use this fraction of the share. */
@@ -13,9 +15,11 @@ const laggingTicks = 3;
 
 export class LogMemory {
   readonly #budget: MemoryBudget;
+  readonly #space: DiskBudget;
   readonly #counted: Map<ReplicaGroup, number> = new Map();
 
-  constructor(budget: MemoryBudget) {
+  constructor(budget: MemoryBudget, space: DiskBudget) {
+    this.#space = space;
     this.#budget = budget;
   }
 
@@ -24,11 +28,13 @@ export class LogMemory {
     const bytes = group.memoryBytes;
     this.#budget.raftLogBytes += bytes - (this.#counted.get(group) ?? 0);
     this.#counted.set(group, bytes);
+    group.space.countEntries(group.unwrittenBytes);
   }
 
   forget(group: ReplicaGroup): void {
     this.#budget.raftLogBytes -= this.#counted.get(group) ?? 0;
     this.#counted.delete(group);
+    group.space.countEntries(0);
   }
 
   close(): void {
@@ -39,14 +45,24 @@ export class LogMemory {
 
   /** The applied entries that each of so many logs may keep. They alone must never make a stream hold its publishers. */
   retainedBytes(groupCount: number): number {
-    const even = (this.#budget.share("writes") * retainedShare) / Math.max(1, groupCount);
+    const even =
+      (Math.min(this.#budget.share("writes"), this.#diskBytes) * retainedShare) /
+      Math.max(1, groupCount);
     return Math.min(even, this.#budget.maxUnheldBacklogBytes / 2);
+  }
+
+  /** The logs are in the journal too, so their share shrinks as the disk fills up. */
+  get #diskBytes(): number {
+    return this.#space.roomBytes + this.#space.reserveBytes / 4;
   }
 
   /** Called on each tick with the groups that have entries. */
   relieve(groups: ReadonlySet<ReplicaGroup>, tick: number): void {
     const { raftLogBytes, writeBufferBytes } = this.#budget;
-    if (raftLogBytes + writeBufferBytes > this.#budget.share("writes") * compactedShare) {
+    if (
+      raftLogBytes + writeBufferBytes >
+      Math.min(this.#budget.share("writes"), this.#diskBytes) * compactedShare
+    ) {
       const keptBytes = this.retainedBytes(groups.size);
       for (const group of groups) {
         group.retention.shorten(keptBytes, keptBytes);

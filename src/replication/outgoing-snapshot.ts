@@ -46,6 +46,11 @@ export class OutgoingSnapshot {
 
   /** Handles a request for this chunk. Returns the response to a receiver that has been waiting, or null. */
   requested(chunk: number, path: PeerPath): SnapshotChunk | SnapshotStatus | null {
+    if (chunk > this.#sent) {
+      // The receiver has no space for the rest.
+      this.close();
+      return null;
+    }
     const isRepeated = chunk === this.#confirmed;
     this.#ticks = 0;
     this.#confirmed = Math.min(this.#sent, Math.max(this.#confirmed, chunk));

@@ -17,6 +17,7 @@ import { diverged, RaftNode } from "../raft/raft-node.ts";
 import type { WriteCache } from "../raft/write-cache.ts";
 import type { GroupItem, ReplicaMessage } from "./frame.ts";
 import { GroupPaths, type MemberPaths } from "./group-paths.ts";
+import { GroupSpace, type SpaceOwner } from "./group-space.ts";
 import { JournalWaits } from "./journal-waits.ts";
 import { LeaderWait } from "./leader-wait.ts";
 import { Lease } from "./lease.ts";
@@ -32,7 +33,7 @@ import { raftTickMillis } from "./ticker.ts";
 /** A replica that lacks at most this many committed entries counts as up to date. */
 const maxLagEntries = 1000;
 
-export interface GroupOwner extends PeerLevels, MemberPaths {
+export interface GroupOwner extends PeerLevels, MemberPaths, SpaceOwner {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
   readonly monotonicMillis: number;
@@ -68,6 +69,7 @@ export class ReplicaGroup {
   readonly termAtStart: number;
   readonly readIndex: ReadIndex;
   readonly paths: GroupPaths;
+  readonly space: GroupSpace;
   readonly retention: LogRetention;
   readonly purge: LogPurge = new LogPurge(this, (index) => this.#compact(index));
   /** The time at which the current leadership began, or null if this replica is not the leader. */
@@ -117,6 +119,7 @@ export class ReplicaGroup {
     this.#owner = owner;
     this.#levels = new MemberLevels(this, owner);
     this.paths = new GroupPaths(this, owner);
+    this.space = new GroupSpace(this, owner);
     this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
     this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.snapshotPoint.index : 0;
@@ -190,6 +193,12 @@ export class ReplicaGroup {
   /** The size of the entries in memory, including compacted ones that the journal still refers to. */
   get memoryBytes(): number {
     return this.#node.log.bytes + this.#waits.compactedBytes;
+  }
+
+  /** What the entries in memory have yet to add to the journal and to the state. */
+  get unwrittenBytes(): number {
+    const { log, applied, saved } = this.#node;
+    return log.bytesAfter(applied) + log.bytesAfter(saved.storedIndex);
   }
 
   get applied(): number {
@@ -483,7 +492,11 @@ export class ReplicaGroup {
 
   receiveMessage(from: MemberId, message: Message): void {
     try {
-      this.#node.receive(from, message);
+      if (message.kind === "append" && this.space.mustDecline(message)) {
+        this.#node.decline(from, message);
+      } else {
+        this.#node.receive(from, message);
+      }
     } catch (error) {
       this.#contain(error);
     }

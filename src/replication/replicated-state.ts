@@ -7,6 +7,7 @@ import type { Message } from "../raft/message.ts";
 import { diverged } from "../raft/raft-node.ts";
 import { TermHistory } from "../raft/term-history.ts";
 import type { CachePolicy } from "../raft/write-cache.ts";
+import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import type { ReplicaMessage } from "./frame.ts";
 
 export type { Message, SnapshotPoint };
@@ -36,6 +37,8 @@ export interface SnapshotSource {
 /** Receives a snapshot alongside the current state. */
 export interface SnapshotTarget {
   add(chunk: Uint8Array): void;
+  /** True once the disk has no space for the rest of the snapshot. */
+  readonly isRefused?: boolean;
   /**
    * Replaces the state with the complete snapshot. `onDone` is called after this returns, with whether the new state is durable.
    */
@@ -105,6 +108,10 @@ export interface ReplicatedState {
   release?(entries: readonly CommittedEntry[]): void;
   /** True if reads on followers wait for the commit index without requesting it, so that a busy leader must not delay it. */
   readonly needsCommitAtOnce?: boolean;
+  /** The budget of the volume that the state's data goes to. */
+  readonly space?: DiskBudget | undefined;
+  /** Whether the entry needs room in that budget. Any other entry may use the reserve. */
+  addsData?(entry: Uint8Array): boolean;
   /** See `EntryCosts.sliceShare`. */
   sliceShare?(entry: Uint8Array): number;
   /** See `EntryCosts.load`. The entry may be applied before the load has ended. */

@@ -13,6 +13,7 @@ import type { Message } from "../raft/message.ts";
 import { recycleMessage } from "../raft/spare-messages.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
+import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import { type Beginning, bootstrapState } from "./bootstrap-state.ts";
 import { ServerFitness } from "./fitness.ts";
 import {
@@ -65,6 +66,7 @@ export class Replicator {
   /** The ID by which peers know this server. It changes if the journal is lost. */
   readonly peer: PeerId;
   readonly fitness: ServerFitness;
+  readonly space: DiskBudget;
   readonly #options: ReplicatorOptions;
   readonly process: Pick<Peers, "hasJustResumed">;
   readonly #peers: Peers;
@@ -98,7 +100,8 @@ export class Replicator {
     const { storage, transport } = options;
     this.#options = options;
     this.#turns = new GroupTurns(storage.timers.scheduler, this.#work.bind(this));
-    this.#memory = new LogMemory(storage.budget);
+    this.#memory = new LogMemory(storage.budget, storage.space);
+    this.space = storage.space;
     this.#journal = this.#open();
     this.#compaction = new JournalCompaction({
       journal: () => this.#journal,
@@ -126,6 +129,7 @@ export class Replicator {
       onTick: () => this.#tick(),
     });
     this.process = this.#peers;
+    storage.space.onChanged = (): void => this.nextTurn(() => this.#announceSpace());
     this.#snapshots = new SnapshotTransfers(this, storage);
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
@@ -140,6 +144,7 @@ export class Replicator {
 
   start(): void {
     this.#ticker.start();
+    this.#announceSpace();
   }
 
   /** Stops replication. Pending proposals may or may not be committed. */
@@ -611,6 +616,16 @@ export class Replicator {
       this.#reopen();
     }
     this.#flushLater();
+  }
+
+  /** Leaders must learn of a full disk at once, because they fill its reserve until then. */
+  #announceSpace(): void {
+    if (this.fitness.setFull(this.space.isFull)) {
+      for (const peer of this.#peers.active) {
+        this.#peers.postHeartbeat(peer);
+      }
+      this.#flushLater();
+    }
   }
 
   #reviewReceiving(): void {

@@ -56,7 +56,11 @@ export class SnapshotTransfers {
     const isBusy = this.#incoming.has(group) || this.#installing.has(group);
     // On a stalled disk, the chunks would fill the queue of file changes, which then blocks the event loop.
     const isStalled = group.paths.hasStalledDisk(group.id);
-    if (!(isBusy || isStalled) && this.#incoming.size < maxTransfers(group, from)) {
+    if (
+      !(isBusy || isStalled) &&
+      group.space.mayRequestSnapshot &&
+      this.#incoming.size < maxTransfers(group, from)
+    ) {
       const owner = this.#owner;
       const snapshot = new IncomingSnapshot({
         address: { group: group.name, from: group.id, to: from },
@@ -143,6 +147,7 @@ export class SnapshotTransfers {
     for (const [group, { isOver }] of this.#incoming) {
       if (isOver) {
         this.#incoming.delete(group);
+        group.space.endSnapshot();
       }
     }
     for (const snapshot of this.#outgoing.keys()) {

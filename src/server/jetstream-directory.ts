@@ -3,14 +3,13 @@
 
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import type { Options } from "../config/options/options.ts";
-import { type DiskSpace, natsServerStoreProblem } from "../jetstream/public/engine.ts";
+import { natsServerStoreProblem } from "../jetstream/public/engine.ts";
+import type { DiskSpace } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
-import { ownDirectoryOf, storeDirectoryOf } from "./jetstream-settings.ts";
+import { clusterEnding, ownDirectoryOf, storeDirectoryOf } from "./jetstream-settings.ts";
 
-/** Appended to the store directory's path to name the directory that holds the Raft state. */
-const clusterEnding = "-cluster";
 /** Below this much free space, a failed write means that storage is full for all streams, not just one. */
 const minFreeBytes = 64 * 1024 * 1024;
 
@@ -101,7 +100,7 @@ export class StoreDirectory {
     return (this.space()?.free ?? 0) < minFreeBytes;
   }
 
-  space(): ReturnType<DiskSpace> {
+  space(): DiskSpace | null {
     try {
       return this.#host.disk.space(this.#path);
     } catch {

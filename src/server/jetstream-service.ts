@@ -41,6 +41,7 @@ import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { DiskProgress } from "../storage/file/disk-progress.ts";
 import { RecordChecksum } from "../storage/log/record-checksum.ts";
+import type { StoreVolumes } from "../storage/space/store-volumes.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { S2Chunks } from "../wasm/s2-chunks.ts";
 import { logSettings } from "./jetstream-banner.ts";
@@ -118,6 +119,8 @@ export class JetStreamService implements Service {
   #bucket: Disposable | null = null;
   /** The engine's view of the disk. */
   #disk: Disk;
+  /** Undefined until the first start, and if JetStream runs in memory. */
+  #volumes: StoreVolumes | undefined;
   readonly #directory: StoreDirectory;
   #startNanos = 0n;
   readonly #spaceWatch: SpaceWatch;
@@ -140,7 +143,11 @@ export class JetStreamService implements Service {
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
     this.#directory = new StoreDirectory(deps.host);
-    this.#spaceWatch = new SpaceWatch(deps.host, () => this.#directory.space());
+    this.#spaceWatch = new SpaceWatch(deps.host, () => {
+      // The restart needs the reserve if a sync found the volume full, as happens on NFS and Btrfs.
+      this.#volumes?.main.release(Number.POSITIVE_INFINITY);
+      return this.#directory.space();
+    });
     this.#progress = new DiskProgress(deps.host);
     this.#disk = deps.host.disk;
     deps.broker.memory.report("memory_streams", () => this.#engine?.resources.residentBytes ?? 0);
@@ -206,6 +213,7 @@ export class JetStreamService implements Service {
     const onReady = (): void => {
       isReady = true;
       this.#kept = this.#stopping === null ? undefined : this.#kept;
+      this.#volumes?.start();
       this.#disk.queue?.start(({ message }) => engine.checkSpace(message));
       const took = goDuration(Math.round((clock.monotonicMillis() - began) * nanosPerMilli));
       log.notice(`Took ${took} to start JetStream`);
@@ -333,6 +341,7 @@ export class JetStreamService implements Service {
     } catch (failure) {
       log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);
     }
+    this.#volumes?.[Symbol.dispose]();
     this.#disk.queue?.close();
     this.#bucket?.[Symbol.dispose]();
     this.#bucket = null;
@@ -515,7 +524,6 @@ export class JetStreamService implements Service {
         keptStreams: this.#kept ?? new Set(),
         onOutOfStorage: () => this.#restartWhenSpace(),
         isStorageFull: () => this.#directory.isFull(),
-        diskSpace: () => this.#directory.space(),
       });
       return this.#engine;
     } catch (failure) {
@@ -557,8 +565,14 @@ export class JetStreamService implements Service {
       return null;
     }
     const { clusterSealer, openClusterStorage } = loadStores();
-    const storage = openClusterStorage(host, this.#deps.broker.memory, this.#progress, this.#disk);
     const directory = this.#directory.clusterPath;
+    const storage = openClusterStorage(
+      host,
+      broker.memory,
+      this.#progress,
+      this.#volumes?.disk ?? this.#disk,
+      this.#volumes?.locate(directory),
+    );
     const sealer = clusterSealer({ host, options: options().jetStream, directory }, storage);
     if (!this.#hasAdvertisedPeer && this.#deps.unanswered().length > 0) {
       const { serverName, serverId } = this.#deps;
@@ -622,21 +636,32 @@ export class JetStreamService implements Service {
   #openStores(wake: () => void, tieredStorage: TieredStorage | null): Stores {
     const { host, options, serverId } = this.#deps;
     const { jetStream } = options();
-    const { openMemoryStores, openStores } = loadStores();
+    const { openMemoryStores, openStores, openVolumes } = loadStores();
     this.#memoryStores ??= openMemoryStores(host, this.#wake);
     const deps = {
       memory: this.#memoryStores,
       host,
-      disk: this.#disk,
       options: jetStream,
       wake,
       progress: this.#progress,
       tieredStorage,
       budget: this.#deps.broker.memory,
     };
-    return this.#directory.open(jetStream, serverId, (directory) =>
-      openStores({ ...deps, directory }),
-    );
+    return this.#directory.open(jetStream, serverId, (directory) => {
+      this.#volumes?.[Symbol.dispose]();
+      this.#volumes = jetStream.isInMemory
+        ? undefined
+        : openVolumes({
+            host,
+            disk: this.#disk,
+            directory,
+            progress: this.#progress,
+            buffers: deps.budget,
+            onFull: () => this.#engine?.adviseFullDisk(),
+            streamBytes: () => this.#engine?.resources.used.file ?? 0,
+          });
+      return openStores({ ...deps, directory, volumes: this.#volumes });
+    });
   }
 
   #systemClient(): AccountClient {

@@ -1,6 +1,7 @@
 // Converts the JetStream configuration into engine settings. Unset limits are derived from the machine's resources.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { atOnce } from "../base/gradual.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
@@ -17,13 +18,14 @@ import {
 } from "../jetstream/public/settings.ts";
 import { allowsExtension } from "../links/leafnode/hub-extension.ts";
 import type { Host } from "../ports/host.ts";
+import { treeBytes } from "../storage/file/tree-size.ts";
 
 /** The directory within `store_dir` into which a nats-server store is imported. It has the layout of a `store_dir` itself. */
 export const importedName = "midge-data";
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
-/** No file of a store is nested deeper than this. */
-const maxStoreDepth = 8;
+/** Appended to the store directory's path to name the directory that holds the Raft state. */
+export const clusterEnding = "-cluster";
 /** Default limits, as a fraction of the machine's memory and free disk space. */
 const shareOfMachine = 0.75;
 
@@ -164,22 +166,16 @@ export function maxStoreOf(options: JetStreamOptions, directory: string, host: H
     defaultMaxStore(
       options.isInMemory
         ? process.memoryBytes
-        : disk.space(directory).free + bytesIn(disk, directory, maxStoreDepth),
+        : disk.space(directory).free + ownBytes(disk, directory),
     )
   );
 }
 
-function bytesIn(disk: Host["disk"], path: string, depth: number): number {
-  try {
-    if (!disk.isDirectory(path)) {
-      return disk.size(path);
-    }
-    const names = depth > 0 ? disk.list(path) : [];
-    return names.reduce((sum, name) => sum + bytesIn(disk, `${path}/${name}`, depth - 1), 0);
-  } catch {
-    // Recovery reports the files that cannot be read.
-    return 0;
-  }
+/** The cluster's directory has the journal and the set-aside data. */
+function ownBytes(disk: Host["disk"], directory: string): number {
+  const cluster = `${directory}${clusterEnding}`;
+  const isShared = disk.exists(cluster) && disk.volumeOf(cluster) === disk.volumeOf(directory);
+  return atOnce(treeBytes(disk, directory)) + (isShared ? atOnce(treeBytes(disk, cluster)) : 0);
 }
 
 /** Replaces each default for which a positive value is configured. */

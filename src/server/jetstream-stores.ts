@@ -20,6 +20,8 @@ import { replaceFileNow } from "../storage/file/atomic-file.ts";
 import type { DiskProgress } from "../storage/file/disk-progress.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { makeStorage, type StorageOptions } from "../storage/make-storage.ts";
+import type { DiskBudget } from "../storage/space/disk-budget.ts";
+import { StoreVolumes, type StoreVolumesDeps } from "../storage/space/store-volumes.ts";
 import { HighwayHash } from "../wasm/highway-hash.ts";
 
 export type StorageHost = Pick<
@@ -38,8 +40,8 @@ export type StorageHost = Pick<
 
 export interface StoresDeps {
   readonly host: StorageHost;
-  /** Replaces the host's disk. */
-  readonly disk?: Disk;
+  /** If omitted, the stores use the host's disk without a budget. */
+  readonly volumes?: StoreVolumes | undefined;
   readonly options: JetStreamOptions;
   readonly directory: string;
   readonly wake: () => void;
@@ -57,12 +59,14 @@ export function openClusterStorage(
   budget: MemoryBudget = new MemoryBudget(),
   progress?: DiskProgress,
   disk: Disk = host.disk,
+  space?: DiskBudget,
 ): LogDeps {
   return makeStorage({
     ...portsOf(host),
     budget,
     progress,
     disk,
+    space,
     syncIntervalMillis: 0,
     wake: () => undefined,
   });
@@ -130,6 +134,10 @@ export function openMemoryStores(host: StorageHost, wake: () => void): Stores {
   return new MemoryStores({ wake, copyBytes: host.memory.copy, pages: slabPages(host) });
 }
 
+export function openVolumes(deps: StoreVolumesDeps): StoreVolumes {
+  return new StoreVolumes(deps);
+}
+
 /** Throws DiskError if the directory cannot be opened. */
 export function openStores(deps: StoresDeps): Stores {
   const {
@@ -147,7 +155,9 @@ export function openStores(deps: StoresDeps): Stores {
   const { syncIntervalMillis, maxConcurrentIo, scrubRate } = options;
   return openFileStores({
     ...portsOf(host),
-    disk: deps.disk ?? host.disk,
+    disk: deps.volumes?.disk ?? host.disk,
+    space: deps.volumes?.main,
+    volumes: deps.volumes,
     pages: host.memory,
     progress: deps.progress,
     budget,

@@ -28,6 +28,7 @@ import {
   survey,
 } from "../jetstream/public/nats-import.ts";
 import type { Host } from "../ports/host.ts";
+import { reserveBytesOf } from "../storage/space/reserve-size.ts";
 import {
   clusterImportFiles,
   markPeerLost,
@@ -39,8 +40,6 @@ import {
 import { defaultMaxStore, importedName, mayBeClustered } from "./jetstream-settings.ts";
 import { natsHashes, openStores } from "./jetstream-stores.ts";
 
-/** The space that must remain free after the import. */
-const reserveBytes = 64 * 1024 * 1024;
 /** The import warns if the streams take more than this share of the default storage limit. */
 const warnedShareOfLimit = 0.75;
 const progressMillis = 5000;
@@ -376,13 +375,13 @@ export class StoreImport {
   }
 
   #space({ neededBytes }: StoreSurvey): string {
-    const { free } = this.#deps.host.disk.space(this.#deps.directory);
-    return `the import needs about ${friendlyBytes(neededBytes + reserveBytes)} of disk space, and ${friendlyBytes(free)} are free`;
+    const { free, total } = this.#deps.host.disk.space(this.#deps.directory);
+    return `the import needs about ${friendlyBytes(neededBytes + reserveBytesOf(total, neededBytes))} of disk space, and ${friendlyBytes(free)} are free`;
   }
 
   #shortage(found: StoreSurvey): string | null {
-    const { free } = this.#deps.host.disk.space(this.#deps.directory);
-    return free < found.neededBytes + reserveBytes
+    const { free, total } = this.#deps.host.disk.space(this.#deps.directory);
+    return free < found.neededBytes + reserveBytesOf(total, found.neededBytes)
       ? `not enough free space: ${this.#space(found)}`
       : null;
   }

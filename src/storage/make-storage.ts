@@ -18,6 +18,7 @@ import { RecordChecksum } from "./log/record-checksum.ts";
 import { Rewriting } from "./rewriting.ts";
 import { ColdReads } from "./segment/cold-reads.ts";
 import { type SegmentLimits, segmentLimits } from "./segment/segment-size.ts";
+import { DiskBudget } from "./space/disk-budget.ts";
 
 /** The size of the cache of blocks and block tables, for all logs together. */
 const blockCacheBytes = 1 << 26;
@@ -58,6 +59,8 @@ export interface StorageOptions
   readonly copyBytes?: CopyBytes;
   /** If omitted, memory is unlimited. */
   readonly budget?: MemoryBudget;
+  /** If omitted, disk space is unlimited. */
+  readonly space?: DiskBudget | undefined;
   /** Given if other storage on the same disk shares the measurement. */
   readonly progress?: DiskProgress | undefined;
   readonly xxh64?: Host["xxh64"];
@@ -92,8 +95,11 @@ export function makeStorage(options: StorageOptions): LogDeps {
   const maxFiles = shareOf(maxOpenFiles, shareOfFiles, maxCachedFiles);
   const files = new OpenFiles(disk, maxFiles, syncs + extraDescriptors);
   const progress = options.progress ?? new DiskProgress(options);
+  const space = options.space ?? new DiskBudget();
+  const maxBytes = Math.min(segmentLimits.maxBytes, 2 * space.maxSegmentBytes);
   return {
     disk,
+    space,
     clock,
     timers,
     random,
@@ -123,7 +129,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     longBatchBytes: options.longBatchBytes ?? longBatchBytes,
     partSyncBytes,
     secondSyncBytes: options.secondSyncBytes ?? secondSyncBytes,
-    segmentLimits: options.segmentLimits ?? segmentLimits,
+    segmentLimits: options.segmentLimits ?? { ...segmentLimits, maxBytes },
   };
 }
 

@@ -216,6 +216,8 @@ export interface AccountUsage extends AccountBytes {
 
 /** A stream that stays invisible until its restore has finished. */
 export interface StreamRestore extends RestoreTarget {
+  /** The size of the messages according to the request, which the disk must have room for. */
+  expectedBytes: number;
   /** Called when the stream would survive a crash, before it starts. If it returns a reason, the restore fails. */
   onPersisted: () => string | null;
   /** Called when the files of a failed restore have been removed. */

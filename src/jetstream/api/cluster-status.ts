@@ -3,6 +3,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import type { PeerFeature } from "../../formats/peer-features.ts";
 import type { Fitness } from "../../replication/fitness.ts";
+import type { AsideSize } from "../meta-group/aside-usage.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -75,6 +76,8 @@ export interface ClusterStatus {
   lostQuorum(): LostQuorum | null;
   /** The data that this process has set aside because it contradicted a leader. */
   divergedData(): readonly AsideData[];
+  /** All data that this server has set aside, also before its last start. */
+  asideSize(): AsideSize;
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
   /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */

@@ -148,9 +148,16 @@ export function restoreStream(call: ApiCall): void {
     call.refuse(apiErrors.streamNameContainsPathSeparators);
   } else if (isStreamSupported(call, config)) {
     const { first_seq: first, last_seq: last } = wanted.state;
-    const onReady = call.afterChange<StreamRestore>((restore) =>
-      receiveBackup(call, restore, first, last),
-    );
+    const onReady = call.afterChange<StreamRestore>((restore) => {
+      restore.expectedBytes = Number(wanted.state.bytes);
+      const refusal = restore.refusal();
+      if (refusal === null) {
+        receiveBackup(call, restore, first, last);
+      } else {
+        restore.abandon();
+        call.refuse(refusal);
+      }
+    });
     call.context.catalog.restore(changeOf(call, config, false), onReady);
   }
 }

@@ -4,6 +4,7 @@
 import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
+import { shortageText } from "../../storage/space/reserve-size.ts";
 import type { OnStream, StreamRestore } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { NatsHash } from "../backup/message-block.ts";
@@ -34,6 +35,7 @@ export class AccountRestore implements StreamRestore {
   readonly consumers: RestoredConsumer[] = [];
   origins: Uint8Array = new Uint8Array(0);
   sourcesStartMicros = 0;
+  expectedBytes = 0;
   onPersisted: () => string | null = () => null;
   onRemoved: () => void = () => undefined;
   readonly #account: HostAccount & { readonly host: StreamHost };
@@ -81,7 +83,23 @@ export class AccountRestore implements StreamRestore {
     if (store.failure !== null) {
       return apiErrors.streamStoreFailed(store.failure);
     }
-    return isTooMuch ? resourcesExceeded(storage) : null;
+    return isTooMuch ? resourcesExceeded(storage) : this.#diskRefusal(bytes);
+  }
+
+  /** The size of a compressed stream is unknown until its messages are stored. */
+  #diskRefusal(storedBytes: number): ApiError | null {
+    const { space, diskBytes = 0 } = this.store;
+    if (space === undefined) {
+      return null;
+    }
+    const roomBytes = space.roomBytes - space.copyBytes;
+    const restBytes = Math.max(this.expectedBytes - storedBytes, 1);
+    if (roomBytes >= (this.config.compression === "none" ? restBytes : 1)) {
+      return null;
+    }
+    const error = apiErrors.storageResourcesExceeded;
+    const shortage = shortageText(diskBytes + restBytes, diskBytes + roomBytes);
+    return { ...error, description: `${error.description}: the restore ${shortage}` };
   }
 
   natsHashOf(name: string): NatsHash {

@@ -92,6 +92,9 @@ export function hostReplica(
     consumers: {
       lead: (replica, log, lease, onStarted) => {
         made.local?.forgetUpdate();
+        if (made.local?.budget.space && replicated.group !== null) {
+          made.local.budget.space = replicated.group.space;
+        }
         consumers.lead(replica, log, lease, () => {
           onLead();
           onStarted();

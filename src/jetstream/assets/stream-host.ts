@@ -161,6 +161,7 @@ export class StreamHost {
     const location = this.#locationOf(config.name);
     const budget = resources.budgetFor(config.storage);
     budget.isResident = storage === "memory";
+    budget.space = store.space ?? null;
     // The stream reports changes relative to this.
     budget.changed(store.state.messages, localBytesOf(store));
     const files = replica?.files ?? location;

@@ -22,6 +22,7 @@ import type {
   LostQuorum,
   ReplicationProgress,
 } from "../api/cluster-status.ts";
+import type { AsideSize } from "../meta-group/aside-usage.ts";
 import { accessMismatch, bucketAccessOf } from "../meta-group/bucket-access.ts";
 import { metaProblem, type UnreadyStream, unreadyStreams } from "../meta-group/cluster-health.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
@@ -418,6 +419,10 @@ export class ClusterView implements ClusterStatus {
         clockOffsetMillis: replicator.fitness.clocks.offsetOf(peer),
       };
     });
+  }
+
+  asideSize(): AsideSize {
+    return this.#deps.meta.divergedData.usage;
   }
 
   divergedData(): readonly AsideData[] {

@@ -80,6 +80,9 @@ function streamProblem(
   if (group.leader === "") {
     return "group node unhealthy";
   }
+  if (group.space.shortage !== null) {
+    return `stream catching up: the replica ${group.space.shortage}`;
+  }
   return group.hasCaughtUp && group.isUpToDate && isSettledVoter(group, own)
     ? null
     : "stream catching up";

@@ -2,6 +2,7 @@
 // server never deletes them.
 
 import type { LogDeps } from "../../storage/log/log-deps.ts";
+import { AsideUsage } from "./aside-usage.ts";
 
 /** Further directories appear only in the log. */
 const maxListedDirectories = 100;
@@ -13,18 +14,19 @@ export interface AsideData {
 }
 
 export class DivergedData {
+  readonly usage: AsideUsage;
   readonly #storage: LogDeps;
-  readonly #clusterDirectory: string;
   #listed: readonly AsideData[] = [];
 
   constructor(storage: LogDeps, clusterDirectory: string) {
     this.#storage = storage;
-    this.#clusterDirectory = clusterDirectory;
+    this.usage = new AsideUsage(storage, clusterDirectory);
+    this.usage.refresh();
   }
 
   /** The name includes the time, because one replica can be set aside several times. */
   newDirectory(name: string): string {
-    return `${this.#clusterDirectory}/aside/${name}-${Math.floor(this.#storage.clock.wallMillis())}`;
+    return `${this.usage.directory}/${name}-${Math.floor(this.#storage.clock.wallMillis())}`;
   }
 
   report(data: AsideData): void {

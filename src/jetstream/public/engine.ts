@@ -5,7 +5,6 @@ export type { Tenant } from "../assets/account-deps.ts";
 export type { KeptStream } from "../assets/kept-streams.ts";
 export { type AccountClient, nullAccountClient } from "../client/account-client.ts";
 export type { ClusteredEngineDeps } from "../control/cluster-deps.ts";
-export type { DiskSpace } from "../disk-headroom.ts";
 export type { Engine } from "../engine.ts";
 export { framesPrefix, messagesPrefix, SystemTransport } from "../meta-group/system-transport.ts";
 export type { InspectionDeps } from "../permissions/entry-inspection.ts";

@@ -16,12 +16,14 @@ export type {
 export type { AssetFailure } from "../assets/account-deps.ts";
 export type { ConsumerPosition, ConsumerStatus } from "../consumer/consumer-status.ts";
 export type { BusyKey, KeyOrderStatus } from "../consumer/order/order-status.ts";
+export type { AsideSize } from "../meta-group/aside-usage.ts";
 export type { AsideData } from "../meta-group/diverged-data.ts";
 export type { MessageStore } from "../store/message-store.ts";
 export type { DeletionStatus } from "../store/pending-deletions.ts";
 export type { ScrubStatus } from "../store/scrubber.ts";
 export type { IntegrityCounts } from "../store/store-integrity.ts";
 export { remoteOnlyCount } from "../store/store-tier.ts";
+export type { StoresStatus } from "../store/stores.ts";
 export type { StreamConfig } from "../stream/config/stream-config.ts";
 export { ignoredTierReason, tierConfigOf } from "../stream/config/tier-config.ts";
 export type { SourceStatus } from "../stream/source/source-reader.ts";

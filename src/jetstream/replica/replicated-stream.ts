@@ -24,6 +24,7 @@ import {
   TermHistory,
 } from "../../replication/replicated-state.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
+import type { DiskBudget } from "../../storage/space/disk-budget.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import { ReplicaFailover } from "../failover/replica-failover.ts";
@@ -33,7 +34,7 @@ import { readModeOf } from "../stream/config/read-config.ts";
 import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
-import { isChanges, isChangesAt } from "./log/changes-reader.ts";
+import { hasMessages, isChanges, isChangesAt } from "./log/changes-reader.ts";
 import { isConfiguration, isOfTier } from "./log/entry-layout.ts";
 import { loadForEntry, sliceShareOf } from "./log/entry-loads.ts";
 import { LogCommitter, type ReplicatedLog } from "./log/log-committer.ts";
@@ -97,6 +98,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly caching: WriteCaching;
   readonly failover: ReplicaFailover;
   readonly isVolatile: boolean;
+  readonly space: DiskBudget | undefined;
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   /** Called when this replica has become the leader and its stream accepts messages. */
@@ -132,6 +134,7 @@ export class ReplicatedStream implements ReplicatedState {
       throw new TypeError("the stream did not create its committer");
     }
     this.#committer = committer;
+    this.space = this.stream.store.space;
     this.failover = new ReplicaFailover(this);
     this.stream.publishing.receipts = this.failover.receipts;
     this.stream.ages.peerBehindMillis = (): number => this.group?.paths.maxClockBehindMillis ?? 0;
@@ -268,6 +271,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   get needsCommitAtOnce(): boolean {
     return readModeOf(this.stream.config) === "stale";
+  }
+
+  addsData(entry: Uint8Array): boolean {
+    return !this.isVolatile && hasMessages(entry);
   }
 
   sliceShare(entry: Uint8Array): number {
@@ -543,8 +550,12 @@ export class ReplicatedStream implements ReplicatedState {
   ): SnapshotTarget {
     const { stream, replica } = this;
     this.#reads.stop();
-    const receiver = new SnapshotReceiver(stream, (first, end) =>
-      this.#repair?.confirmRemoval(first, end),
+    const space = this.isVolatile ? null : this.group?.space;
+    const wasWaiting = Boolean(space?.shortage);
+    const receiver = new SnapshotReceiver(
+      stream,
+      (first, end) => this.#repair?.confirmRemoval(first, end),
+      space,
     );
     const consumersIndex = (): number => Math.max(index, receiver.consumersIndex);
     const last: Uint8Array[] = [];
@@ -565,8 +576,16 @@ export class ReplicatedStream implements ReplicatedState {
     };
     let isWhole = true;
     return {
+      get isRefused() {
+        return receiver.isRefused;
+      },
       add: (piece) => {
         isWhole &&= eachEntry(piece, take);
+        if (receiver.isRefused && !wasWaiting) {
+          stream.log.warn(
+            `JetStream stream '${stream.account} > ${stream.name}': this replica waits to catch up, because it ${space?.shortage}`,
+          );
+        }
         this.#repair?.snapshotArrived();
         // A snapshot can reflect entries after its index, which only a later read index covers.
         this.#reads.stop();

@@ -7,6 +7,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { MessageContent } from "../../storage/log/record.ts";
+import type { DiskBudget } from "../../storage/space/disk-budget.ts";
 import type { WalkPosition } from "../../subjects/subject-walk.ts";
 import type { ClockShifts } from "./clock-shifts.ts";
 import type { OnChanged } from "./kept-counts.ts";
@@ -325,6 +326,10 @@ export interface MessageStore {
   close(): Promise<void>;
   /** The store's memory use excluding the messages themselves, for the monitoring endpoints. */
   readonly memoryBytes: number;
+  /** The budget of the volume that has the store's files. A memory store has none. */
+  readonly space?: DiskBudget;
+  /** The disk space that a copy of the local messages would take. */
+  readonly diskBytes?: number;
 }
 
 /** The highest sequence that a stream may skip to. It leaves about four billion safe integers for further messages. */

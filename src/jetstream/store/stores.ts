@@ -6,6 +6,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import type { HistogramView } from "../../base/histogram.ts";
 import type { DiskStatus } from "../../storage/file/disk-progress.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
+import type { DiskBudget } from "../../storage/space/disk-budget.ts";
 import type { CostKind } from "./message-cost.ts";
 import type { MessageStore } from "./message-store.ts";
 import type { DeletionStatus, PendingDeletions } from "./pending-deletions.ts";
@@ -146,6 +147,8 @@ export interface Stores {
 export type OnDone = (failure: string | null) => void;
 
 export interface StoresStatus {
+  /** The budget of the volume with the least room. */
+  readonly space?: DiskBudget | undefined;
   /** The reason why JetStream's file storage is not working, or null if it is. */
   readonly failure: string | null;
   readonly syncs: number;

@@ -27,9 +27,15 @@ import type { StreamAccess } from "./stream-access.ts";
 export interface StorageBudget {
   /**
    * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is shrinking. Returns null if they
-   * do. The limits may be exceeded by `overdraftBytes`.
+   * do. The limits may be exceeded by `overdraftBytes`. A message that `isRemoval` may use the disk's
+   * reserve.
    */
-  mayStore(bytes: number, bytesInFlight: number, overdraftBytes: number): ApiError | null;
+  mayStore(
+    bytes: number,
+    bytesInFlight: number,
+    overdraftBytes: number,
+    isRemoval: boolean,
+  ): ApiError | null;
   /** Returns the number of bytes that may be stored without calling `mayStore`. */
   room(): number;
   /** Reports a change in the stream's usage. The values may be negative. */

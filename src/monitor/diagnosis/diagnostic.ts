@@ -66,6 +66,7 @@ export const checkNames = [
   "clock_skew",
   "disk_space",
   "disk_slow",
+  "set_aside",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

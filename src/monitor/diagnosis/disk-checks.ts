@@ -1,6 +1,7 @@
 // Checks the free space and the speed of the volume that holds this server's store.
 
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
+import type { AsideSize, StoresStatus } from "../../jetstream/public/status.ts";
 import type { DiskSpace } from "../../ports/disk.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { Finding } from "./diagnostic.ts";
@@ -48,21 +49,45 @@ export function* checkDiskSpeed({
   }
 }
 
-export function* checkDiskSpace({ free, total }: DiskSpace, isStopped: boolean): Iterable<Finding> {
+export function* checkDiskSpace(
+  { free, total }: DiskSpace,
+  isStopped: boolean,
+  budget?: StoresStatus["space"],
+): Iterable<Finding> {
+  const about = { check: "disk_space", subject: "disk" } as const;
   const percent = Math.round(100 * (1 - free / total));
   const isFull = free < (isStopped ? stoppingBytes : fullBytes);
-  if (total > 0 && (isFull || percent >= almostFullPercent)) {
+  if (budget?.isFull === true && !isStopped) {
+    yield {
+      ...about,
+      severity: "error",
+      problem: `the disk of the store is full except for its reserve of ${friendlyBytes(budget.reserveBytes)}: this server stores no new messages`,
+      advice:
+        "drain, purge or delete streams, lower their limits, or enlarge the volume; publishing then resumes by itself",
+    };
+  } else if (total > 0 && (isFull || percent >= almostFullPercent || budget?.isLow === true)) {
     const effect = isStopped
       ? "JetStream has stopped writing"
-      : "JetStream stops writing when it has no space left";
+      : "JetStream rejects publishes when only its reserve is left";
     yield {
-      check: "disk_space",
+      ...about,
       severity: isFull ? "error" : "warning",
-      subject: "disk",
       problem: `the disk of the store is ${percent}% full, with ${friendlyBytes(free)} of ${friendlyBytes(total)} free: ${effect}`,
       advice: isStopped
         ? "free some space on the volume or enlarge it; JetStream then resumes by itself"
         : "free some space on the volume or enlarge it, or set limits on the largest streams (max_age, max_bytes)",
+    };
+  }
+}
+
+export function* checkAsideData({ directory, bytes }: AsideSize): Iterable<Finding> {
+  if (bytes > 0) {
+    yield {
+      check: "set_aside",
+      severity: "warning",
+      subject: "disk",
+      problem: `${friendlyBytes(bytes)} of data that the cluster no longer uses are set aside in ${directory}`,
+      advice: `the server never deletes it; unless you need those messages, delete ${directory}, which is safe while the server runs`,
     };
   }
 }

@@ -32,7 +32,7 @@ import {
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
-import { checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
+import { checkAsideData, checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
 import { checkMemory } from "./memory-checks.ts";
 import { checkMetadata } from "./metadata-checks.ts";
@@ -153,7 +153,15 @@ export class LocalDiagnosis {
     // Measuring a volume that hangs could block the event loop.
     const space = speed[0]?.severity === "error" ? null : this.#view.storeSpace();
     const isStopped = jetStream === null || this.#view.spaceOutage() !== null;
-    return space === null ? speed : [...speed, ...checkDiskSpace(space, isStopped)];
+    if (space === null) {
+      return speed;
+    }
+    const aside = jetStream?.context.cluster?.status.asideSize();
+    return [
+      ...speed,
+      ...checkDiskSpace(space, isStopped, jetStream?.stores.status.space),
+      ...(aside === undefined ? [] : checkAsideData(aside)),
+    ];
   }
 
   get #fitness(): Fitness | null {

@@ -105,7 +105,7 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "publishes_rejected",
     "error",
     "message",
-    "the server is at its storage limit",
+    "the server is at its storage limit, or its disk or those of a quorum are full",
     "set limits on the largest streams (max_age, max_bytes), or raise the server's max_file or max_mem",
   ],
   accountStorage: [

@@ -97,6 +97,15 @@ const healthErrors: readonly (readonly [RegExp, Kind])[] = [
     },
   ],
   [
+    /stream catching up: the replica needs/,
+    {
+      check: "disk_space",
+      severity: "error",
+      advice:
+        "delete set-aside data or other files, shrink the streams, or enlarge the volume; the replica then catches up by itself",
+    },
+  ],
+  [
     /stream catching up$/,
     {
       check: "replica_lagging",

@@ -13,6 +13,7 @@ import type {
   KeyOrderStatus,
   ScrubStatus,
   SourceStatus,
+  StoresStatus,
 } from "../../jetstream/public/status.ts";
 import { firstSequenceOf } from "../../jetstream/public/status-json.ts";
 import type { JetStreamStats } from "../../system/jetstream-stats.ts";
@@ -137,6 +138,15 @@ const scrubColumns: Columns<ScrubStatus> = {
   read_errors: ["Segment files the scrubber could not read", (one) => one.readErrors, "counter"],
 };
 
+const spaceColumns: Columns<NonNullable<StoresStatus["space"]>> = {
+  room_bytes: ["Disk space that is left for new messages", (one) => one.roomBytes],
+  reserve_bytes: ["Disk space that is kept for purges and consumers", (one) => one.reserveBytes],
+  preallocated_bytes: [
+    "The part of the reserve that other programs cannot use",
+    (one) => one.preallocatedBytes,
+  ],
+};
+
 function* storageMetrics(
   scrape: Scrape,
   { syncTimes, stores, context, resources }: JetStreamView,
@@ -150,7 +160,14 @@ function* storageMetrics(
       view: inSeconds(times),
     })),
   );
-  const { scrub = null, deletions } = stores.status;
+  const { scrub = null, space = null, deletions } = stores.status;
+  const measured = Number.isFinite(space?.roomBytes) ? space : null;
+  yield* exposition.table("midge_storage_", spaceColumns, [measured], () => serverLabel);
+  if (context.cluster) {
+    const { bytes } = context.cluster.status.asideSize();
+    const help = "Size of the set-aside data, which only an operator deletes";
+    yield exposition.single(serverLabel, "midge_storage_set_aside_bytes", help, bytes);
+  }
   yield* exposition.table("midge_scrub_", scrubColumns, [scrub], () => serverLabel);
   if (context.tieredStorage) {
     const gauge = (name: string, help: string, value: number): string =>

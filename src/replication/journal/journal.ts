@@ -83,6 +83,7 @@ export class Journal {
   readonly owner: string;
   readonly found: Map<string, FoundGroup> = new Map();
   readonly #options: JournalOptions;
+  readonly #segmentBytes: number;
   readonly #owner: JournalOwner;
   readonly #wal: WalWriter;
   readonly #writer: BatchWriter;
@@ -136,6 +137,8 @@ export class Journal {
     const { deps, directory, sealer } = options;
     this.#options = options;
     this.#owner = owner;
+    this.#segmentBytes =
+      options.segmentBytes ?? Math.min(maxSegmentBytes, deps.space.maxSegmentBytes);
     this.#delay = new BatchDelay(deps.timers, () => this.flush());
     this.#writer = new BatchWriter(
       deps.checksum,
@@ -171,7 +174,7 @@ export class Journal {
         `Replication: the journal in ${directory} is truncated or damaged; the affected replicas do not vote until they have caught up with their peers`,
       );
     }
-    this.#wal = new WalWriter(deps, directory, options.segmentBytes ?? maxSegmentBytes, {
+    this.#wal = new WalWriter(deps, directory, this.#segmentBytes, {
       beforeSync: (opened, file) => this.#reserve(opened, file),
       onDurable: () => this.#onDurable(),
       onFailed: (reason) => this.#fail(reason),
@@ -305,6 +308,9 @@ export class Journal {
 
   /** Writes the pending changes, unless the journal is busy. */
   flush(): void {
+    if (this.#spares.length > 0 && this.#options.deps.space.isLow) {
+      this.#stopRecycling();
+    }
     if (this.#delay.isDue && !this.isBusy) {
       this.#attempt(this.#writeBatch);
     }
@@ -318,7 +324,7 @@ export class Journal {
     if (!isBusy) {
       this.#wal.trim();
     }
-    if (this.#quietRests === maxQuietRests) {
+    if (this.#quietRests === maxQuietRests || this.#options.deps.space.isLow) {
       this.#stopRecycling();
       this.#plannedAt = -1;
     }
@@ -351,12 +357,15 @@ export class Journal {
 
   /** Without this, an idle group would keep the segment of its last entry and all later ones. */
   #freeSegments(candidates: readonly number[]): void {
-    const { segmentBytes = maxSegmentBytes } = this.#options;
+    const segmentBytes = this.#segmentBytes;
     const current = this.#lastSegment;
     const sizes = candidates.map((number) => {
       const file = this.#files.get(number);
-      // A quiet journal also frees the space that it has not overwritten yet.
-      const bytes = this.#quietRests < maxQuietRests ? file?.end : file?.allocatedEnd;
+      // A quiet journal, or one that is low on space, also frees what it has not overwritten yet.
+      const bytes =
+        this.#quietRests < maxQuietRests && !this.#options.deps.space.isLow
+          ? file?.end
+          : file?.allocatedEnd;
       return { number, bytes: bytes ?? (number === current ? this.#recoveredEnd : segmentBytes) };
     });
     const groups = [...this.#groups.values()].filter(({ member }) => member !== noMember);
@@ -463,7 +472,8 @@ export class Journal {
 
   /** Passes a batch to the writer. Throws DiskError. */
   #write(): void {
-    const { deps, segmentBytes = maxSegmentBytes } = this.#options;
+    const { deps } = this.#options;
+    const segmentBytes = this.#segmentBytes;
     this.#hasRewrites = false;
     assert(this.#lastSegment < this.#nextSegment, "a new segment would replace an existing one");
     this.#raiseTermCeiling();
@@ -558,7 +568,7 @@ export class Journal {
     if (allocatedEnd + this.#reserveBytes / 4 <= this.#reservedIn(segment)) {
       return;
     }
-    const { segmentBytes = maxSegmentBytes } = this.#options;
+    const segmentBytes = this.#segmentBytes;
     const length = Math.max(allocatedEnd + this.#reserveBytes, file.size());
     // A full disk may refuse, and still have room for batches.
     if (failureOf(() => file.truncate(length)) === null) {
@@ -644,7 +654,8 @@ export class Journal {
   }
 
   #deleteRetired(below: number): void {
-    const { deps, directory, segmentBytes = maxSegmentBytes } = this.#options;
+    const { deps } = this.#options;
+    const segmentBytes = this.#segmentBytes;
     assert(below <= this.#firstSegment, "a segment in use would be deleted");
     for (const number of this.#retired.filter((one) => one < below)) {
       const file = this.#files.get(number);
@@ -654,7 +665,7 @@ export class Journal {
         this.#spares.length < maxSpares &&
         this.#quietRests < maxQuietRests;
       this.#cleanUp(() => {
-        if (file && isWanted && deps.disk.space(directory).free >= maxSpares * segmentBytes) {
+        if (file && isWanted && deps.space.roomBytes >= maxSpares * segmentBytes) {
           this.#spares.push(file.retire(deps));
         } else {
           deps.files.remove(this.#pathOf(number));

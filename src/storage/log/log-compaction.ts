@@ -12,7 +12,7 @@ import { coldRead } from "../segment/cold-reads.ts";
 import { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { SegmentRewriter } from "../segment/segment-rewriter.ts";
-import { isRemnant, isSparse, wouldShrink } from "../segment/segment-size.ts";
+import { copiedBytesOf, isRemnant, isSparse, wouldShrink } from "../segment/segment-size.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
@@ -25,6 +25,10 @@ const headDelayMillis = 5000;
 const pauseMillis = 1;
 /** The delay before a requested rewrite that failed is tried again. */
 const retryMillis = 10_000;
+/** On a volume that is low on space, a sparse active segment of this size is finished early. */
+const minReclaimedBytes = 32 * 1024;
+/** The delay before a compaction that did not fit on the volume is tried again. */
+const spaceRetryMillis = 500;
 const blocksPerStep = 16;
 /** This many bytes of restored records count as one block. */
 const restoredBytesPerBlock = 16 * 1024;
@@ -57,6 +61,8 @@ export interface CompactedLog {
   onMissing(sequence: number): void;
   /** True if records or a footer will still be written to the segment. */
   isUnfinished(segment: Segment): boolean;
+  /** Appends nothing more to the segment. */
+  finish(segment: Segment): void;
   replace(sources: readonly Segment[], by: Segment): void;
   /** Makes a change, which leads to a sync. */
   touch(path: null): void;
@@ -91,6 +97,8 @@ interface Work {
   readonly checkpointed: Checkpointed | null;
   /** Finished segments that are adjacent in the list. There is at least one. */
   readonly sources: readonly Segment[];
+  /** The expected size of the new file, which counts towards the disk budget. */
+  readonly bytes: number;
   readonly rewriter: SegmentRewriter;
   readonly file: DiskFile;
   /** The next segment (an index into `sources`) and block to copy. */
@@ -142,7 +150,19 @@ export class LogCompaction {
 
   /** Considers the segments that recovery has found. */
   start(): void {
+    this.#deps.space.reclaimers.add(this);
     if (this.#log.list.segments.some((segment) => this.#isMergeable(segment))) {
+      this.#schedule(delayMillis);
+    }
+  }
+
+  /** Called periodically while the volume is low on space. No new message may come to fill a segment. */
+  reclaim(): void {
+    const { last } = this.#log.list;
+    if (last !== undefined && last.end >= minReclaimedBytes && isSparse(last)) {
+      this.#attempt(() => this.#log.finish(last));
+    }
+    if (this.#head !== null) {
       this.#schedule(delayMillis);
     }
   }
@@ -199,6 +219,7 @@ export class LogCompaction {
 
   close(): void {
     this.#isOver = true;
+    this.#deps.space.reclaimers.delete(this);
     this.#timer.stop();
     this.#headTimer.close();
     this.#drop();
@@ -304,6 +325,15 @@ export class LogCompaction {
       }
       sources.push(segment);
     }
+    const { space } = this.#deps;
+    const available = space.availableFor("compaction") - space.compactionBytes;
+    while (sources.length > 2 && copiedBytesOf(sources) > available) {
+      sources.pop();
+    }
+    if (copiedBytesOf(sources) > Math.max(available, 0)) {
+      this.#schedule(spaceRetryMillis);
+      return null;
+    }
     return this.#newWork(sources, first, segments[start - 1], checkpointed);
   }
 
@@ -349,10 +379,12 @@ export class LogCompaction {
 
   /**
    * Limits and queues remove the oldest messages, so the first segment usually becomes empty, and is then deleted without a copy. It
-   * gets some time for that, and any time while its removed messages take less than half as much space as the log's live ones.
+   * gets some time for that, and any time while its removed messages take less than half as much space as the log's live ones,
+   * unless the volume is low on space.
    */
   #isSpared(segment: Segment): boolean {
-    const isWasteSmall = 2 * (segment.end - segment.liveBytes) < this.#log.liveBytes;
+    const isWasteSmall =
+      !this.#deps.space.isLow && 2 * (segment.end - segment.liveBytes) < this.#log.liveBytes;
     const isWaiting = this.#headTimer.isRunning;
     return segment === this.#head && !this.#wanted.has(segment) && (isWaiting || isWasteSmall);
   }
@@ -416,8 +448,11 @@ export class LogCompaction {
       nextSequence: first.firstSequence,
       previousEnd: before?.end ?? 0,
     });
+    const bytes = copiedBytesOf(sources);
+    this.#deps.space.compactionBytes += bytes;
     return {
       checkpointed,
+      bytes,
       sources,
       rewriter,
       file,
@@ -645,6 +680,7 @@ export class LogCompaction {
     );
     this.#assertAdjacent(work);
     this.#work = null;
+    this.#deps.space.compactionBytes -= work.bytes;
     work.file[Symbol.dispose]();
     files.close(first.path);
     disk.rename(work.file.path, first.path);
@@ -704,6 +740,7 @@ export class LogCompaction {
     const work = this.#work;
     this.#work = null;
     if (work !== null) {
+      this.#deps.space.compactionBytes -= work.bytes;
       work.file[Symbol.dispose]();
       failureOf(() => this.#deps.disk.remove(work.file.path));
     }

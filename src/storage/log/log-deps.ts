@@ -14,6 +14,7 @@ import type { SyncGate } from "../file/sync-gate.ts";
 import type { Rewriting } from "../rewriting.ts";
 import type { ColdReads } from "../segment/cold-reads.ts";
 import type { SegmentLimits } from "../segment/segment-size.ts";
+import type { DiskBudget } from "../space/disk-budget.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
 
 export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "random"> {
@@ -27,6 +28,7 @@ export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "rando
   readonly coldReads: ColdReads;
   readonly cache: BlockCache;
   readonly budget: MemoryBudget;
+  readonly space: DiskBudget;
   readonly group: GroupCommit;
   readonly assets: OpenAssets;
   readonly gate: SyncGate;

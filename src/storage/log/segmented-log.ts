@@ -555,7 +555,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#sync.makeDirectory();
       files.file(path, "create").writeAll([header, ...parts], 0);
       this.#sync.madeFile();
-    } else if (this.#isRelaxed || batch !== undefined) {
+    } else if (this.#isRelaxed || batch !== undefined || this.#deps.space.isLow) {
       files.file(path).writeAll(parts, start);
     } else {
       this.#ahead.write(files.file(path), parts, start, clock.monotonicMillis());

@@ -205,13 +205,16 @@ export class RedoLog implements Redo {
   }
 
   #create(): void {
-    const { disk, redoFileBytes } = this.#deps;
+    const { disk, space, redoFileBytes } = this.#deps;
     const path = this.#paths().find((free) => this.#files.every((used) => used.path !== free));
     if (path === undefined || this.#pause.isRunning || this.#isClosed) {
       return;
     }
     const failure = failureOf(() => {
-      if (disk.space(this.#directory).free < minFreeFiles * redoFileBytes) {
+      if (
+        Math.min(disk.space(this.#directory).free, space.roomBytes) <
+        minFreeFiles * redoFileBytes
+      ) {
         this.#pauseAfterError();
       } else {
         this.#beginFile(path);

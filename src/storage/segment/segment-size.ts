@@ -47,6 +47,11 @@ export function isSparse({ liveBytes, keptBytes, end }: Segment): boolean {
   return liveBytes * sparseShare < end && (end >= minSparseBytes || keptBytes > 0);
 }
 
+/** The size of a copy of the live records. In a compressed segment they may exceed its file. */
+export function copiedBytesOf(segments: readonly Segment[]): number {
+  return segments.reduce((sum, { liveBytes, end }) => sum + Math.min(liveBytes, end), 0);
+}
+
 /** Remnants are merged even if all their messages are live. Otherwise every message that outlives its neighbours would keep a file. */
 export function isRemnant(
   limits: SegmentLimits,

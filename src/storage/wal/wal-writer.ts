@@ -280,7 +280,7 @@ export class WalWriter {
   }
 
   #preallocate(opened: DiskFile, { file, position, length, sinceMillis }: Write): void {
-    if (!this.#pace.isFrequent) {
+    if (!this.#pace.isFrequent || this.#deps.space.isLow) {
       this.#zeroBytes = zeroStep.first;
       return;
     }

@@ -18,6 +18,7 @@ import { clockContract, cryptoContract, randomContract, timersContract } from ".
 const time = new SimulatedTime();
 const random = new SimulatedRandom(1);
 const disk = new SimulatedDisk({ random, timers: time, capacity: 1 << 30 });
+disk.canPreallocate = true;
 const directory = "/data";
 let isOver = false;
 

@@ -11,6 +11,7 @@ import type {
   FileAccess,
   FileLock,
   OnSynced,
+  Preallocation,
 } from "../../../src/ports/disk.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { isDirectory, isFile, SimulatedDirectory } from "./simulated-directory.ts";
@@ -50,6 +51,10 @@ export class SimulatedDisk implements Disk {
   fault: Fault = () => null;
   /** False for a file system that refuses direct writes. */
   canOverwrite: boolean | null = true;
+  /** Whether the file system can allocate space without writing it. */
+  canPreallocate = false;
+  /** The space of preallocated files, by path. Their contents are not simulated. */
+  readonly #preallocated: Map<string, number> = new Map();
   /** The file of each direct write in flight. */
   readonly overwriting: SimulatedFile[] = [];
   /** The files in which the failure of this instance left a direct write mixed with old data. */
@@ -141,6 +146,24 @@ export class SimulatedDisk implements Disk {
 
   // --- the Disk interface
 
+  readonly preallocation: Preallocation = {
+    allocatedBytes: (path) => this.#preallocated.get(path) ?? 0,
+    grow: (path, length) => {
+      if (this.canPreallocate) {
+        this.append(path);
+        const maxBytes = this.preallocation.allocatedBytes(path) + this.space().free;
+        this.#preallocate(path, Math.min(length, maxBytes));
+      }
+    },
+    shrink: (path, length) => this.#preallocate(path, length),
+  };
+
+  #preallocate(path: string, length: number): void {
+    this.#alive(path);
+    this.#used += length - this.preallocation.allocatedBytes(path);
+    this.#preallocated.set(path, length);
+  }
+
   shareFiles(_kept: number, giveUp: () => boolean): Disposable {
     this.#waiters.add(giveUp);
     return {
@@ -181,6 +204,9 @@ export class SimulatedDisk implements Disk {
 
   remove(path: string): void {
     const file = this.#file("remove", path);
+    if (this.#preallocated.has(path)) {
+      this.#preallocate(path, 0);
+    }
     this.#used -= file.size;
     this.#directoryOf(path).change([[nameOf(path), null]]);
   }
@@ -192,6 +218,8 @@ export class SimulatedDisk implements Disk {
       throw failure("rename", from, "ENOENT");
     }
     const [source, target] = [this.#directoryOf(from), this.#directoryOf(to)];
+    const replaced = this.#lookUp(to);
+    this.#used -= isFile(replaced) && replaced !== node ? replaced.size : 0;
     if (source === target) {
       source.change([
         [nameOf(from), null],
@@ -435,6 +463,10 @@ export class SimulatedDisk implements Disk {
     const found = new SimulatedDisk({ random: this.#random, timers, capacity }, root);
     found.#used = found.#count(root);
     found.canOverwrite = this.canOverwrite;
+    found.canPreallocate = this.canPreallocate;
+    for (const [path, length] of this.#preallocated) {
+      found.#preallocate(path, found.exists(path) ? length : 0);
+    }
     return found;
   }
 

@@ -1,4 +1,5 @@
-// A disk fills up and later gets space again. JetStream must resume without a restart, and keep every acknowledged message.
+// A disk without a preallocated reserve fills up, so that writes fail, and later gets space again.
+// JetStream must resume without a restart, and keep every acknowledged message.
 
 import { expect, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";
@@ -59,7 +60,14 @@ function fill(cluster: StreamCluster, at: number, leftBytes: number): void {
   disk.capacity = disk.capacity - disk.space().free + leftBytes;
 }
 
+/** The volume still reports some room, as Btrfs can, so the disk budget rejects no publish. */
+function fillUnnoticed(cluster: StreamCluster): void {
+  fill(cluster, 0, 0);
+  cluster.machine(0).disk.space = () => ({ free: 2 ** 25, total: 2 ** 26 });
+}
+
 function free(cluster: StreamCluster, at: number): void {
+  Reflect.deleteProperty(cluster.machine(at).disk, "space");
   Object.assign(cluster.machine(at).disk, { capacity: roomyBytes, fault: () => null });
 }
 
@@ -307,7 +315,7 @@ test.each([1, 3])("with a full disk, the first of %d servers is live and serves 
     await cluster.ask(0, "s", "stored", succeeded);
     await cluster.ask(0, "k", "displaced", succeeded);
     const { state } = await api(cluster, "STREAM.INFO.S");
-    fill(cluster, 0, 0);
+    fillUnnoticed(cluster);
     for (const subject of "sk") {
       expect((await cluster.client(0).request(subject, "x".repeat(500_000)))?.body).toContain(
         "10077",
@@ -346,7 +354,7 @@ test("a stream that is out of space serves no expired message, and its consumers
     for (const [at, subject] of [..."mmt"].entries()) {
       await cluster.ask(0, subject, `${at}`, succeeded);
     }
-    fill(cluster, 0, 0);
+    fillUnnoticed(cluster);
     for (const subject of "mt") {
       expect((await client.request(subject, "x".repeat(500_000)))?.body).toContain("10077");
     }

@@ -31,6 +31,19 @@ export function hasConsumerChanges(entry: Uint8Array): boolean {
   return entry[2] === 1;
 }
 
+/** Whether an entry of any kind stores messages. */
+export function hasMessages(entry: Uint8Array): boolean {
+  if (!isChanges(entry)) {
+    return entry[1] === entryKind.messages || entry[1] === entryKind.run;
+  }
+  const reader = new ChangesReader().open(entry);
+  let change = reader.nextOfStream();
+  while (change !== null && change.kind !== "append") {
+    change = reader.nextOfStream();
+  }
+  return change !== null;
+}
+
 export class ChangesReader {
   readonly #reader: VarintReader = new VarintReader(noBytes);
   #entry: Uint8Array = noBytes;

@@ -3,6 +3,7 @@
 // has it, and is marked as lost otherwise.
 
 import { VarintReader } from "../../../formats/varint-reader.ts";
+import type { GroupSpace } from "../../../replication/group-space.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { IdList } from "../../stream/publish/id-list.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
@@ -19,22 +20,41 @@ import { recordKind, snapshotTag } from "./stream-snapshot.ts";
  */
 const maxUnconfirmed = 65_536;
 
+const admissionStepBytes = 256 * 1024;
+
+type SnapshotSpace = Pick<GroupSpace, "admitSnapshot" | "shortage">;
+
 export class SnapshotReceiver {
   /** The log index that the snapshot's consumers reflect, if that is after the snapshot's index, and otherwise 0. */
   consumersIndex = 0;
+  /** True once a message did not fit on the disk. The removals before it have been applied. */
+  isRefused = false;
   readonly #stream: Stream;
+  readonly #space: SnapshotSpace | null;
+  /** An earlier attempt at this copy was refused, and has stored most of the IDs. */
+  readonly #isRetry: boolean;
+  /** The size of the sender's messages, and their disk space. Earlier releases send neither. */
+  #size = { bytes: 0, diskBytes: 0 };
+  /** The bytes that may be stored before the disk budget is asked again. */
+  #admittedBytes = 0;
   readonly #confirmRemoval: (first: number, last: number) => void;
   readonly #draft: MessageDraft = new MessageDraft();
   /** The first sequence that the snapshot has not described yet. */
   #next = 0;
   #listsLost = false;
 
-  constructor(stream: Stream, confirmRemoval: (first: number, last: number) => void) {
+  constructor(
+    stream: Stream,
+    confirmRemoval: (first: number, last: number) => void,
+    space: SnapshotSpace | null = null,
+  ) {
+    this.#space = space;
+    this.#isRetry = Boolean(space?.shortage);
     this.#stream = stream;
     this.#confirmRemoval = confirmRemoval;
   }
 
-  /** Returns false if the bytes cannot be understood. */
+  /** Returns false if the bytes cannot be understood, or if the snapshot is refused. */
   take(bytes: Uint8Array): boolean {
     if (bytes[0] === snapshotTag) {
       return this.#takeRecord(bytes[1], bytes.subarray(2));
@@ -48,6 +68,9 @@ export class SnapshotReceiver {
       return true;
     }
     if (entry.kind === "append") {
+      if (entry.endSequence > this.#stream.store.state.lastSequence && !this.#admit(bytes.length)) {
+        return false;
+      }
       this.#reach(entry.sequence);
       this.#next = entry.endSequence + 1;
     } else if (entry.kind === "skip") {
@@ -62,6 +85,19 @@ export class SnapshotReceiver {
       tier?.assumeErased(state.lastSequence);
     }
     return true;
+  }
+
+  /** The whole rest must fit, or a useless part of it would take the other streams' space. */
+  #admit(entryBytes: number): boolean {
+    this.#admittedBytes -= entryBytes;
+    if (this.#admittedBytes < 0 && this.#space !== null) {
+      const { bytes, diskBytes } = this.#size;
+      const missingShare = bytes === 0 ? 0 : 1 - this.#stream.store.state.bytes / bytes;
+      const neededBytes = Math.max(Math.ceil(missingShare * diskBytes), entryBytes);
+      this.isRefused = !this.#space.admitSnapshot(neededBytes);
+      this.#admittedBytes = admissionStepBytes;
+    }
+    return !this.isRefused;
   }
 
   #beforeObject({ object, removed }: AdoptEntry): void {
@@ -119,6 +155,8 @@ export class SnapshotReceiver {
         store.integrity?.markLost(at, end - 1);
         at = store.index.nextAbsent(end);
       }
+    } else if (kind === recordKind.size) {
+      this.#size = { bytes: reader.number(), diskBytes: reader.number() };
     } else if (kind === recordKind.consumersIndex) {
       this.consumersIndex = from;
     } else if (kind === recordKind.erased) {
@@ -133,10 +171,13 @@ export class SnapshotReceiver {
     const { duplicates, gone } = this.#stream.ids;
     const ids = new IdList([idBytesOf(body)]);
     const first = ids.sequence;
+    const known = duplicates.size;
     while (!ids.isAtEnd) {
       ids.moveTo(duplicates);
     }
-    gone?.learned(body, first);
+    if (!this.#isRetry || duplicates.size !== known) {
+      gone?.learned(body, first);
+    }
   }
 
   /** The sender has none of the messages from the last described sequence up to this one, and has not called them removed. */

@@ -74,6 +74,7 @@ export class StreamSnapshot implements SnapshotSource {
       write({ kind: "configure", config: stream.config }),
       // Tells the receiver that this snapshot lists its lost messages.
       lostRecord(0, 0),
+      sizeRecord(stream),
       ...(isUnused
         ? []
         : [write({ kind: "purge", filter: "", below: firstSequence, isFew: false })]),
@@ -332,6 +333,8 @@ export const recordKind = {
   consumersIndex: 7,
   /** 0, 0, and the history of the sender's terms. It comes first. Earlier releases ignore it, or read the zeros as an empty gap. */
   terms: 8,
+  /** 0, 0, the size of the sender's messages, and the disk space that they take. */
+  size: 9,
 } as const;
 
 const termsPrefix: Uint8Array = Uint8Array.of(snapshotTag, recordKind.terms, 0, 0);
@@ -371,6 +374,12 @@ function runRecords(
     return first < below;
   }, from);
   return records;
+}
+
+/** A tiered stream sends objects in place of most of its messages, so it announces no size. */
+function sizeRecord({ store }: Stream): Uint8Array {
+  const bytes = store.tier?.archive ? 0 : store.state.bytes;
+  return recordOf(recordKind.size, [0, 0, bytes, Math.max(store.diskBytes ?? bytes, 0)]);
 }
 
 function lastIdRecord({ store, ids }: Stream): Uint8Array {

@@ -8,6 +8,8 @@ import { Timer } from "../../../base/timer.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import type { LogOwner } from "../../../storage/log/log-owner.ts";
 import { SegmentedLog } from "../../../storage/log/segmented-log.ts";
+import { copiedBytesOf } from "../../../storage/segment/segment-size.ts";
+import type { DiskBudget } from "../../../storage/space/disk-budget.ts";
 import type { WalkPosition } from "../../../subjects/subject-walk.ts";
 import type { FileTier } from "../../tier/local/file-tier.ts";
 import { LazyTier } from "../../tier/local/lazy-tier.ts";
@@ -54,6 +56,7 @@ export class FileStore implements MessageStore {
   readonly #firstTimeRetry = new Timer();
   readonly index: MessageIndex;
   readonly search: MessageSearch = new MessageSearch(this);
+  readonly space: DiskBudget;
   readonly #log: SegmentedLog;
   readonly #deps: LogDeps;
   readonly #cost: CostKind;
@@ -85,6 +88,7 @@ export class FileStore implements MessageStore {
     this.firstRemovedAfterCrash = oldest?.firstSequence ?? Number.POSITIVE_INFINITY;
     this.#readErrors = new ReadErrorLog(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
+    this.space = context.deps.space;
     this.#log = new SegmentedLog(
       {
         deps,
@@ -238,6 +242,10 @@ export class FileStore implements MessageStore {
 
   fail(reason: string): void {
     this.#log.fail(reason);
+  }
+
+  get diskBytes(): number {
+    return copiedBytesOf(this.#log.list.segments);
   }
 
   get memoryBytes(): number {

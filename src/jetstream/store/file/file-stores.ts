@@ -26,10 +26,12 @@ import { checkCleanShutdown, markCleanShutdown } from "../../../storage/file/cle
 import { DirectoryRemoval } from "../../../storage/file/directory-removal.ts";
 import { JournalFile } from "../../../storage/file/journal-file.ts";
 import { journalPath } from "../../../storage/file/journal-format.ts";
+import { treeBytes } from "../../../storage/file/tree-size.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { makeStorage, type StorageOptions } from "../../../storage/make-storage.ts";
 import { RedoLog } from "../../../storage/redo/redo-log.ts";
 import { SmallFiles } from "../../../storage/small-files.ts";
+import type { StoreVolumes } from "../../../storage/space/store-volumes.ts";
 import { ArchiveDeletions } from "../../tier/archive/archive-deletions.ts";
 import { readArchive, tierDirectory } from "../../tier/local/tier-catalog.ts";
 import type { TieredStorage } from "../../tier/tiered-storage.ts";
@@ -58,6 +60,9 @@ export interface FileStoresOptions extends StorageOptions {
   readonly pages?: Pick<Memory, "release">;
   /** `<store_dir>/jetstream`. It is created if missing, and locked for this process. */
   readonly directory: string;
+
+  /** Finds the budgets of streams on other volumes than `space`. */
+  readonly volumes?: StoreVolumes | undefined;
 
   /** Bytes per second that the scrubber reads. 0, or no value, turns it off. */
   readonly scrubRate?: number;
@@ -157,6 +162,7 @@ class FileStores implements Stores {
       waits: gate.waits,
       syncTimes: group.syncTimes,
       disk: this.#deps.progress,
+      space: this.#options.volumes?.fullest,
       scrub: this.#scrubber?.status ?? null,
       deletions: this.archiveDeletions.status,
     };
@@ -170,7 +176,7 @@ class FileStores implements Stores {
       : [only]) {
       const streams = `${this.#accountPath(directory, account)}/${streamsDirectory}`;
       this.#sweep(streams);
-      for (const stream of this.#finishedIn(streams)) {
+      for (const stream of this.#finishedIn(streams, true)) {
         found.push(this.#findStream({ account, stream }));
       }
     }
@@ -222,8 +228,9 @@ class FileStores implements Stores {
       return this.#options.memory.openMessages(location, options);
     }
     const stream = this.#streamDirectory(location);
+    const space = this.#options.volumes?.locate(stream) ?? this.#deps.space;
     const context: FileStoreContext = {
-      deps: this.#deps,
+      deps: space === this.#deps.space ? this.#deps : { ...this.#deps, space },
       directory: `${stream}/${messagesDirectory}`,
       name: `${location.account}/${location.stream}`,
       sealer: this.#sealerOf(stream, contextOf(location), options.compression),
@@ -611,11 +618,12 @@ class FileStores implements Stores {
    * temporary configuration file, or at most a key and a replica marker. Any other asset without a configuration is kept and
    * reported.
    */
-  #finishedIn(parent: string): IteratorObject<string> {
+  #finishedIn(parent: string, areStreams = false): IteratorObject<string> {
     const { log } = this.#options;
     return this.#namesIn(parent).filter((name) => {
       const directory = this.#pathOf(parent, name);
-      const isUnfinished = this.#isUnfinished(directory);
+      const isUnfinished =
+        this.#isUnfinished(directory) || (areStreams && this.#isBlank(directory));
       if (isUnfinished) {
         log.notice(`JetStream: removing ${directory}, whose creation was never completed`);
         this.#removeDirectory(directory);
@@ -643,6 +651,14 @@ class FileStores implements Stores {
     const isInProgress = names.includes(`${descriptionName}${temporarySuffix}`);
     const hasMore = names.includes(consumersDirectory) || names.includes(messagesDirectory);
     return (isInProgress || isEmpty) && !hasMore;
+  }
+
+  /** Creating a stream on a full disk leaves files, but no byte in them. */
+  #isBlank(directory: string): boolean {
+    const { disk } = this.#options;
+    const description = `${directory}/${descriptionName}`;
+    const isEmpty = (path: string): boolean => atOnce(treeBytes(disk, path, 1)) === 0;
+    return (!disk.exists(description) || isEmpty(description)) && isEmpty(directory);
   }
 
   #sweep(directory: string): void {

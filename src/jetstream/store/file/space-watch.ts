@@ -2,8 +2,8 @@
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { Timer } from "../../../base/timer.ts";
+import type { DiskSpace } from "../../../ports/disk.ts";
 import type { Host } from "../../../ports/host.ts";
-import type { DiskSpace } from "../../disk-headroom.ts";
 
 /** JetStream restarts after a full disk when this much is free, or `minFreeShare` of a small volume. */
 const minResumeBytes = 16 * 1024 * 1024;
@@ -15,12 +15,12 @@ const stableMillis = 60_000;
 
 export class SpaceWatch {
   readonly #host: Pick<Host, "clock" | "timers">;
-  readonly #space: DiskSpace;
+  readonly #space: () => DiskSpace | null;
   readonly #timer = new Timer();
   #relapses = 0;
   #resumedMillis = Number.NEGATIVE_INFINITY;
 
-  constructor(host: Pick<Host, "clock" | "timers">, space: DiskSpace) {
+  constructor(host: Pick<Host, "clock" | "timers">, space: () => DiskSpace | null) {
     this.#host = host;
     this.#space = space;
   }

@@ -31,6 +31,7 @@ function emptyStore(): MemoryStore {
 }
 
 class Restored implements StreamRestore {
+  expectedBytes = 0;
   origins = new Uint8Array(0);
   onPersisted = (): null => null;
   onRemoved = (): void => undefined;

@@ -1,6 +1,8 @@
 // Defines the admission rules for sizes and limits: those of a message, a stream, an account and the server.
 
+import { utf8Text } from "../../../../base/bytes.ts";
 import type { RejectionCause } from "../../../../base/recent-rejections.ts";
+import { Fields, parseJsonObject } from "../../../../formats/json-fields.ts";
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { mqttLogStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
@@ -93,8 +95,12 @@ export function budgetRule(
   }
   const { bytesInFlight } = view;
   return (
-    budget.mayStore(draft.firstCost(storage), bytesInFlight, overdraftOf(draft, config)) ??
-    draft.countWithin(storage, room - bytesInFlight)
+    budget.mayStore(
+      draft.firstCost(storage),
+      bytesInFlight,
+      overdraftOf(draft, config),
+      isRemoval(draft),
+    ) ?? draft.countWithin(storage, room - bytesInFlight)
   );
 }
 
@@ -132,6 +138,27 @@ function countBelowLimits(draft: MessageDraft, config: StreamConfig, view: Strea
   }
   const count = maxBytes > 0 ? draft.countWithin(storage, maxBytes - view.bytes) : draft.total;
   return maxMessages > 0 ? Math.max(Math.min(count, maxMessages - view.messages), 1) : count;
+}
+
+/** The largest marker of a deleted key or object that a full disk accepts. */
+const maxMarkerBytes = 8 * 1024;
+
+/** Clients delete a key or an object by publishing a marker, and so does the expiry of a key. */
+function isRemoval(draft: MessageDraft): boolean {
+  const { headers } = draft;
+  return (
+    headers.count > 0 &&
+    draft.sizeOf(0) <= maxMarkerBytes &&
+    (headers.has(natsHeader.keyValueOperation) ||
+      headers.has(natsHeader.markerReason) ||
+      (headers.has(natsHeader.rollup) && isDeletedObject(draft)))
+  );
+}
+
+/** The metadata of a new object is rejected like its chunks, or it could describe missing ones. */
+function isDeletedObject(draft: MessageDraft): boolean {
+  const info = draft.subject.startsWith("$O.") ? parseJsonObject(utf8Text(draft.body)) : null;
+  return info?.ok === true && new Fields(info.value).boolean("deleted", false);
 }
 
 /** The most by which the MQTT session log may exceed the storage limits of its account and the server. */

@@ -1,0 +1,164 @@
+// Tracks the free space of one volume, and divides it into the room for new data and a reserve for
+// the work that frees space (decision 0103). Between two measurements it subtracts the bytes that
+// were written, so a publish reads no clock and makes no system call.
+
+import type { DiskSpace } from "../../ports/disk.ts";
+import { ReserveFile } from "./reserve-file.ts";
+import { preallocatedBytesOf, reserveBytesOf } from "./reserve-size.ts";
+
+/** The share of the reserve that each kind of write must leave. Any other write may use it all. */
+const keptShares = {
+  /** A message that was admitted while the volume had room for a part of it. */
+  lastMessage: 0.75,
+  /** A message that removes others, such as the marker of a deleted key. */
+  removal: 0.5,
+  /** A snapshot for a replica that the quorum needs. */
+  snapshot: 0.25,
+  /** Log entries for a replica that the quorum needs. A purge cannot commit before they do. */
+  entries: 0.125,
+  compaction: 0.125,
+} as const;
+
+export type ReserveUse = keyof typeof keptShares;
+
+/** The volume is measured again when this share of its room was written, or `minMeasureBytes`. */
+const measureShare = 1 / 8;
+const minMeasureBytes = 64 * 1024;
+/** A full volume accepts data again when its room is this share of the reserve. */
+const resumeShare = 1 / 32;
+/** This share of the reserve is released before any write fails, which would take a flush. */
+const unallocatedShare = 1 / 4;
+/** The reserve file grows by at most this much in a turn, because tmpfs clears its pages. */
+const maxGrowthBytes = 16 * 1024 * 1024;
+const minSegmentBytes = 1024 * 1024;
+
+export interface DiskBudgetDeps {
+  readonly reserve: ReserveFile;
+  /** Returns null if the volume cannot be measured, which imposes no limit. */
+  readonly space: () => DiskSpace | null;
+  /** True while a call to the file system could block the event loop. */
+  readonly isStalled: () => boolean;
+  readonly streamBytes: () => number;
+  /** Accepted messages that are still in write buffers. */
+  readonly buffers: { readonly writeBufferBytes: number };
+}
+
+const unmeasured: DiskBudgetDeps = {
+  reserve: new ReserveFile(null, ""),
+  space: () => null,
+  isStalled: () => false,
+  streamBytes: () => 0,
+  buffers: { writeBufferBytes: 0 },
+};
+
+export class DiskBudget {
+  /** Called when `isFull` has changed, possibly in the middle of a write. */
+  onChanged: () => void = () => undefined;
+  /** Called every second while `isLow`, to free the space of removed data without delay. */
+  readonly reclaimers: Set<{ reclaim(): void }> = new Set();
+  /** What the Raft entries in memory will add to the journal and to their streams. */
+  entryBytes = 0;
+  /** What the running snapshots have yet to store. Only other copies must leave that space. */
+  copyBytes = 0;
+  /** The size of the files that the running compactions write. */
+  compactionBytes = 0;
+  readonly #deps: DiskBudgetDeps;
+  #reserveBytes = 0;
+  /** The free space at the last measurement, with the reserve file. */
+  #measuredBytes = Number.POSITIVE_INFINITY;
+  #writtenBytes = 0;
+  #measureAfterBytes = Number.POSITIVE_INFINITY;
+  #isFull = false;
+
+  /** Without `deps`, space is unlimited. */
+  constructor(deps: DiskBudgetDeps = unmeasured) {
+    this.#deps = deps;
+    this.measure();
+  }
+
+  get reserveBytes(): number {
+    return this.#reserveBytes;
+  }
+
+  get preallocatedBytes(): number {
+    return this.#deps.reserve.bytes;
+  }
+
+  /** The space for new data. */
+  get roomBytes(): number {
+    return this.#isFull ? 0 : Math.max(this.#freeBytes - this.#reserveBytes, 0);
+  }
+
+  /** True while only the reserve is left. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** True while space is too scarce to be traded for speed. */
+  get isLow(): boolean {
+    return this.roomBytes < this.#reserveBytes / 2;
+  }
+
+  /** Space is freed a segment at a time, so the reserve must have room for several. */
+  get maxSegmentBytes(): number {
+    return this.#reserveBytes === 0
+      ? Number.POSITIVE_INFINITY
+      : Math.max(Math.floor(this.#reserveBytes / 4 / minSegmentBytes), 1) * minSegmentBytes;
+  }
+
+  /** The room, and the part of the reserve that this kind of write may use. */
+  availableFor(use: ReserveUse): number {
+    return this.#freeBytes - this.#reserveBytes * keptShares[use];
+  }
+
+  get #freeBytes(): number {
+    const pendingBytes = this.entryBytes + this.#deps.buffers.writeBufferBytes;
+    return this.#measuredBytes - this.#writtenBytes - pendingBytes;
+  }
+
+  wrote(bytes: number): void {
+    this.#writtenBytes += bytes;
+    if (this.#writtenBytes >= this.#measureAfterBytes && !this.#deps.isStalled()) {
+      this.measure();
+    }
+  }
+
+  measure(): void {
+    const { reserve, space, streamBytes } = this.#deps;
+    const found = space();
+    reserve.measure();
+    this.#reserveBytes = found === null ? 0 : reserveBytesOf(found.total, streamBytes());
+    this.#measuredBytes = (found?.free ?? Number.POSITIVE_INFINITY) + reserve.bytes;
+    this.#writtenBytes = 0;
+    const roomBytes = this.#freeBytes - this.#reserveBytes;
+    this.#measureAfterBytes = Math.max(roomBytes * measureShare, minMeasureBytes);
+    const isFull = roomBytes <= (this.#isFull ? this.#reserveBytes * resumeShare : 0);
+    if (isFull !== this.#isFull) {
+      this.#isFull = isFull;
+      this.onChanged();
+    }
+  }
+
+  /** Called when a write has found the volume full. Returns whether it should be repeated. */
+  release(attempt: number): boolean {
+    const isReleased = this.#deps.reserve.release(attempt);
+    this.measure();
+    return isReleased;
+  }
+
+  /** Moves the reserve file a step towards its proper size. Returns whether it has changed. */
+  adjustReserve(): boolean {
+    const { reserve, streamBytes } = this.#deps;
+    const wanted = preallocatedBytesOf(this.#reserveBytes, this.#measuredBytes, streamBytes());
+    const margin = this.#reserveBytes * unallocatedShare;
+    const free = this.#measuredBytes - reserve.bytes;
+    if (free < margin) {
+      return reserve.bytes > wanted - margin && reserve.resize(wanted - margin);
+    }
+    if (reserve.bytes > 2 * wanted) {
+      return reserve.resize(wanted);
+    }
+    const growth = Math.min(wanted - reserve.bytes, free - margin);
+    return growth > wanted / 32 && reserve.resize(reserve.bytes + Math.min(growth, maxGrowthBytes));
+  }
+}
