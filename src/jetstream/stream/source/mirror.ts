@@ -23,6 +23,7 @@ export class Mirror implements OriginSink {
   readonly kind = "mirror" as const;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
+  readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #draft: MessageDraft = new MessageDraft();
@@ -40,6 +41,7 @@ export class Mirror implements OriginSink {
     this.#position = new MirrorPosition(core, journal);
     this.source = source;
     this.consumerName = `JS_MIRROR_${hashOf(readerId(core))}`;
+    this.formerConsumerNames = [`JS_MIRROR_${hashOf(natsReaderId(core))}`];
     this.reader = new SourceReader(core, this);
   }
 
@@ -138,10 +140,15 @@ export class Mirror implements OriginSink {
 }
 
 /** Returns the input for naming this stream's consumers on its origins. It is stable across restarts. */
-export function readerId(core: StreamCore): string {
+export function natsReaderId(core: StreamCore, name: string = core.name): string {
   const { domain } = core.settings;
-  const id = `${bytesAsLatin1(core.name)} ${core.account}`;
+  const id = `${name} ${core.account}`;
   return domain === "" ? id : `${id} ${domain}`;
+}
+
+/** The id that all releases of Midge hash. It differs only if the stream's name is not ASCII. */
+export function readerId(core: StreamCore): string {
+  return natsReaderId(core, bytesAsLatin1(core.name));
 }
 
 /**

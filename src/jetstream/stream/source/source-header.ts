@@ -36,15 +36,23 @@ export const readerHeader = "Midge-Reader";
 /** In a flow control response: when the request arrived, in milliseconds on the reader's monotonic clock. */
 export const arrivalHeader = "Midge-Arrival";
 
-/** `<stream>[:<hash>][:C=<hash>] <filters> <destinations>` */
+/**
+ * The name under which a source's position is stored. It is that of nats-server, except for the
+ * hashes of a non-ASCII API prefix or consumer name.
+ */
 export function sourceIndexName(source: StreamSourceConfig, hashOf: HashOf): string {
+  return natsIndexName(source, (text) => hashOf(bytesAsLatin1(text)));
+}
+
+/** `<stream>[:<hash>][:C=<hash>] <filters> <destinations>` */
+export function natsIndexName(source: StreamSourceConfig, hashOf: HashOf): string {
   const { external, consumer, filterSubject, subjectTransforms } = source;
   let name = source.name;
   if (external !== null) {
-    name += `:${hashOf(bytesAsLatin1(external.api))}`;
+    name += `:${hashOf(external.api)}`;
   }
   if (consumer !== null) {
-    name += `:C=${hashOf(bytesAsLatin1(consumer.name))}`;
+    name += `:C=${hashOf(consumer.name)}`;
   }
   if (subjectTransforms.length === 0) {
     return `${name} ${filterSubject || everything} ${everything}`;

@@ -203,7 +203,7 @@ export class Origins {
   }
 
   #openPositions(): SourcePositions {
-    this.#positions ??= new SourcePositions(this.#core, this.#openJournal());
+    this.#positions ??= new SourcePositions(this.#core, this.#openJournal(), this.#deps.hashOf);
     return this.#positions;
   }
 

@@ -11,7 +11,13 @@ import { attemptRead } from "../../store/unreadable.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import type { OriginJournal } from "./origin-journal.ts";
-import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
+import {
+  type HashOf,
+  natsIndexName,
+  parseSourceHeader,
+  type SourcePosition,
+  sourceIndexName,
+} from "./source-header.ts";
 
 /** The longest delay between a change and its entry. */
 const writeAfterMillis = 1_000;
@@ -49,6 +55,8 @@ interface HeaderSearch {
 export class SourcePositions {
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
+  /** Translates the index names in the headers and positions of a stream from nats-server. */
+  readonly #ownNames: ReadonlyMap<string, string>;
   /** By index name, according to the applied entries. */
   readonly #positions: Positions = new Map();
   /** While this server reads the sources: the positions including the proposed entries. */
@@ -64,8 +72,11 @@ export class SourcePositions {
   /** The last sequence of this stream that the journal accounts for. */
   #journaledUpTo: number | null = null;
 
-  constructor(core: StreamCore, journal: OriginJournal) {
+  constructor(core: StreamCore, journal: OriginJournal, hashOf: HashOf) {
     this.#core = core;
+    this.#ownNames = new Map(
+      core.config.sources.map((one) => [natsIndexName(one, hashOf), sourceIndexName(one, hashOf)]),
+    );
     this.#journal = journal;
     this.#isFollowed = core.store.state.lastSequence === 0;
   }
@@ -91,7 +102,8 @@ export class SourcePositions {
     const { missing, seen } = search;
     const visit = (header: SourcePosition): boolean => {
       const isOf = (name: string): boolean => streamOf(name) === header.stream;
-      const names = header.indexName === "" ? [...missing].filter(isOf) : [header.indexName];
+      const names =
+        header.indexName === "" ? [...missing].filter(isOf) : [this.#ownName(header.indexName)];
       for (const name of names.filter(
         (one) => missing.has(one) || (search.extra > 0 && !seen.has(one)),
       )) {
@@ -129,6 +141,10 @@ export class SourcePositions {
     }
     this.#isDirty = false;
     this.stop();
+  }
+
+  #ownName(indexName: string): string {
+    return this.#ownNames.get(indexName) ?? indexName;
   }
 
   #searchFor(indexNames: readonly string[]): HeaderSearch {
@@ -285,7 +301,12 @@ export class SourcePositions {
       ) {
         const seenMillis = typeof seen === "number" ? seen : 0;
         const startMicros = typeof start === "number" ? start : 0;
-        this.#positions.set(textOfLatin1(name), { sequence, identity, seenMillis, startMicros });
+        this.#positions.set(this.#ownName(textOfLatin1(name)), {
+          sequence,
+          identity,
+          seenMillis,
+          startMicros,
+        });
       }
     }
     return upTo;

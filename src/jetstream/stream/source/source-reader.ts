@@ -82,8 +82,8 @@ export interface OriginSink {
   readonly source: StreamSourceConfig;
   /** The name of the consumer to create on the origin. A suffix may be appended to it. */
   readonly consumerName: string;
-  /** The name that releases before 1.0 used, if it differs. */
-  readonly formerConsumerName?: string;
+  /** The names that nats-server and earlier releases use, which may include the current one. */
+  readonly formerConsumerNames: readonly string[];
   /** The origin sequence of the last stored message, or 0 if there is none. */
   readonly position: number;
   /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
@@ -431,11 +431,13 @@ export class SourceReader implements Subscriber {
       { deliver: this.#core.guarded((message) => this.deliver(message)) },
     );
     this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());
-    const { formerConsumerName } = this.#sink;
-    if (this.#isDurable && formerConsumerName !== undefined && !this.#hasDeletedFormer) {
+    const { consumerName, formerConsumerNames } = this.#sink;
+    if (this.#isDurable && !this.#hasDeletedFormer) {
       // Such a consumer is durable. Left behind, it would keep an interest stream from ever removing a message.
       this.#hasDeletedFormer = true;
-      this.#deleteConsumer(formerConsumerName);
+      for (const name of formerConsumerNames.filter((one) => one !== consumerName)) {
+        this.#deleteConsumer(name);
+      }
     }
   }
 

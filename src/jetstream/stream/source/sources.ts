@@ -12,9 +12,9 @@ import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { backedUpSource } from "./carried-positions.ts";
-import { fillFromOrigin, readerId } from "./mirror.ts";
+import { fillFromOrigin, natsReaderId, readerId } from "./mirror.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
-import { type HashOf, sourceHeader, sourceIndexName } from "./source-header.ts";
+import { type HashOf, natsIndexName, sourceHeader, sourceIndexName } from "./source-header.ts";
 import type { SourcePositions } from "./source-positions.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
 import type { OriginConsumer } from "./source-request.ts";
@@ -110,7 +110,7 @@ class Source implements OriginSink {
   readonly kind = "source" as const;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
-  readonly formerConsumerName: string;
+  readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #indexName: string;
@@ -128,7 +128,7 @@ class Source implements OriginSink {
     this.source = source;
     this.#indexName = indexName;
     this.consumerName = names.current;
-    this.formerConsumerName = names.former;
+    this.formerConsumerNames = names.former;
     this.#positions = positions;
     this.reader = new SourceReader(core, this);
   }
@@ -187,12 +187,12 @@ export function nameInHeaders(indexName: string): string {
 
 interface ConsumerNames {
   readonly current: string;
-  readonly former: string;
+  readonly former: readonly string[];
 }
 
 /**
  * Sources of the same origin stream need distinct consumer names. An only source gets a name that does not depend on its filters.
- * The name is the one that nats-server uses, so that an imported stream takes over its durable consumer on the origin.
+ * For ASCII, the name is the one that nats-server uses, so that an imported stream takes over its durable consumer on the origin.
  */
 function consumerNames(
   core: StreamCore,
@@ -202,8 +202,10 @@ function consumerNames(
   hashOf: HashOf,
 ): ConsumerNames {
   const isOnly = all.filter(({ name }) => name === config.name).length === 1;
-  const id = readerId(core);
-  const nameOf = (base: string): string =>
-    `JS_SRC_${hashOf(isOnly ? base : `${base} ${bytesAsLatin1(indexName)}`)}`;
-  return { current: nameOf(hashOf(id)), former: nameOf(id) };
+  const nameOf = (base: string, source: string): string =>
+    `JS_SRC_${hashOf(isOnly ? base : `${base} ${source}`)}`;
+  const [id, own] = [readerId(core), bytesAsLatin1(indexName)];
+  const ofNatsServer = nameOf(hashOf(natsReaderId(core)), natsIndexName(config, hashOf));
+  // Releases before 1.0 did not hash the id first.
+  return { current: nameOf(hashOf(id), own), former: [nameOf(id, own), ofNatsServer] };
 }

@@ -129,6 +129,17 @@ test("a source's position is persisted when the stream closes", async () => {
   expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
 });
 
+test("a source in a non-ASCII domain resumes from the header that nats-server wrote", () => {
+  // The rig hashes a name to its length, so the first prefix yields nats-server's hash of the second.
+  const [ascii, api] = ["$JS.zurich.API", "$JS.zürich.API"];
+  const rig = new SourceRig();
+  const [first, remote] = [new OriginTwin(rig, ascii), new OriginTwin(rig, api)];
+  rig.restart({ sources: [{ ...origin, external: { api: ascii, deliver: "" } }] });
+  first.deliver({ streamSequence: 7, consumerSequence: 1 });
+  rig.restart({ sources: [{ ...origin, external: { api, deliver: "" } }] });
+  expect(remote.last.config["opt_start_seq"]).toBe(8);
+});
+
 test("a re-created origin is sourced from its beginning", () => {
   const rig = new SourceRig();
   rig.origin.identity = "one";
