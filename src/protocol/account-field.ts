@@ -1,5 +1,5 @@
-// Converts between an account's name and its field in the lines of routes and gateways. A
-// configured name may contain separators, which are sent as their Unicode control pictures.
+// Converts between an account's name and its form in system subjects and on routes and gateways.
+// A configured name may contain separators, which are sent as their Unicode control pictures.
 
 const firstPicture = 0x2400;
 

@@ -6,6 +6,7 @@ import { PendingTable } from "../base/pending-table.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
+import { accountField } from "../protocol/account-field.ts";
 import type { SystemParts } from "./replies.ts";
 import type { AccountTraffic, LinkGroup } from "./server-stats.ts";
 
@@ -30,8 +31,8 @@ export class AccountCounts implements Disposable {
   announceChange(account: string): void {
     if (account !== globalAccountName) {
       this.announce(account, [
-        `$SYS.SERVER.ACCOUNT.${account}.CONNS`,
-        `$SYS.ACCOUNT.${account}.SERVER.CONNS`,
+        `$SYS.SERVER.ACCOUNT.${accountField(account)}.CONNS`,
+        `$SYS.ACCOUNT.${accountField(account)}.SERVER.CONNS`,
       ]);
     }
   }
@@ -39,7 +40,7 @@ export class AccountCounts implements Disposable {
   /** Makes older servers in other clusters switch the account to interest-only mode. */
   announceLeafnode(account: string): void {
     const { channel, stamps } = this.#deps;
-    const subject = `$SYS.ACCOUNT.${account}.LEAFNODE.CONNECT`;
+    const subject = `$SYS.ACCOUNT.${accountField(account)}.LEAFNODE.CONNECT`;
     channel.publish(subject, goJson({ server: stamps.next(), acc: account }));
   }
 

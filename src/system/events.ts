@@ -8,6 +8,7 @@ import type {
 import type { ConnectionListener } from "../broker/connection/connection-registry.ts";
 import { goJson, omitEmpty } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
+import { accountField } from "../protocol/account-field.ts";
 import { type AccountCounts, countOf } from "./account-counts.ts";
 import type { SystemParts } from "./replies.ts";
 
@@ -38,7 +39,7 @@ export class SystemEvents implements ConnectionListener {
   onConnected(connection: ConnectionRecord): void {
     const { channel, counts } = this.#deps;
     counts.announceChange(connection.account);
-    const subject = `$SYS.ACCOUNT.${connection.account}.CONNECT`;
+    const subject = `$SYS.ACCOUNT.${accountField(connection.account)}.CONNECT`;
     if (channel.hasInterest(subject)) {
       const head = this.#head(connectType, this.#deps.clock.wallNanos());
       channel.publish(subject, goJson({ ...head, client: clientBody(connection, null) }));
@@ -69,7 +70,7 @@ export class SystemEvents implements ConnectionListener {
 
   /** Called when a connection that never authenticated has closed. */
   onRefusedClosed(connection: ClosedConnectionRecord): void {
-    const subject = `$SYS.ACCOUNT.${connection.account}.DISCONNECT`;
+    const subject = `$SYS.ACCOUNT.${accountField(connection.account)}.DISCONNECT`;
     this.#sendDisconnect(subject, connection, connection.stopNanos, connection.reason);
   }
 

@@ -5,6 +5,7 @@ import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
 import { omitEmpty } from "../formats/go-json.ts";
+import { accountOfField } from "../protocol/account-field.ts";
 import { headerValue } from "../protocol/headers.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";
@@ -30,7 +31,10 @@ export class InfoRequests implements Disposable {
   constructor(deps: InfoRequestDeps) {
     this.#deps = deps;
     this.#onHere("$SYS.REQ.USER.*.INFO", (message) =>
-      this.#replyWithUserInfo(message, message.subject.split(".")[accountToken] ?? ""),
+      this.#replyWithUserInfo(
+        message,
+        accountOfField(message.subject.split(".")[accountToken] ?? ""),
+      ),
     );
     this.#onHere("$SYS.REQ.USER.INFO", (message) =>
       this.#replyWithUserInfo(message, deps.systemAccount),

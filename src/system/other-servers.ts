@@ -6,6 +6,7 @@ import type { PassingMessage } from "../broker/message.ts";
 import { goJson } from "../formats/go-json.ts";
 import { Fields, parseJsonObject } from "../formats/json-fields.ts";
 import type { Log } from "../ports/log.ts";
+import { accountField } from "../protocol/account-field.ts";
 import type { SystemParts } from "./replies.ts";
 
 const sweepMillis = 90_000;
@@ -84,7 +85,9 @@ export class OtherServers implements Disposable {
   /** Requests the account's connection counts from other servers. Called when it gets its first local connection. */
   askFor(account: string): void {
     const body = goJson({ server: this.#deps.stamps.next(), acc: account });
-    this.#deps.channel.publish(`$SYS.REQ.ACCOUNT.${account}.CONNS`, body, { reply: this.#answers });
+    this.#deps.channel.publish(`$SYS.REQ.ACCOUNT.${accountField(account)}.CONNS`, body, {
+      reply: this.#answers,
+    });
   }
 
   #on(subject: string, onMessage: (message: PassingMessage) => void): void {

@@ -4,6 +4,7 @@
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goJson } from "../formats/go-json.ts";
+import { accountOfField } from "../protocol/account-field.ts";
 import type { AccountCounts } from "./account-counts.ts";
 import { matchesServerFilter, OptionReader } from "./option-reader.ts";
 import { type PageName, type PageReply, type PageSource, serverPages } from "./page-source.ts";
@@ -162,7 +163,7 @@ export class SystemRequests implements Disposable {
 }
 
 function accountOf(request: Request): string {
-  return request.subject.split(".")[accountToken] ?? "";
+  return accountOfField(request.subject.split(".")[accountToken] ?? "");
 }
 
 /** Returns null for an action that succeeded, whose reply has no data. */

@@ -1,6 +1,8 @@
 // Lists the services that the system account exports, and the implicit imports through which every other account can request
 // information about itself.
 
+import { accountField } from "../protocol/account-field.ts";
+
 export interface SystemImport {
   /** The subject in the importing account. */
   readonly local: string;
@@ -28,13 +30,13 @@ export const systemExports: readonly SystemExport[] = [
 
 /** The system account sends requests directly, and needs an import only for user info, to identify the requester. */
 export function systemImportsOf(account: string, isSystem: boolean): readonly SystemImport[] {
-  const own = `$SYS.REQ.USER.${account}.INFO`;
+  const own = `$SYS.REQ.USER.${accountField(account)}.INFO`;
   const user = { local: userInfo, remote: own, sharesRequester: true };
   if (isSystem) {
     return [user];
   }
-  const connections = `$SYS.REQ.ACCOUNT.${account}.CONNZ`;
-  const statistics = `$SYS.REQ.ACCOUNT.${account}.STATZ`;
+  const connections = `$SYS.REQ.ACCOUNT.${accountField(account)}.CONNZ`;
+  const statistics = `$SYS.REQ.ACCOUNT.${accountField(account)}.STATZ`;
   return [
     { local: "$SYS.REQ.ACCOUNT.PING.CONNZ", remote: connections, sharesRequester: false },
     { local: "$SYS.REQ.SERVER.PING.CONNZ", remote: connections, sharesRequester: false },

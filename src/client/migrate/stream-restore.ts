@@ -71,7 +71,7 @@ export function requireRestorable(
   target: Side,
   { sequence, subject, headers, payload }: Message,
 ): void {
-  if (subject.includes("\ufffd")) {
+  if (subject.toWellFormed().includes("\ufffd")) {
     throw migrationError(`the subject of message ${sequence} is not valid UTF-8`);
   }
   const size = headers.length + payload.length;

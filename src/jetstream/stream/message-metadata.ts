@@ -12,6 +12,9 @@ import { copyLinesBut, hasLine } from "./header-lines.ts";
 const firstCapacity = 512;
 const noBytes: Uint8Array = new Uint8Array(0);
 const lineEnd: Uint8Array = utf8Bytes("\r\n");
+const separators: Uint8Array = utf8Bytes(" \t\r\n");
+const space = 0x20;
+const underscore = 0x5f;
 const bareBlock: Uint8Array = utf8Bytes("NATS/1.0\r\n");
 const subjectKey: Uint8Array = utf8Bytes("Nats-Subject: ");
 const sequenceKey: Uint8Array = utf8Bytes("Nats-Sequence: ");
@@ -105,7 +108,7 @@ export class MessageMetadata {
 
   subject(bytes: Uint8Array, start: number, length: number): void {
     this.#append(subjectKey);
-    this.#range(bytes, start, length);
+    this.#storedSubject(bytes, start, length);
     this.#append(lineEnd);
   }
 
@@ -150,12 +153,14 @@ export class MessageMetadata {
     this.length = writeText(text, this.bytes, this.length);
   }
 
-  #range(bytes: Uint8Array, start: number, length: number): void {
+  /** Like the fabric, writes `_` for each separator in a stored subject. */
+  #storedSubject(bytes: Uint8Array, start: number, length: number): void {
     this.#reserve(length);
     const to = this.bytes;
     let at = this.length;
     for (let from = start; from < start + length; from++) {
-      to[at++] = bytes[from] ?? 0;
+      const byte = bytes[from] ?? 0;
+      to[at++] = byte <= space && separators.includes(byte) ? underscore : byte;
     }
     this.length = at;
   }

@@ -35,6 +35,7 @@ import {
   type LinkOptions,
   linkKind,
 } from "../../wasm/fabric-links.ts";
+import { labelField } from "../../wasm/field-guard.ts";
 import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
 import {
   areShared,
@@ -264,7 +265,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   get linkOptions(): LinkOptions {
     return {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
-      cluster: this.remoteCluster === "" ? this.remoteName : this.remoteCluster,
+      cluster: this.remoteCluster === "" ? labelField(this.remoteName) : this.remoteCluster,
       namesAccount: false,
       takesOrigin: false,
       isIsolated: this.isIsolated,
