@@ -1,6 +1,7 @@
 // Generates a script of JetStream API requests and publishes from a seed. The script does not depend on the deployment that
 // runs it, and all its durations are long enough that nothing expires.
 
+import { mixedBytes } from "../../support/renaming/words.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 
 export type Json = Record<string, unknown>;
@@ -49,8 +50,8 @@ export interface ApiScript {
   readonly steps: readonly Step[];
 }
 
-export const streamNames: readonly string[] = ["A", "B", "C"];
-const consumerNames: readonly string[] = ["x", "y", "z"];
+export const streamNames: readonly string[] = ["A", "B", `C${mixedBytes}`];
+const consumerNames: readonly string[] = ["x", "y", `z${mixedBytes}`];
 const hour = 3600e9;
 
 export class ScriptGenerator {

@@ -2,15 +2,16 @@
 // failures, each subscriber receives each message once and in its publisher's order, and each queue group receives it once.
 // During failures messages may be lost but never duplicated, and the cluster must recover within a bounded time.
 
+import { mixedBytes } from "../../support/renaming/words.ts";
 import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import { addressOf, ClusterWorld, type World } from "./cluster-world.ts";
 import { partitionLastingly, probeSubject } from "./lasting-partition.ts";
 
 const rounds = 8;
-const subjects = ["a", "b", "b.c", "a.c.d"];
-const patterns = ["a", "b", "b.*", "a.>", ">", "b.c", "*.c"];
-const groups = ["", "", "q", "r"];
+const subjects = ["a", "b", `b.${mixedBytes}`, "a.\xff.d"];
+const patterns = ["a", "b", "b.*", "a.>", ">", `b.${mixedBytes}`, `*.${mixedBytes}`];
+const groups = ["", "", "q", mixedBytes];
 const maxMessages = 6;
 const settleMillis = 400;
 /** Long enough for PINGs to detect lost connections, and for configured addresses to be redialled. */

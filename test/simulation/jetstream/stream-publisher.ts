@@ -1,10 +1,11 @@
 // Simulates a client that publishes single messages and atomic batches to the stream, and retries each until it is acknowledged.
 
+import { mixedBytes } from "../../support/renaming/words.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { fail, idOf, type Published } from "./stream-ledger.ts";
 import type { StreamPlay } from "./stream-play.ts";
 
-const subjects = ["s.a", "s.b", "s.c"] as const;
+const subjects = ["s.a", "s.\xff", `s.${mixedBytes}`] as const;
 const duplicateInBatch = 10_201;
 
 interface Answer {

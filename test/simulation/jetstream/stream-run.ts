@@ -310,7 +310,7 @@ export class StreamRun {
     }
     const contents = answers.slice(0, -1).map(({ headers, body }) => ({
       sequence: Number(/Nats-Sequence: (\d+)/.exec(headers)?.[1]),
-      subject: /Nats-Subject: (\S+)/.exec(headers)?.[1] ?? "",
+      subject: /Nats-Subject: (.+)/.exec(headers)?.[1] ?? "",
       body,
     }));
     this.#play.note(`the stream has ${contents.length} messages`);

@@ -14,6 +14,9 @@ const faultsPerRun = 5;
 const stepMillis = 150;
 const window = 4;
 
+/** The first level of the devices' topics: the three bytes of a character whose low byte is LF. */
+const root: string = Buffer.from("上").toString("latin1");
+
 /** Publishes numbered messages on its own topic, and subscribes to those of all devices. */
 class RunDevice {
   readonly name: string;
@@ -53,7 +56,7 @@ class RunDevice {
       this.#reconnect(random.below(3), random.isOne(2));
     } else if (this.#isAccepted && mayPublish && this.#unfinished.size < window) {
       this.published += 1;
-      const sent = publishPacket(`run/${this.name}`, String(this.published), {
+      const sent = publishPacket(`${root}/${this.name}`, String(this.published), {
         qos: this.qos,
         id: this.published,
       });
@@ -88,9 +91,10 @@ class RunDevice {
       }
       wire.send(publishPacket(`state/${this.name}`, "here", { retain: true }));
       wire.send(
-        [...this.#unfinished.values(), this.isSubscribed ? "" : subscribePacket("run/+", 2)].join(
-          "",
-        ),
+        [
+          ...this.#unfinished.values(),
+          this.isSubscribed ? "" : subscribePacket(`${root}/+`, 2),
+        ].join(""),
       );
     } else if (type === 3) {
       this.#onMessage(wire, received);
@@ -142,7 +146,7 @@ export class MqttRun {
   }
 
   async #playFaults(world: MqttWorld): Promise<void> {
-    const stream = { name: "S", subjects: ["run.a", "run.b"], num_replicas: 3 };
+    const stream = { name: "S", subjects: [`${root}.a`, `${root}.b`], num_replicas: 3 };
     const admin = await world.nats();
     await world.request(admin, "$JS.API.STREAM.CREATE.S", stream);
     admin.close();
@@ -294,7 +298,7 @@ async function storedProblems(
   const { subjects } = state as { subjects: Record<string, number> };
   const problems: string[] = [];
   for (const { name, qos, published } of devices.slice(0, 2)) {
-    const stored = subjects[`run.${name}`] ?? 0;
+    const stored = subjects[`${root}.${name}`] ?? 0;
     if (stored < published || (qos === 2 && stored > published)) {
       problems.push(`the stream has ${stored} of ${published} from ${name}`);
     }

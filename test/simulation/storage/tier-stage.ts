@@ -31,6 +31,7 @@ import { objectKey, TieredStorage } from "../../../src/jetstream/tier/tiered-sto
 import { messageLength, writeMessage } from "../../../src/storage/log/record.ts";
 import { RecordChecksum } from "../../../src/storage/log/record-checksum.ts";
 import { Checksum } from "../../../src/wasm/checksum.ts";
+import { mixedWord } from "../../support/renaming/words.ts";
 import { KeptLog } from "../../unit/broker/broker-rig.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedObjectStore } from "../host/simulated-object-store.ts";
@@ -44,7 +45,7 @@ export const formatDeps: ObjectFormatDeps = {
   checksum: new RecordChecksum(Checksum.shared(checksumModule())),
   copyBytes,
 };
-const subjects = ["a.1", "a.2", "a.3", "b.1", "b.2", "rare"] as const;
+const subjects = ["a.1", "a.2", `a.${mixedWord}`, "b.\udcff", "b.2", "rare"] as const;
 const filters = [[], ["a.1"], ["rare"], ["a.*"], ["b.2", "rare"], ["none"]].map(
   (patterns) => new SubjectFilter(patterns),
 );

@@ -1,5 +1,6 @@
 // Writes the configuration files for a plan: one per server, and one for the single server that serves as the oracle.
 
+import { mixedBytes, mixedWord } from "../../support/renaming/words.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import {
   innerSubject,
@@ -11,9 +12,9 @@ import {
 } from "./topology-plan.ts";
 
 /** The last token of the subjects that links may deny. */
-export const secretKey = "secret";
+export const secretKey: string = `secret${mixedBytes}`;
 /** The last token of the subjects that restricted users may neither publish nor receive. */
-export const restrictedKey = "b";
+export const restrictedKey: string = mixedBytes;
 export const pullSubject = "next";
 
 export function userOf(account: string, isRestricted: boolean): string {
@@ -84,7 +85,7 @@ function allNames(topic: Topic, key: string): readonly string[] {
 function deniedSubjects({ topics }: Plan, site: Site): readonly string[] {
   return topics
     .filter(({ deniedAt }) => deniedAt === site)
-    .flatMap((topic) => allNames(topic, secretKey));
+    .flatMap((topic) => allNames(topic, `secret${mixedWord}`));
 }
 
 function userEntry(name: string, denied: readonly string[]): string {
@@ -104,9 +105,9 @@ function accountBody(plan: Plan, site: Site | null, name: string): string {
   const users = [
     userEntry(userOf(name, false), []),
     userEntry(userOf(name, true), [
-      `"*.${restrictedKey}"`,
-      `"in.*.${restrictedKey}"`,
-      `"*.${restrictedKey}.x"`,
+      `"*.${mixedWord}"`,
+      `"in.*.${mixedWord}"`,
+      `"*.${mixedWord}.x"`,
     ]),
     ...children.map((child) =>
       userEntry(linkUser(child, name), child.number % 2 === 1 ? deniedSubjects(plan, child) : []),
