@@ -17,15 +17,17 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { executableName } from "./targets.ts";
 
 const root: string = resolve(import.meta.dir, "..");
 const directory: string = mkdtempSync(join(tmpdir(), "midge-smoke-"));
-const program: string = join(directory, "nats-server");
-const [executable = join(root, "dist", "midge"), ...runner] = process.argv.slice(2);
+const program: string = join(directory, executableName("nats-server"));
+const [executable = join(root, "dist", executableName("midge")), ...runner] = process.argv.slice(2);
 /** An emulator is many times slower. */
 const timeoutMillis: number = runner.length === 0 ? 10_000 : 60_000;
 /** The overall timeout, so that the smoke test ends even if something hangs. */
 const limitMillis: number = 4 * timeoutMillis;
+const isWindows: boolean = process.platform === "win32";
 let failed = 0;
 
 async function check(name: string, work: () => void | Promise<void>): Promise<void> {
@@ -71,10 +73,19 @@ interface Ports {
 }
 
 function readPorts(): Ports | null {
-  const name = readdirSync(directory).find((file) => /^nats-server_\d+\.ports$/.test(file));
+  const name = readdirSync(directory).find((file) =>
+    /^nats-server(?:\.exe)?_\d+\.ports$/.test(file),
+  );
   return name === undefined
     ? null
     : (JSON.parse(readFileSync(join(directory, name), "utf8")) as Ports);
+}
+
+/** A killed server leaves its file behind. */
+function removePortsFiles(): void {
+  for (const name of readdirSync(directory).filter((file) => file.endsWith(".ports"))) {
+    rmSync(join(directory, name));
+  }
 }
 
 async function talk(connection: NatsConnection): Promise<void> {
@@ -137,6 +148,13 @@ async function serve(): Promise<void> {
       demand((await page.text()).includes('id="app"'), "browsers get no dashboard");
     });
     await connection.close();
+    if (isWindows) {
+      await check("it says that Windows has no signals", () => {
+        const { code, err } = run("-sl", `term=${server.pid}`);
+        demand(code === 1 && err.includes("needs Unix signals"), `exit code ${code}: ${err}`);
+      });
+      return;
+    }
     await check("it stops when asked, cleans up and says so", async () => {
       demand(readFileSync(join(directory, "pid"), "utf8") === String(server.pid), "another pid");
       const { code } = run("-sl", `term=${join(directory, "pid")}`);
@@ -161,9 +179,10 @@ setTimeout(() => {
 
 async function store(): Promise<void> {
   // A symbolic link must set the program's name just as a copy does.
-  const link = join(directory, "linked", "nats-server");
+  const link = join(directory, "linked", executableName("nats-server"));
   mkdirSync(join(directory, "linked"));
-  symlinkSync(resolve(executable), link);
+  // Windows allows only privileged users to create one.
+  (isWindows ? copyFileSync : symlinkSync)(resolve(executable), link);
   const args = ["-p", "-1", "-a", "127.0.0.1", "--ports_file_dir", directory];
   const start = () =>
     Bun.spawn(
@@ -182,6 +201,7 @@ async function store(): Promise<void> {
         stdio: ["ignore", "inherit", "inherit"],
       },
     );
+  removePortsFiles();
   let server = start();
   try {
     let ports = await eventually("the ports file", readPorts);
@@ -192,9 +212,7 @@ async function store(): Promise<void> {
     server.kill("SIGKILL");
     await server.exited;
     await connection.close();
-    for (const name of readdirSync(directory).filter((file) => file.endsWith(".ports"))) {
-      rmSync(join(directory, name));
-    }
+    removePortsFiles();
     server = start();
     ports = await eventually("the second ports file", readPorts);
     connection = await connect({ servers: ports.nats[0] ?? "" });
@@ -212,7 +230,7 @@ copyFileSync(executable, program);
 try {
   await check("it tells its version under the name it is given", () => {
     const { code, out } = run("--version");
-    demand(code === 0 && /^nats-server: v\d+\.\d+\.\d+/.test(out), out);
+    demand(code === 0 && /^nats-server(?:\.exe)?: v\d+\.\d+\.\d+/.test(out), out);
   });
   await check("it refuses what is not built", () => {
     const config = join(directory, "unsupported.conf");
@@ -223,6 +241,6 @@ try {
   await check("it serves until it is stopped", serve);
   await check("what was acknowledged is there after a kill", store);
 } finally {
-  rmSync(directory, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
 }
 process.exit(failed === 0 ? 0 : 1);

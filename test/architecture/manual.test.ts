@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join } from "node:path/posix";
 import { filesBelow, root, type SourceFile } from "./source-files.ts";
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");

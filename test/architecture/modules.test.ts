@@ -1,12 +1,13 @@
 // Tests that the committed WASM modules were built from the current assembly/, and that set-up detects stale ones.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { areModulesCurrent } from "../../scripts/modules.ts";
 import { root } from "./source-files.ts";
 
+const installedStamp = "node_modules/.midge-installed";
 let directory = "";
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "midge-modules-"));
@@ -16,10 +17,17 @@ afterAll(() => rmSync(directory, { recursive: true }));
 function copyOfProject(name: string): string {
   const copy = join(directory, name);
   mkdirSync(copy);
-  for (const part of ["scripts", "assembly", "wasm", "asconfig.json", "package.json", "bun.lock"]) {
+  for (const part of [
+    "scripts",
+    "assembly",
+    "wasm",
+    "asconfig.json",
+    "package.json",
+    "bun.lock",
+    installedStamp,
+  ]) {
     cpSync(join(root, part), join(copy, part), { recursive: true });
   }
-  symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
   return copy;
 }
 

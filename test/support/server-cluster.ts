@@ -140,7 +140,7 @@ export class ServerCluster implements AsyncDisposable {
     const advertise = proxies === null ? "" : `advertise: "127.0.0.1:${proxies[at]}"`;
     return `
       server_name: ${names[at]}
-      jetstream { store_dir: "${this.directory}/${names[at]}" }
+      jetstream { store_dir: ${JSON.stringify(`${this.directory}/${names[at]}`)} }
       ${names.length > 1 ? clusterBlock(this.routePorts[at], routes, advertise) : ""}
       ${config(at)}`;
   }

@@ -3,7 +3,7 @@
 
 import { system } from "../../src/host/system/system.ts";
 
-const onlyOnLinux = ["Linux system calls", "/proc", "/dev/full"] as const;
+const onlyOnLinux = ["Linux system calls", "/proc", "/dev/full", "SSL_CERT_FILE"] as const;
 const notOnWindows = [
   "a Unix shell",
   "exec",
@@ -11,16 +11,23 @@ const notOnWindows = [
   "FIFOs",
   "Unix sockets",
   "a descriptor limit",
-  "non-blocking pipes",
+  "unlinking of open files",
 ] as const;
 const notOnMacos = ["127.0.0.2"] as const;
+const notUnderWine = ["TCP resets"] as const;
 
-type Feature = (typeof onlyOnLinux | typeof notOnWindows | typeof notOnMacos)[number];
+type Feature = (
+  | typeof onlyOnLinux
+  | typeof notOnWindows
+  | typeof notOnMacos
+  | typeof notUnderWine
+)[number];
 
 const missing: ReadonlySet<Feature> = new Set([
   ...(system.isLinux ? [] : onlyOnLinux),
   ...(process.platform === "win32" ? notOnWindows : []),
   ...(process.platform === "darwin" ? notOnMacos : []),
+  ...("WINECONFIGDIR" in process.env ? notUnderWine : []),
 ]);
 const reported: Set<string> = new Set();
 

@@ -62,7 +62,7 @@ describe("an embedded server", () => {
     const directory = mkdtempSync(join(tmpdir(), "midge-embedded-"));
     const path = join(directory, "server.log");
     try {
-      await (await createServer({ ...options, config: `log_file: "${path}"` })).stop();
+      await (await createServer({ ...options, config: `log_file: '${path}'` })).stop();
       const text = existsSync(path) ? readFileSync(path, "utf8") : "";
       expect(/Server is ready.*Server Exiting/s.test(text)).toBe(isWritten);
     } finally {

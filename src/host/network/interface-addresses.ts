@@ -6,9 +6,11 @@ import { networkInterfaces } from "node:os";
 
 export function interfaceAddresses(): readonly string[] {
   try {
-    return Object.values(networkInterfaces()).flatMap((entries = []) =>
+    const addresses = Object.values(networkInterfaces()).flatMap((entries = []) =>
       entries.map(({ address }) => address),
     );
+    // Windows lists the loopback interface last.
+    return addresses.sort((a, b) => Number(b === "127.0.0.1") - Number(a === "127.0.0.1"));
   } catch {
     return addressesInTables(networkTable("fib_trie"), networkTable("if_inet6"));
   }

@@ -92,7 +92,10 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(anew.size()).toBe(0);
       expect(codeOf(() => disk.openFile(at("nowhere"), "update"))).toBe("ENOENT");
       expect(codeOf(() => disk.openFile(at("nowhere"), "read"))).toBe("ENOENT");
-      expect(codeOf(() => disk.openFile(directory(), "update"))).toBe("EISDIR");
+      // Windows opens a directory, and fails only the reads and writes.
+      if (process.platform !== "win32") {
+        expect(codeOf(() => disk.openFile(directory(), "update"))).toBe("EISDIR");
+      }
     });
 
     test("a sync of a file or directory completes asynchronously", async () => {
@@ -298,7 +301,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(disk.resolveFrom("/etc/nats/main.conf", "users.conf")).toBe("/etc/nats/users.conf");
       expect(disk.resolveFrom("/etc/nats/main.conf", "../users.conf")).toBe("/etc/users.conf");
       expect(disk.resolveFrom("/etc/nats/main.conf", "/srv/users.conf")).toBe("/srv/users.conf");
-      expect(disk.absolute("x").startsWith("/")).toBe(true);
+      expect(disk.absolute("x")).toMatch(/^(?:[A-Za-z]:)?\/[^\\]*x$/);
     });
   });
 }

@@ -1,5 +1,6 @@
 // Defines the tests that every network implementation must pass, including the simulated one.
 
+import { lacks } from "../../support/system-features.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
@@ -196,7 +197,7 @@ export function networkContract(name: string, make: () => Network): void {
       expect(server.received() === large).toBe(true);
     });
 
-    test("a peer that resets is reported as a failure", async () => {
+    test.skipIf(lacks("TCP resets"))("a peer that resets is reported as a failure", async () => {
       const { server, client } = await join();
       client.socket.terminate();
       await server.until(() => server.closes > 0);

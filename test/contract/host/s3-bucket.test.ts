@@ -8,6 +8,7 @@ import { S3Bucket } from "../../../src/host/s3/s3-bucket.ts";
 import { bucketUrl, stsUrl } from "../../../src/host/s3/s3-endpoints.ts";
 import type { BucketSettings } from "../../../src/ports/object-store.ts";
 import { MockS3, s3Error } from "../../support/mock-s3.ts";
+import { lacks } from "../../support/system-features.ts";
 import { optionsOf } from "../../unit/config/loading.ts";
 import { authority, server, stranger } from "./certificates.ts";
 import { objectStoreContract } from "./object-store-contract.ts";
@@ -281,7 +282,7 @@ describe("HTTPS", () => {
     expect(s3.connections.size).toBe(1);
   });
 
-  test("a certificate for another name gets no request", async () => {
+  test.skipIf(lacks("127.0.0.2"))("a certificate for another name gets no request", async () => {
     using s3 = new MockS3(server, "127.0.0.2");
     using client = trusting(s3, authority);
     for (let round = 0; round < 2; round++) {

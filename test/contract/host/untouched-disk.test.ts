@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join } from "node:path/posix";
 import { BunDisk } from "../../../src/host/disk/bun-disk.ts";
 import { UntouchedDisk } from "../../../src/storage/file/untouched-disk.ts";
 import { diskContract, fileContract } from "./disk-contract.ts";

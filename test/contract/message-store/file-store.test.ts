@@ -26,7 +26,7 @@ function openStores(directory: string, syncIntervalMillis: number): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
-    directory: join(directory, "jetstream"),
+    directory: `${directory}/jetstream`,
     syncIntervalMillis,
     sealers: null,
     wake: () => undefined,

@@ -6,6 +6,7 @@ import { BunHost } from "../../../src/host/bun-host.ts";
 import { createServer } from "../../../src/index.ts";
 import { temporaryDirectory } from "../../support/nats-stores/kept-stores.ts";
 import { type CommandOptions, commandResult } from "../../support/run-command.ts";
+import { lacks } from "../../support/system-features.ts";
 import { fileName, memoryPorts } from "../config/loading.ts";
 
 const host = new BunHost("midge");
@@ -42,7 +43,7 @@ test.each([
   expect(await run(line)).toEndWith(`error: ${error}\nexit 1`);
 });
 
-test("bash completes commands, actions and flags", async () => {
+test.skipIf(lacks("a Unix shell"))("bash completes commands, actions and flags", async () => {
   const { text } = await commandResult(host, ["completion", "bash"]);
   const tries = ["do", "tier re", "tier restore S --la", "-js --store", "doctor d"].map(
     (line) =>

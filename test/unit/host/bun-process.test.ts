@@ -10,6 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { BunProcess, findProcesses } from "../../../src/host/bun-process.ts";
+import { lacks } from "../../support/system-features.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
 describe("the process", () => {
@@ -21,9 +22,11 @@ describe("the process", () => {
     expect(own.hostName.length).toBeGreaterThan(0);
   });
 
-  test("reports its last known memory usage when no file descriptor is available", () => {
-    const host = JSON.stringify(join(import.meta.dir, "../../../src/host/bun-process.ts"));
-    const program = `
+  test.skipIf(lacks("/proc"))(
+    "reports its last known memory usage when no file descriptor is available",
+    () => {
+      const host = JSON.stringify(join(import.meta.dir, "../../../src/host/bun-process.ts"));
+      const program = `
       import { openSync } from "node:fs";
       import { join } from "node:path";
 import { BunProcess } from ${host};
@@ -32,10 +35,11 @@ import { BunProcess } from ${host};
       try { for (;;) openSync("/dev/null", "r"); } catch {}
       process.exit(before > 0 && own.residentBytes() === before ? 0 : 3);
     `;
-    const limited = ["/bin/sh", "-c", 'ulimit -n 64; exec "$@"', "sh", process.execPath, "-e"];
-    const done = Bun.spawnSync([...limited, program], { timeout: 15_000 });
-    expect([done.exitCode, done.stderr.toString()]).toEqual([0, ""]);
-  });
+      const limited = ["/bin/sh", "-c", 'ulimit -n 64; exec "$@"', "sh", process.execPath, "-e"];
+      const done = Bun.spawnSync([...limited, program], { timeout: 15_000 });
+      expect([done.exitCode, done.stderr.toString()]).toEqual([0, ""]);
+    },
+  );
 
   test("uses the given executable name when it runs from source", () => {
     expect(new BunProcess("midge").executableName).toBe("midge");
@@ -55,12 +59,15 @@ import { BunProcess } from ${host};
     expect(own.cpuPercent()).toBeLessThan(10_000);
   });
 
-  test("reads its environment, and finds no process for an unused name", () => {
-    const own = new BunProcess();
-    expect(own.environment("PATH")).toContain("/");
-    expect(own.environment("MIDGE_NOT_SET")).toBeUndefined();
-    expect(own.othersNamed("no-such-program-anywhere")).toEqual([]);
-  });
+  test.skipIf(lacks("signals"))(
+    "reads its environment, and finds no process for an unused name",
+    () => {
+      const own = new BunProcess();
+      expect(own.environment("PATH")).toContain("/");
+      expect(own.environment("MIDGE_NOT_SET")).toBeUndefined();
+      expect(own.othersNamed("no-such-program-anywhere")).toEqual([]);
+    },
+  );
 });
 
 const directory: string = realpathSync(mkdtempSync(join(tmpdir(), "midge-list-")));
@@ -79,22 +86,28 @@ async function start(command: string[], argv0: string = command[0] ?? ""): Promi
   return child;
 }
 
-test("finds an executable by its name, and not the wrappers that mention the name", async () => {
-  await using server = await start(["cat"], `/usr/local/bin/${name}`);
-  await using _npm = await start(["cat"], `npm exec ${name} -sd /var/lib/${name}`);
-  await using _shell = await start(["sh", "-c", "read line", name]);
-  await using _similar = await start(["cat"], `${name}-exporter`);
-  expect(findProcesses(name, null)).toEqual([server.pid]);
-});
+test.skipIf(lacks("signals"))(
+  "finds an executable by its name, and not the wrappers that mention the name",
+  async () => {
+    await using server = await start(["cat"], `/usr/local/bin/${name}`);
+    await using _npm = await start(["cat"], `npm exec ${name} -sd /var/lib/${name}`);
+    await using _shell = await start(["sh", "-c", "read line", name]);
+    await using _similar = await start(["cat"], `${name}-exporter`);
+    expect(findProcesses(name, null)).toEqual([server.pid]);
+  },
+);
 
-test("finds Bun by the script that it runs, however the path is written", async () => {
-  const path = `${directory}/../${name}/main.js`;
-  await using packaged = await start([process.execPath, "--no-env-file", path], "/x/bun.exe");
-  await using relative = await start([process.execPath, "main.js"], "bun");
-  await using _other = await start(["sh", "-c", "read line", script]);
-  expect(new Set(findProcesses(name, script))).toEqual(new Set([packaged.pid, relative.pid]));
-  expect(findProcesses(name, null)).toEqual([]);
-});
+test.skipIf(lacks("/proc"))(
+  "finds Bun by the script that it runs, however the path is written",
+  async () => {
+    const path = `${directory}/../${name}/main.js`;
+    await using packaged = await start([process.execPath, "--no-env-file", path], "/x/bun.exe");
+    await using relative = await start([process.execPath, "main.js"], "bun");
+    await using _other = await start(["sh", "-c", "read line", script]);
+    expect(new Set(findProcesses(name, script))).toEqual(new Set([packaged.pid, relative.pid]));
+    expect(findProcesses(name, null)).toEqual([]);
+  },
+);
 
 test("the runtime is the release of Bun that runs the process", () => {
   expect(new BunProcess("midge").runtime).toBe(`bun${process.versions.bun}`);

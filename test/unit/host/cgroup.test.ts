@@ -3,10 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { MemoryCgroup } from "../../../src/host/cgroup.ts";
+import { lacks } from "../../support/system-features.ts";
 
 const version1 = "5:cpu,cpuacct:/other\n4:memory:/docker/abc\n0::/\n";
 
-test.each<[string, string, Record<string, string>, number, number]>([
+test.skipIf(lacks("/proc")).each<[string, string, Record<string, string>, number, number]>([
   [
     "a version 2 container",
     "0::/\n",

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { OpenLimit } from "../../../src/host/open-limit.ts";
+import { lacks } from "../../support/system-features.ts";
 
 /** A fake system that fails with EMFILE until a file is closed. */
 function full(): { open: () => string; close: () => void; tries: () => number } {
@@ -20,7 +21,7 @@ function full(): { open: () => string; close: () => void; tries: () => number } 
   };
 }
 
-test("the limit of the process is known", () => {
+test.skipIf(lacks("a descriptor limit"))("the limit of the process is known", () => {
   const { max } = new OpenLimit();
   expect(max).toBeGreaterThanOrEqual(64);
   const child = Bun.spawnSync(
@@ -44,13 +45,16 @@ test("at the limit, a holder of open files closes one and the open succeeds", ()
   expect(system.tries()).toBe(2);
 });
 
-test("if no file can be closed, the reserved descriptors are used, and then the open fails", () => {
-  const limit = new OpenLimit(100);
-  const system = full();
-  using _share = limit.share(3, () => false);
-  expect(() => limit.within(system.open)).toThrow("too many open files");
-  expect(system.tries()).toBe(4);
-});
+test.skipIf(lacks("a descriptor limit"))(
+  "if no file can be closed, the reserved descriptors are used, and then the open fails",
+  () => {
+    const limit = new OpenLimit(100);
+    const system = full();
+    using _share = limit.share(3, () => false);
+    expect(() => limit.within(system.open)).toThrow("too many open files");
+    expect(system.tries()).toBe(4);
+  },
+);
 
 test("other failures are not retried", () => {
   const limit = new OpenLimit(100);

@@ -10,14 +10,17 @@ import { lacks } from "../../support/system-features.ts";
 const root = join(import.meta.dir, "../../..");
 const settings = Object.fromEntries(runtimeSettings);
 
-test("a shell exports the settings that the executable reads, and the runtime accepts them", () => {
-  const script = `. src/host/runtime-settings.sh && exec "$0" -p 'JSON.stringify(process.env)'`;
-  const env = { UV_THREADPOOL_SIZE: "7" };
-  const done = Bun.spawnSync(["/bin/sh", "-c", script, process.execPath], { cwd: root, env });
-  const { PWD, SHLVL, _, ...exported } = JSON.parse(done.stdout.toString());
-  expect(done.stderr.toString()).toBe("");
-  expect(exported).toEqual({ ...settings, ...env });
-});
+test.skipIf(lacks("a Unix shell"))(
+  "a shell exports the settings that the executable reads, and the runtime accepts them",
+  () => {
+    const script = `. src/host/runtime-settings.sh && exec "$0" -p 'JSON.stringify(process.env)'`;
+    const env = { UV_THREADPOOL_SIZE: "7" };
+    const done = Bun.spawnSync(["/bin/sh", "-c", script, process.execPath], { cwd: root, env });
+    const { PWD, SHLVL, _, ...exported } = JSON.parse(done.stdout.toString());
+    expect(done.stderr.toString()).toBe("");
+    expect(exported).toEqual({ ...settings, ...env });
+  },
+);
 
 test.skipIf(lacks("exec")).each([
   ["bun run server", [process.execPath, "scripts/server.ts"]],
@@ -37,7 +40,7 @@ test.skipIf(lacks("exec")).each([
   expect(JSON.parse(done.stdout.toString())).toMatchObject({ ...settings, pid: done.pid });
 });
 
-test("a sync completes while other jobs of the thread pool hang", () => {
+test.skipIf(lacks("FIFOs"))("a sync completes while other jobs of the thread pool hang", () => {
   const cwd = mkdtempSync(join(tmpdir(), "midge-pool-"));
   // Opening a FIFO without a writer blocks a thread, as a lookup does without a name server.
   Bun.spawnSync(["mkfifo", "fifo"], { cwd });
@@ -50,7 +53,7 @@ test("a sync completes while other jobs of the thread pool hang", () => {
   expect(done.signalCode).toBe("SIGKILL");
 });
 
-describe.skipIf(process.platform !== "linux")("the executable", () => {
+describe.skipIf(lacks("/proc"))("the executable", () => {
   let directory = "";
 
   beforeAll(() => {

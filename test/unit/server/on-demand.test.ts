@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { lacks } from "../../support/system-features.ts";
 
 const main = join(import.meta.dir, "../../../src/cli/main.ts");
 const fileOf = {
@@ -91,35 +92,44 @@ test("the files that represent the features exist", async () => {
   }
 });
 
-test("a plain server loads no feature, and a reload loads only the one that it enables", async () => {
-  expect(await loadedFeatures("", "jetstream { store_dir: store }")).toEqual([
-    [],
-    ["jetStream", "stores"],
-  ]);
-});
+test.skipIf(lacks("signals"))(
+  "a plain server loads no feature, and a reload loads only the one that it enables",
+  async () => {
+    expect(await loadedFeatures("", "jetstream { store_dir: store }")).toEqual([
+      [],
+      ["jetStream", "stores"],
+    ]);
+  },
+);
 
-test("a server whose files can be replaced loads the code for requests at startup", async () => {
-  expect(await featuresWith(reporter, [""])).toEqual([
-    ["monitoring", "permissionChecks", "redirectChecks", "chaCha", "boxes"],
-  ]);
-});
+test.skipIf(lacks("signals"))(
+  "a server whose files can be replaced loads the code for requests at startup",
+  async () => {
+    expect(await featuresWith(reporter, [""])).toEqual([
+      ["monitoring", "permissionChecks", "redirectChecks", "chaCha", "boxes"],
+    ]);
+  },
+);
 
-test("listeners load their features at startup", async () => {
+test.skipIf(lacks("signals"))("listeners load their features at startup", async () => {
   const text = `jetstream { store_dir: store }, mqtt { listen: "127.0.0.1:-1" }, http: "127.0.0.1:-1"`;
   expect(await loadedFeatures(text)).toEqual([
     ["jetStream", "stores", "mqtt", "dashboard", "monitoring", "diagnosis"],
   ]);
 });
 
-test("a WebSocket listener loads no links", async () => {
+test.skipIf(lacks("signals"))("a WebSocket listener loads no links", async () => {
   const text = `websocket { listen: "127.0.0.1:-1", no_tls: true }`;
   expect(await loadedFeatures(text)).toEqual([["websocket", "websocketHost"]]);
 });
 
-test("a reload that adds the first leaf node remote loads the links", async () => {
-  const text = `leafnodes { remotes: [{ url: "nats://127.0.0.1:7422", disabled: true }] }`;
-  expect(await loadedFeatures("", text)).toEqual([
-    [],
-    ["links", "routes", "gateways", "leafnodes", "holding"],
-  ]);
-});
+test.skipIf(lacks("signals"))(
+  "a reload that adds the first leaf node remote loads the links",
+  async () => {
+    const text = `leafnodes { remotes: [{ url: "nats://127.0.0.1:7422", disabled: true }] }`;
+    expect(await loadedFeatures("", text)).toEqual([
+      [],
+      ["links", "routes", "gateways", "leafnodes", "holding"],
+    ]);
+  },
+);

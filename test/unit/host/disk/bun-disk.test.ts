@@ -6,6 +6,7 @@ import { DiskError } from "../../../../src/base/server-error.ts";
 import { BunDisk, SharedSyncs, spaceOf } from "../../../../src/host/disk/bun-disk.ts";
 import { BunFileLock } from "../../../../src/host/disk/file-lock.ts";
 import type { OnSynced } from "../../../../src/ports/disk.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 interface Stage {
   /** Requests a sync of `key` under a name. Returns whether a separate sync was started. */
@@ -87,7 +88,7 @@ test("a lock that another owner holds is reported as held", () => {
   expect(() => new BunFileLock(path)).toThrow("held by another process");
 });
 
-describe.skipIf(process.platform !== "linux")("a lock that lasts until the exit", () => {
+describe.skipIf(lacks("/proc"))("a lock that lasts until the exit", () => {
   test("is mapped while it is held, and can be released earlier", () => {
     {
       using _first = new BunFileLock(path, { isUntilExit: true });
@@ -123,7 +124,7 @@ test("an interrupted call is retried, and other failures are reported unchanged"
   expect(() => new BunFileLock(path, {}, () => errno.EIO)).toThrow("input/output error");
 });
 
-test.skipIf(process.platform !== "linux")(
+test.skipIf(lacks("/proc"))(
   "a directory that the file system cannot sync counts as synced",
   async () => {
     const disk = new BunDisk();

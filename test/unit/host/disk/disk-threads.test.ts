@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileCall } from "../../../../src/host/disk/disk-threads.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 const source = join(import.meta.dir, "../../../../src");
 
@@ -29,7 +30,7 @@ const programWith = (fillPool: string): string => `
   fs.writeSync(1, JSON.stringify([failures, disk.exists("store")]));
   process.kill(process.pid, "SIGKILL");`;
 
-test.each([
+test.skipIf(lacks("FIFOs")).each([
   ["an embedding program has filled the pool", {}, "hang()"],
   [
     "lookups have filled a large pool",
@@ -45,22 +46,29 @@ test.each([
   expect(`${stdout}${stderr}`).toBe("[[null,null,null,null],false]");
 });
 
-test("a call uses its caller's buffer, reports system errors, and overtakes a blocked one", async () => {
-  const cwd = mkdtempSync(join(tmpdir(), "midge-pool-"));
-  Bun.spawnSync(["mkfifo", "fifo"], { cwd });
-  const blocked = fileCall("open", join(cwd, "fifo"), "r");
-  const descriptor = await fileCall("open", join(cwd, "file"), "w+");
-  const bytes = new Uint8Array(new ArrayBuffer(6));
-  bytes.set([1, 2, 3]);
-  expect(await fileCall("write", descriptor, bytes.subarray(1), 0, 2, 0)).toBe(2);
-  expect(await fileCall("read", descriptor, bytes, 3, 3, 0)).toBe(2);
-  expect([...bytes]).toEqual([1, 2, 3, 2, 3, 0]);
-  expect(await fileCall("stat", join(cwd, "missing")).catch(({ code }) => code)).toBe("ENOENT");
-  for (const open of [descriptor, await fileCall("open", join(cwd, "fifo"), "w"), await blocked]) {
-    await fileCall("close", open);
-  }
-  rmSync(cwd, { recursive: true });
-});
+test.skipIf(lacks("FIFOs"))(
+  "a call uses its caller's buffer, reports system errors, and overtakes a blocked one",
+  async () => {
+    const cwd = mkdtempSync(join(tmpdir(), "midge-pool-"));
+    Bun.spawnSync(["mkfifo", "fifo"], { cwd });
+    const blocked = fileCall("open", join(cwd, "fifo"), "r");
+    const descriptor = await fileCall("open", join(cwd, "file"), "w+");
+    const bytes = new Uint8Array(new ArrayBuffer(6));
+    bytes.set([1, 2, 3]);
+    expect(await fileCall("write", descriptor, bytes.subarray(1), 0, 2, 0)).toBe(2);
+    expect(await fileCall("read", descriptor, bytes, 3, 3, 0)).toBe(2);
+    expect([...bytes]).toEqual([1, 2, 3, 2, 3, 0]);
+    expect(await fileCall("stat", join(cwd, "missing")).catch(({ code }) => code)).toBe("ENOENT");
+    for (const open of [
+      descriptor,
+      await fileCall("open", join(cwd, "fifo"), "w"),
+      await blocked,
+    ]) {
+      await fileCall("close", open);
+    }
+    rmSync(cwd, { recursive: true });
+  },
+);
 
 test("no other file of the disk port imports an asynchronous call of node:fs", () => {
   const cwd = join(source, "host/disk");

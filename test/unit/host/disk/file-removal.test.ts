@@ -3,6 +3,7 @@ import { closeSync, existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FileRemoval } from "../../../../src/host/disk/file-removal.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "midge-removal-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -26,21 +27,24 @@ function rig(): { removal: FileRemoval; pending: (() => void)[] } {
   return { removal, pending };
 }
 
-test("large files are unlinked immediately, and their space is freed one file at a time", () => {
-  const { removal, pending } = rig();
-  const paths = ["a", "b", "c"].map((name) => fileOf(name, 2_000_000));
-  for (const path of paths) {
-    removal.remove(path);
-  }
-  expect(paths.filter(existsSync)).toEqual([]);
-  let closed = 0;
-  for (let close = pending.shift(); close !== undefined; close = pending.shift()) {
-    expect(pending).toBeEmpty();
-    close();
-    closed++;
-  }
-  expect(closed).toBe(3);
-});
+test.skipIf(lacks("unlinking of open files"))(
+  "large files are unlinked immediately, and their space is freed one file at a time",
+  () => {
+    const { removal, pending } = rig();
+    const paths = ["a", "b", "c"].map((name) => fileOf(name, 2_000_000));
+    for (const path of paths) {
+      removal.remove(path);
+    }
+    expect(paths.filter(existsSync)).toEqual([]);
+    let closed = 0;
+    for (let close = pending.shift(); close !== undefined; close = pending.shift()) {
+      expect(pending).toBeEmpty();
+      close();
+      closed++;
+    }
+    expect(closed).toBe(3);
+  },
+);
 
 test("a small file is removed directly", () => {
   const { removal, pending } = rig();
@@ -50,18 +54,21 @@ test("a small file is removed directly", () => {
   expect(pending).toBeEmpty();
 });
 
-test("when the removal queue is full, the next file is removed immediately", () => {
-  const { removal, pending } = rig();
-  for (let count = 0; count < 1030; count++) {
-    removal.remove(fileOf("one-of-many", 1_048_576));
-  }
-  let closed = 0;
-  for (let close = pending.shift(); close !== undefined; close = pending.shift()) {
-    close();
-    closed++;
-  }
-  expect(closed).toBe(1025);
-});
+test.skipIf(lacks("unlinking of open files"))(
+  "when the removal queue is full, the next file is removed immediately",
+  () => {
+    const { removal, pending } = rig();
+    for (let count = 0; count < 1030; count++) {
+      removal.remove(fileOf("one-of-many", 1_048_576));
+    }
+    let closed = 0;
+    for (let close = pending.shift(); close !== undefined; close = pending.shift()) {
+      close();
+      closed++;
+    }
+    expect(closed).toBe(1025);
+  },
+);
 
 test("a missing file and a directory fail with the system's errors", () => {
   const { removal } = rig();

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { BunDisk } from "../../../../src/host/disk/bun-disk.ts";
 import { ConsoleLog, isTerminal } from "../../../../src/host/logging/console-log.ts";
 import type { LogSettings } from "../../../../src/ports/log.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 const settings: LogSettings = {
   isDebug: false,
@@ -53,7 +54,7 @@ function logTo(out: string[], isColored = false): { log: ConsoleLog; clock: Step
 }
 
 describe("a log file that cannot be written", () => {
-  test("loses its lines without affecting anything else", () => {
+  test.skipIf(lacks("/dev/full"))("loses its lines without affecting anything else", () => {
     const { log } = logTo([]);
     log.configure({ ...settings, file: "/dev/full" });
     log.notice("lost");
@@ -263,7 +264,7 @@ function answerFor(path: string): boolean {
 }
 
 describe("a terminal", () => {
-  test.skipIf(!existsSync(terminalMaker))("is detected", () => {
+  test.skipIf(lacks("Linux system calls") || !existsSync(terminalMaker))("is detected", () => {
     expect(answerFor(terminalMaker)).toBeTrue();
   });
 

@@ -8,6 +8,7 @@ import { DiskError } from "../../../../src/base/server-error.ts";
 import { parseSyslogAddress } from "../../../../src/formats/syslog-address.ts";
 import { Syslog } from "../../../../src/host/logging/syslog.ts";
 import { DatagramReceiver } from "../../../support/datagram-receiver.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 const names = { program: "midge", pid: 42, machine: "here" };
 /** 2026-12-03 07:08:09 UTC */
@@ -23,21 +24,24 @@ afterAll(() => {
 });
 
 describe("local syslog", () => {
-  test("gets lines with priority, time and program, also after it restarts", () => {
-    const path = join(directory, "log");
-    const first = new DatagramReceiver(path);
-    using syslog = new Syslog(null, names, [join(directory, "none"), path]);
-    syslog.write(5, "Server is ready", wallMillis);
-    expect(first.next()).toMatch(/^<29>Dec {2}\d \d\d:\d\d:09 midge\[42\]: Server is ready\n$/);
-    first[Symbol.dispose]();
-    syslog.write(5, "lost", wallMillis);
-    using second = new DatagramReceiver(path);
-    syslog.write(2, "found", wallMillis);
-    expect(second.next()).toContain("<26>Dec  ");
-    expect(second.next()).toBeNull();
-  });
+  test.skipIf(lacks("Unix sockets"))(
+    "gets lines with priority, time and program, also after it restarts",
+    () => {
+      const path = join(directory, "log");
+      const first = new DatagramReceiver(path);
+      using syslog = new Syslog(null, names, [join(directory, "none"), path]);
+      syslog.write(5, "Server is ready", wallMillis);
+      expect(first.next()).toMatch(/^<29>Dec {2}\d \d\d:\d\d:09 midge\[42\]: Server is ready\n$/);
+      first[Symbol.dispose]();
+      syslog.write(5, "lost", wallMillis);
+      using second = new DatagramReceiver(path);
+      syslog.write(2, "found", wallMillis);
+      expect(second.next()).toContain("<26>Dec  ");
+      expect(second.next()).toBeNull();
+    },
+  );
 
-  test("does not block when it is not being read", () => {
+  test.skipIf(lacks("Unix sockets"))("does not block when it is not being read", () => {
     const path = join(directory, "full");
     using receiver = new DatagramReceiver(path);
     using syslog = new Syslog(null, names, [path]);
@@ -69,7 +73,7 @@ describe("remote syslog", () => {
     receiver.close();
   });
 
-  test("gets a stream", async () => {
+  test.skipIf(lacks("Unix sockets"))("gets a stream", async () => {
     const path = join(directory, "stream");
     const { promise, resolve } = Promise.withResolvers<string>();
     const server = createServer((socket) => {
@@ -84,15 +88,18 @@ describe("remote syslog", () => {
     server.close();
   });
 
-  test("gets datagrams at a Unix socket that takes only those", () => {
-    const path = join(directory, "datagrams");
-    using receiver = new DatagramReceiver(path);
-    using syslog = new Syslog(`unix://${path}`, names);
-    syslog.write(3, "it failed", wallMillis);
-    expect(receiver.next()).toMatch(line);
-  });
+  test.skipIf(lacks("Unix sockets"))(
+    "gets datagrams at a Unix socket that takes only those",
+    () => {
+      const path = join(directory, "datagrams");
+      using receiver = new DatagramReceiver(path);
+      using syslog = new Syslog(`unix://${path}`, names);
+      syslog.write(3, "it failed", wallMillis);
+      expect(receiver.next()).toMatch(line);
+    },
+  );
 
-  test("is an error if its Unix socket does not exist", () => {
+  test.skipIf(lacks("Unix sockets"))("is an error if its Unix socket does not exist", () => {
     expect(() => new Syslog(`unix://${join(directory, "none")}`, names)).toThrow(DiskError);
   });
 

@@ -2,6 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { BunHttpClient } from "../../../../src/host/network/bun-http-client.ts";
 import type { TlsSettings } from "../../../../src/ports/tls.ts";
 import { authority, client, server, stranger } from "../../../contract/host/certificates.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 /** This server requires a client certificate. */
 const stub = Bun.serve({
@@ -47,22 +48,25 @@ test("the client presents its certificate, and requires one signed by the CA for
   expect(await get({ ...doubtful, verifiesPeer: false })).toBe("here");
 });
 
-test("a connection is reused only with the settings that verified it", async () => {
-  const http = new BunHttpClient();
-  const serve = (hostname: string): Bun.Server<undefined> =>
-    Bun.serve({
-      hostname,
-      port: 0,
-      tls: { cert: server.certificate, key: server.key },
-      fetch: (request, own) => new Response(`port ${own.requestIP(request)?.port}`),
-    });
-  await using right = serve("127.0.0.1");
-  await using misnamed = serve("127.0.0.2");
-  const first = await get(known, right, http);
-  expect(first).toStartWith("port ");
-  expect(await get(known, right, http)).toBe(first);
-  const otherAuthority = { ...known, authorities: stranger.certificate };
-  expect(await get(otherAuthority, right, http)).toStartWith("failed: ");
-  expect(await get({ ...known, verifiesPeer: false }, misnamed, http)).toStartWith("port ");
-  expect(await get(known, misnamed, http)).toStartWith("failed: x509: ");
-});
+test.skipIf(lacks("127.0.0.2"))(
+  "a connection is reused only with the settings that verified it",
+  async () => {
+    const http = new BunHttpClient();
+    const serve = (hostname: string): Bun.Server<undefined> =>
+      Bun.serve({
+        hostname,
+        port: 0,
+        tls: { cert: server.certificate, key: server.key },
+        fetch: (request, own) => new Response(`port ${own.requestIP(request)?.port}`),
+      });
+    await using right = serve("127.0.0.1");
+    await using misnamed = serve("127.0.0.2");
+    const first = await get(known, right, http);
+    expect(first).toStartWith("port ");
+    expect(await get(known, right, http)).toBe(first);
+    const otherAuthority = { ...known, authorities: stranger.certificate };
+    expect(await get(otherAuthority, right, http)).toStartWith("failed: ");
+    expect(await get({ ...known, verifiesPeer: false }, misnamed, http)).toStartWith("port ");
+    expect(await get(known, misnamed, http)).toStartWith("failed: x509: ");
+  },
+);

@@ -8,6 +8,7 @@ import { ipv4OfName } from "../../../../src/host/network/listening.ts";
 import { plainAddress } from "../../../../src/host/network/network-failure.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
 import { DeafListener } from "../../../support/deaf-listener.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 const silent = { data() {}, drain() {}, close() {} };
 
@@ -201,14 +202,17 @@ describe("dialling", () => {
     expect(failure.cause).toBeInstanceOf(Error);
   });
 
-  test("a listener that never accepts causes a timeout", async () => {
-    using deaf = new DeafListener();
-    const outcomes = await Promise.all([1, 2, 3, 4].map(() => dial("127.0.0.1", deaf.port, 200)));
-    expect(outcomes.at(-1)).toMatchObject({
-      code: "ETIMEDOUT",
-      message: `dial tcp 127.0.0.1:${deaf.port}: i/o timeout`,
-    });
-  });
+  test.skipIf(lacks("Linux system calls"))(
+    "a listener that never accepts causes a timeout",
+    async () => {
+      using deaf = new DeafListener();
+      const outcomes = await Promise.all([1, 2, 3, 4].map(() => dial("127.0.0.1", deaf.port, 200)));
+      expect(outcomes.at(-1)).toMatchObject({
+        code: "ETIMEDOUT",
+        message: `dial tcp 127.0.0.1:${deaf.port}: i/o timeout`,
+      });
+    },
+  );
 });
 
 describe("addresses", () => {

@@ -1,5 +1,6 @@
 // Certificate rules, checked with real handshakes on both sides of a connection and with both TLS versions.
 
+import { lacks } from "../../../support/system-features.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { createHash, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -277,8 +278,8 @@ test("HTTPS requests accept an intermediate CA and an empty subject, but no comm
   expect(await get({ subject: "localhost", names: [] })).toContain("(SAN)");
 });
 
-test("without a CA file, the system's CAs are trusted", async () => {
-  const source = new URL("../../../../src/host/tls/bun-tls-context.ts", import.meta.url).pathname;
+test.skipIf(lacks("SSL_CERT_FILE"))("without a CA file, the system's CAs are trusted", async () => {
+  const source = join(import.meta.dir, "../../../../src/host/tls/bun-tls-context.ts");
   const script = `console.log((await import(${JSON.stringify(source)})).trustedPem({ authorities: null }))`;
   const directory = mkdtempSync(join(tmpdir(), "midge-ca-"));
   cleanups.push(() => rmSync(directory, { recursive: true }));

@@ -12,7 +12,7 @@ import {
   truncateSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join } from "node:path/posix";
 import { BunClock, BunTimers } from "../../../../../src/host/bun-clock.ts";
 import { BunRandom } from "../../../../../src/host/crypto/bun-random.ts";
 import { BunDisk } from "../../../../../src/host/disk/bun-disk.ts";
@@ -30,7 +30,7 @@ import type { Stores } from "../../../../../src/jetstream/store/stores.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "midge-half-batch-"));
 const checksumModule = new WebAssembly.Module(
-  readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
+  readFileSync(`${import.meta.dir}/../../../../../wasm/checksum.wasm`),
 );
 const messages = "A/streams/S/messages";
 const none = new Uint8Array(0);

@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Tests the current commit with Bun for Windows under Wine: scripts/wine/run.sh [STEP...]
+# The steps are server, platform, smoke, package and fast; the default is all of them. It needs
+# Node.js, and Debian's wine, wine64 and gcc-mingw-w64-x86-64-win32. The package step needs
+# WINDOWS_NODE, a directory with node.exe and npm. WINE_WORK names a directory to keep and reuse.
+# shellcheck disable=SC2317,SC2329  # The steps are called by name.
+set -eu -o pipefail
+root="$(cd "$(dirname "$0")/../.." && pwd)"
+for tool in wine x86_64-w64-mingw32-gcc npx; do
+  command -v "$tool" >/dev/null || { echo "wine: $tool is not installed" >&2 && exit 1; }
+done
+work="$(realpath -m "${WINE_WORK:-$(mktemp -d)}")"
+export WINEPREFIX="$work/prefix" WINEDEBUG=-all WINEDLLOVERRIDES="mscoree=;mshtml=" WINEPATH='C:\bin'
+export LC_ALL=C.UTF-8 NO_COLOR=1 DO_NOT_TRACK=1 BUN_ENABLE_CRASH_REPORTING=0
+# This ends only the processes of this prefix.
+trap 'wineserver -k || true; [ -n "${WINE_WORK:-}" ] || rm -rf "$work"' EXIT
+drive="$WINEPREFIX/drive_c"
+clone="$drive/Midge café"
+version="$(cd "$root" && node -p 'require("./package.json").dependencies.bun')"
+
+prepare() {
+  mkdir -p "$work"
+  if [ ! -f "$drive/bin/bun.exe" ]; then
+    { wineboot -i && wine winecfg -v win10; } >/dev/null 2>&1
+    (cd "$work" && tar -xzf "$(npm pack --silent "@oven/bun-windows-x64@$version")" -C "$drive" --strip-components=1 package/bin)
+  fi
+  x86_64-w64-mingw32-gcc -shared "$root/scripts/wine/missing-calls.c" -ladvapi32 -lntdll -lws2_32 \
+    -o "$drive/windows/system32/bcryptprimitives.dll"
+  git init -q "$clone"
+  cd "$clone"
+  git fetch -q --depth=1 "$root" HEAD
+  git -c core.autocrlf=true checkout -qf FETCH_HEAD
+}
+
+# Node.js cannot write to a Unix pipe under Wine, so the output goes through a file.
+windows() {
+  local status=0
+  timeout -k 10 3600 wine "$@" </dev/null >"$work/output" 2>&1 || status=$?
+  cat "$work/output"
+  return "$status"
+}
+
+# Starts a server in a console, presses Ctrl-C when it is ready, and expects a clean stop.
+serves_until_ctrl_c() {
+  rm -rf "$drive/store" "$drive/server.log"
+  {
+    for _ in $(seq 600); do
+      if grep -qs "Server is ready" "$drive/server.log"; then break; fi
+      sleep 0.5
+    done
+    printf '\003'
+    for _ in $(seq 120); do
+      if grep -qs "Server Exiting" "$drive/server.log"; then break; fi
+      sleep 0.5
+    done
+  } | timeout -k 10 400 script -qec "exec wine $* -js -a 127.0.0.1 -p -1 -sd 'C:\\store' -l 'C:\\server.log'" /dev/null
+  cat "$drive/server.log"
+  grep -q "Server Exiting" "$drive/server.log" && [ -f "$drive/store/jetstream/.clean" ]
+}
+
+step_server() { serves_until_ctrl_c bun run server; }
+step_platform() { windows bun run test test/acceptance/platform.test.ts; }
+step_smoke() { windows bun run compile && windows bun scripts/smoke.ts; }
+step_fast() { windows bun run test; }
+
+step_package() (
+  export WINEPATH="Z:${WINDOWS_NODE//\//\\}"
+  npm="$WINEPATH\\node_modules\\npm\\bin"
+  rm -rf "$drive/project" && mkdir "$drive/project" && cd "$drive/project" && echo '{}' >package.json
+  # npm cannot download under Wine 8, so it only runs the install scripts and creates the commands.
+  (cd "$root" && npm pack --silent --pack-destination "$drive/project") &&
+    npm install --silent --os=win32 --cpu=x64 --ignore-scripts --no-bin-links ./midge-*.tgz &&
+    windows node "$npm\\npm-cli.js" rebuild --offline midge &&
+    windows node "$npm\\npx-cli.js" --offline --no -- midge --version | grep 'midge: v' &&
+    windows node -e 'require("midge/node").startServer({ jetStream: { storeDir: "data" } }).then((server) => server.stop())' &&
+    [ -f data/jetstream/.clean ] &&
+    serves_until_ctrl_c node node_modules/midge/src/node/midge
+)
+
+prepare
+windows bun run setup
+[ "$#" -gt 0 ] || set -- server platform smoke package fast
+failed=0
+for step in "$@"; do
+  if [ "$step" = package ] && [ -z "${WINDOWS_NODE:-}" ]; then
+    echo "wine: skipped package, because WINDOWS_NODE is not set"
+  elif "step_$step"; then
+    echo "wine: ok $step"
+  else
+    echo "wine: FAILED $step"
+    failed=1
+  fi
+done
+exit "$failed"
