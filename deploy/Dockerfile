@@ -1,5 +1,6 @@
 # docker build -f deploy/Dockerfile --build-arg MIDGE_COMMIT=$(git rev-parse HEAD) -t midge .
-# The executable is cross-compiled, so that a build for another architecture does not run Bun under emulation.
+# For the builder's own architecture, the executable is compiled ahead of time. For another one, it
+# is cross-compiled with a JIT compiler, so that Bun does not run under emulation.
 FROM --platform=$BUILDPLATFORM oven/bun:1.4.5 AS build
 ARG TARGETARCH
 ARG MIDGE_COMMIT
@@ -7,11 +8,17 @@ WORKDIR /midge
 COPY . .
 RUN bun run compile --target="linux-$TARGETARCH" --outfile=dist/midge
 
+# A release replaces this stage with its tested executables: --build-context executables=DIR
+FROM scratch AS executables
+ARG TARGETARCH
+COPY --from=build /midge/dist/midge /$TARGETARCH/midge
+
 FROM debian:12-slim
+ARG TARGETARCH
 # The system CA certificates are used to verify peers when no ca_file is configured.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists/*
 RUN useradd --system --uid 4222 midge && install --directory --owner=midge /data
-COPY --from=build /midge/dist/midge /usr/local/bin/midge
+COPY --from=executables /$TARGETARCH/midge /usr/local/bin/midge
 # The preStop hook of the official NATS Helm chart runs `nats-server`.
 RUN ln -s midge /usr/local/bin/nats-server
 # Kubernetes can verify runAsNonRoot only for a numeric user.

@@ -1,5 +1,5 @@
-# Runs .ci/run and the comparisons with nats-server on every push to main and on every pull request. The release workflow calls
-# it too.
+# Runs .ci/run, the tests of the other platforms and the comparisons with nats-server on every push
+# to main and on every pull request. The release workflow calls it too.
 name: CI
 
 on:
@@ -25,6 +25,41 @@ jobs:
         with:
           node-version: 20
       - run: .ci/run
+
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [windows-2022, macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+        working-directory: Midge café
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          path: Midge café
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: echo "BUN=bun@$(node -p 'require("./package.json").dependencies.bun')" >>"$GITHUB_ENV"
+      - run: npx -y "$BUN" run server --version
+      - run: npx -y "$BUN" run test
+      - run: npx -y "$BUN" run test test/acceptance/platform.test.ts
+      - run: npx -y "$BUN" run compile
+      - run: npx -y "$BUN" scripts/smoke.ts
+      - name: Install the package, and use its command and midge/node
+        run: |
+          mkdir ../project
+          npm pack --pack-destination ../project
+          cd ../project
+          echo '{}' >package.json
+          npm install ./midge-*.tgz
+          npx --no -- midge --version
+          node -e 'require("midge/node").startCluster().then((cluster) => cluster.stop())'
 
   compare:
     runs-on: ubuntu-24.04
