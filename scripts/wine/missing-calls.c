@@ -13,7 +13,7 @@ __declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE data, SIZE_T size) {
 }
 
 // Wine reports paths as \Device\HarddiskVolume1\..., but cannot open them. This changes them to
-// \??\C:\..., which Bun needs to install packages and to list or remove a directory tree.
+// \??\C:\..., which Bun needs to list or remove a directory tree.
 static NTSTATUS NTAPI createFile(PHANDLE handle, ACCESS_MASK access, POBJECT_ATTRIBUTES object,
                                  PIO_STATUS_BLOCK status, PLARGE_INTEGER size, ULONG attributes,
                                  ULONG sharing, ULONG disposition, ULONG options, PVOID extended,

@@ -30,6 +30,9 @@ prepare() {
   cd "$clone"
   git fetch -q --depth=1 "$root" HEAD
   git -c core.autocrlf=true checkout -qf FETCH_HEAD
+  # `bun install` fails under Wine 8, so Linux installs the packages for Windows, as setup.ts would.
+  npx -y "bun@$version" install --silent --frozen-lockfile --ignore-scripts --os=win32 --cpu=x64
+  printf %s "$(sha256sum bun.lock | cut -d ' ' -f 1)" >node_modules/.midge-installed
 }
 
 # Node.js cannot write to a Unix pipe under Wine, so the output goes through a file.
@@ -78,7 +81,6 @@ step_package() (
 )
 
 prepare
-windows bun run setup
 [ "$#" -gt 0 ] || set -- server platform smoke package fast
 failed=0
 for step in "$@"; do

@@ -27,6 +27,7 @@ export interface Disk {
   makeDirectory(path: string): void;
   /** Resolves `second` relative to the directory that contains `first`, unless `second` is absolute. */
   resolveFrom(first: string, second: string): string;
+  /** The result has `/` as its separator, on Windows too. */
   absolute(path: string): string;
   /** "read" and "update" require the file to exist. "create" creates the file or truncates an existing one. */
   openFile(path: string, access: FileAccess): DiskFile;
@@ -42,7 +43,7 @@ export interface Disk {
   syncDirectory(path: string, onDone: OnSynced): void;
   /** The synchronous version of `syncDirectory`. */
   syncDirectoryNow(path: string): void;
-  /** Makes all earlier writes to the volume that holds this path durable, including those of other processes. */
+  /** Makes all earlier writes below this path durable, including those of other processes. Linux syncs the whole volume. */
   syncVolumeNow(path: string): void;
   /** Removes a directory recursively. Does nothing if it does not exist. */
   removeDirectory(path: string): void;
