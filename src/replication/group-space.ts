@@ -1,4 +1,4 @@
-// Applies the disk budget to one replica. A leader accepts new data while it and a quorum have room.
+// Applies the disk budget to one replica. A leader accepts data while it and a quorum have room.
 // A follower without room falls behind, and spends its reserve only if the quorum needs it.
 
 import { entryKind, sizeOf } from "../raft/entry.ts";
@@ -13,6 +13,10 @@ import type { ReplicatedState } from "./replicated-state.ts";
 
 /** A snapshot that did not fit is requested again after this long. The stream may have shrunk. */
 const retryMillis = 4000;
+/** Declined entries that are still uncommitted after this long show that the quorum needs them. */
+const uncommittedMillis = 300;
+/** The follower then counts as needed for this long. */
+const neededMillis = 500;
 
 export interface SpaceOwner {
   /** The budget of the journal's volume. */
@@ -28,6 +32,7 @@ interface Group {
   readonly log: RaftLog;
   readonly state: ReplicatedState;
   readonly applied: number;
+  matchOf(id: MemberId): number;
 }
 
 export class GroupSpace {
@@ -38,6 +43,9 @@ export class GroupSpace {
   #copyBytes = 0;
   /** The last snapshot that did not fit, and the applied index at that time. */
   #refused: { bytes: number; millis: number; applied: number } | null = null;
+  /** The end of the log when entries were last declined, and since when they have been. */
+  #declined = { index: -1, millis: 0 };
+  #neededUntilMillis = 0;
 
   constructor(group: Group, owner: SpaceOwner) {
     this.#group = group;
@@ -79,15 +87,30 @@ export class GroupSpace {
   }
 
   /** Whether a follower lacks the space for the new entries, which are written twice. */
-  mustDecline({ entries }: Append): boolean {
+  mustDecline({ entries, committed }: Append): boolean {
     const bytes = 2 * sizeOf(entries);
     const budget = this.#budget;
     if (bytes <= budget.roomBytes) {
       return false;
     }
-    const isShort =
-      bytes > budget.availableFor("entries") || (budget.isFull && this.#isDispensable);
-    return isShort && this.#addsData(entries);
+    if (bytes > budget.availableFor("entries")) {
+      return this.#addsData(entries);
+    }
+    return (
+      budget.isFull && this.#isDispensable && this.#addsData(entries) && !this.#isAwaited(committed)
+    );
+  }
+
+  /** A server that reports room may still be unable to commit, because it waits for a snapshot. */
+  #isAwaited(committed: number): boolean {
+    const { lastIndex } = this.#group.log;
+    const now = this.#owner.monotonicMillis;
+    if (this.#declined.index !== lastIndex) {
+      this.#declined = { index: lastIndex, millis: now };
+    } else if (committed <= lastIndex && now - this.#declined.millis >= uncommittedMillis) {
+      this.#neededUntilMillis = now + neededMillis;
+    }
+    return now < this.#neededUntilMillis;
   }
 
   #addsData(entries: Append["entries"]): boolean {
@@ -141,11 +164,16 @@ export class GroupSpace {
     return !(voters.includes(id) || leaving.includes(id)) || this.#hasQuorumWithRoom(false);
   }
 
-  #hasQuorumWithRoom(countsSelf: boolean): boolean {
+  /** A leader counts itself, but no follower that needs a snapshot. A follower counts others. */
+  #hasQuorumWithRoom(isLeader: boolean): boolean {
     const { id: self, log } = this.#group;
     const owner = this.#owner;
     const hasRoom = (id: MemberId): boolean =>
-      id === self ? countsSelf : owner.isActive(peerOf(id)) && !owner.fitness.isFull(peerOf(id));
+      id === self
+        ? isLeader
+        : owner.isActive(peerOf(id)) &&
+          !owner.fitness.isFull(peerOf(id)) &&
+          !(isLeader && this.#group.matchOf(id) < log.snapshotPoint.index);
     return isQuorum(log.quorumMembers, hasRoom, log.loweredQuorum);
   }
 }

@@ -100,6 +100,27 @@ test("a full leader hands over, and catches up after a purge", () =>
     await world.soon("the follower has room", () => !world.isFull(1));
   }));
 
+test("a purge commits while one follower is full and the other waits for space", () =>
+  onVolumes([64, 64, 64], async (world) => {
+    const { cluster } = world;
+    await world.create(["LOG"]);
+    await lead(cluster, 0, "LOG");
+    cluster.kill(2);
+    for (let count = 0; count < 17; count++) {
+      await world.publish("LOG", 1_000_000);
+    }
+    await cluster.pause(8000);
+    world.occupy(2, 3 * mebibyte);
+    cluster.start(2);
+    await cluster.pause(3000);
+    expect(await healthOf(cluster, 2)).toContain("needs 17 MiB");
+    world.occupy(1);
+    await world.fill(["LOG"]);
+    expect(await world.publish("LOG", 1000)).toBe(insufficientResources);
+    await world.empty("LOG", "purge");
+    await world.untilAccepted(["LOG"]);
+  }));
+
 test("a new replica that does not fit waits, and leaves the room to other streams", () =>
   onVolumes([64, 64, 64], async (world) => {
     const { cluster } = world;
