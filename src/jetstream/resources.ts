@@ -259,7 +259,7 @@ export class StreamBudget implements StorageBudget, Disposable {
     );
   }
 
-  /** As at `max_file_store`, the last message may cross the limit, so the volume then counts as full. */
+  /** As at `max_file_store`, the last message may cross the limit, which makes the volume full. */
   #fitsOnDisk(bytes: number, isRemoval: boolean): boolean {
     const { space } = this;
     if (space === null) {

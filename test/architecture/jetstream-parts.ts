@@ -292,6 +292,7 @@ export const parts: readonly Part[] = [
     name: "meta-group",
     mayImport: ["store", "stream"],
     publicFiles: [
+      "aside-usage.ts",
       "bucket-access.ts",
       "cluster-health.ts",
       "cluster-service.ts",

@@ -27,8 +27,8 @@ import type { StreamAccess } from "./stream-access.ts";
 export interface StorageBudget {
   /**
    * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is shrinking. Returns null if they
-   * do. The limits may be exceeded by `overdraftBytes`. A message that `isRemoval` may use the disk's
-   * reserve.
+   * do. The limits may be exceeded by `overdraftBytes`. A message that `isRemoval` may use the
+   * disk's reserve.
    */
   mayStore(
     bytes: number,

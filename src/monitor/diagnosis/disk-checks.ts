@@ -11,6 +11,9 @@ const fullBytes = 1024 * 1024;
 /** With less free space than this, the volume is taken to be the reason why JetStream has stopped writing. */
 const stoppingBytes = 64 * 1024 * 1024;
 
+/** Less set-aside data than this takes no space worth an alert. */
+const minWarnedAsideBytes = 1024 * 1024;
+
 /** These apply even if no other server has a better disk. */
 const slowSyncMillis = 500;
 const hungMillis = 3000;
@@ -84,7 +87,7 @@ export function* checkAsideData({ directory, bytes }: AsideSize): Iterable<Findi
   if (bytes > 0) {
     yield {
       check: "set_aside",
-      severity: "warning",
+      severity: bytes < minWarnedAsideBytes ? "note" : "warning",
       subject: "disk",
       problem: `${friendlyBytes(bytes)} of data that the cluster no longer uses are set aside in ${directory}`,
       advice: `the server never deletes it; unless you need those messages, delete ${directory}, which is safe while the server runs`,

@@ -123,6 +123,8 @@ export class LogCompaction {
   readonly #timer = new Timer();
   #work: Work | null = null;
   #isOver = false;
+  /** The number of the last segment whose file `reclaim` has closed. */
+  #closedUpTo = 0;
   /** The large first segment that was last found sparse. Its timer runs for `headDelayMillis`. */
   #head: Segment | null = null;
   readonly #headTimer = new Timer();
@@ -156,9 +158,16 @@ export class LogCompaction {
     }
   }
 
-  /** Called periodically while the volume is low on space. No new message may come to fill a segment. */
+  /** Called while the volume is low on space, when no new message may come to fill a segment. */
   reclaim(): void {
-    const { last } = this.#log.list;
+    const { last, segments } = this.#log.list;
+    if (last !== undefined && last.number > this.#closedUpTo) {
+      // XFS allocates space beyond the end of a growing file, until the file is closed.
+      for (const { path } of segments.filter(({ number }) => number >= this.#closedUpTo)) {
+        failureOf(() => this.#deps.files.close(path));
+      }
+      this.#closedUpTo = last.number;
+    }
     if (last !== undefined && last.end >= minReclaimedBytes && isSparse(last)) {
       this.#attempt(() => this.#log.finish(last));
     }
@@ -379,8 +388,8 @@ export class LogCompaction {
 
   /**
    * Limits and queues remove the oldest messages, so the first segment usually becomes empty, and is then deleted without a copy. It
-   * gets some time for that, and any time while its removed messages take less than half as much space as the log's live ones,
-   * unless the volume is low on space.
+   * gets some time for that, and any time while its removed messages take less than half as much
+   * space as the log's live ones, unless the volume is low on space.
    */
   #isSpared(segment: Segment): boolean {
     const isWasteSmall =

@@ -28,6 +28,8 @@ const minMeasureBytes = 64 * 1024;
 const resumeShare = 1 / 32;
 /** This share of the reserve is released before any write fails, which would take a flush. */
 const unallocatedShare = 1 / 4;
+/** A volume that is full without warning gets less, because another program may take that too. */
+const suddenUnallocatedShare = 1 / 16;
 /** The reserve file grows by at most this much in a turn, because tmpfs clears its pages. */
 const maxGrowthBytes = 16 * 1024 * 1024;
 const minSegmentBytes = 1024 * 1024;
@@ -153,7 +155,8 @@ export class DiskBudget {
     const margin = this.#reserveBytes * unallocatedShare;
     const free = this.#measuredBytes - reserve.bytes;
     if (free < margin) {
-      return reserve.bytes > wanted - margin && reserve.resize(wanted - margin);
+      const kept = wanted - (this.#isFull ? this.#reserveBytes * suddenUnallocatedShare : margin);
+      return reserve.bytes > kept && reserve.resize(kept);
     }
     if (reserve.bytes > 2 * wanted) {
       return reserve.resize(wanted);

@@ -1,4 +1,4 @@
-// Provides servers on small volumes, and an application that fills them through a log, a work queue,
+// Provides servers on small volumes, and an application that fills them through a log, a queue,
 // a key-value bucket and an object store. The application remembers what was acknowledged.
 
 import { expect } from "bun:test";
