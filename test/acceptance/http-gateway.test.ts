@@ -15,7 +15,7 @@ import { parameters } from "../../src/http-gateway/parameters.ts";
 import { pathNamesOf, routes } from "../../src/http-gateway/router.ts";
 import { createCluster } from "../../src/index.ts";
 import { isValidSubject } from "../../src/subjects/subject.ts";
-import { patterned, rawExchange, TestGateway, utf8Header } from "../support/http-gateway.ts";
+import { patterned, TestGateway, utf8Header } from "../support/http-gateway.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const json = { accept: "application/json" };
@@ -555,9 +555,6 @@ test.each(["münchen", "上张", "😀"])("%s works as a name, key and header va
     subject: word,
     headers: { City: word, "Nats-Msg-Id": word },
   });
-  expect(await rawExchange(gateway.url, `GET /v1/${word} HTTP/1.0\r\n\r\n`)).toContain(
-    "percent-encode",
-  );
 });
 
 test("the described pattern of a subject accepts exactly the valid subjects", () => {

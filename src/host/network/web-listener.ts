@@ -18,6 +18,7 @@ import { rethrowFatal } from "../fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
+import { withEscapedUrl } from "./unescaped-urls.ts";
 
 /** A connection is closed if no byte has moved for this long. */
 const maxIdleMillis = 75_000;
@@ -76,15 +77,29 @@ export class NodeWebListener implements WebListener {
       this.#sockets.add(socket);
       socket.once("close", () => this.#sockets.delete(socket));
     });
-    server.on("request", (incoming, outgoing) => {
+    const serve = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
       loneClient.onRead(server, 0);
       latestResponses.set(incoming.socket, outgoing);
       const exchange = new Exchange(incoming, outgoing, this.#idleMillis);
       this.#handler(exchange)
         .then((response) => exchange.send(response, !server.listening))
         .catch((error: unknown) => setImmediate(rethrowFatal, error));
+    };
+    server.on("request", serve);
+    server.on("clientError", (error: ParseError, socket: Socket) => {
+      const { code, rawPacket } = error;
+      const isRecoverable = code === "HPE_INVALID_URL" && rawPacket && isBetweenRequests(socket);
+      const recovered = isRecoverable ? withEscapedUrl(rawPacket, socket) : null;
+      if (recovered === null) {
+        rejectMalformed(error, socket);
+      } else {
+        // The bytes are already decrypted, so a plain server parses them.
+        createServer(null)
+          .on("request", serve)
+          .on("clientError", rejectMalformed)
+          .emit("connection", recovered);
+      }
     });
-    server.on("clientError", rejectMalformed);
     server.on("error", () => undefined);
     server.listen({ host: hostname, port, exclusive: true });
     if (server.address() === null) {
@@ -117,6 +132,16 @@ const malformedReasons: Readonly<Record<string, readonly [status: string, messag
 
 /** An error must not be sent in place of a response that is pending, or inside its body. */
 const latestResponses: WeakMap<Duplex, ServerResponse> = new WeakMap();
+
+/** The sockets on which a response was sent before the request's body had ended. */
+const answeredEarly: WeakSet<Duplex> = new WeakSet();
+
+type ParseError = NodeJS.ErrnoException & { readonly rawPacket?: Buffer };
+
+/** Whether the next packet is certain to begin with a request, and not with the end of a body. */
+function isBetweenRequests(socket: Duplex): boolean {
+  return latestResponses.get(socket)?.writableEnded !== false && !answeredEarly.has(socket);
+}
 
 function rejectMalformed({ code = "" }: NodeJS.ErrnoException, socket: Duplex): void {
   if (
@@ -190,6 +215,7 @@ class Exchange implements WebRequest {
   async send({ status, headers, body }: WebResponse, isLast: boolean): Promise<void> {
     const outgoing = this.#outgoing;
     if (!this.#incoming.complete) {
+      answeredEarly.add(this.#incoming.socket);
       // Discard the rest of the body. Many callers read the response only after sending all of it.
       this.#incoming
         .removeAllListeners("readable")

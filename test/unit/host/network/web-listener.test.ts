@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { NodeWebListener } from "../../../../src/host/network/web-listener.ts";
+import { rawExchange } from "../../../support/http-gateway.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0, tls: null };
 
@@ -40,4 +41,17 @@ test("a port in use is refused at once, and a released one is not", () => {
   first[Symbol.dispose]();
   using second = new NodeWebListener(address, handler);
   expect(second.port).toBe(first.port);
+});
+
+test("unescaped UTF-8 in a URL is accepted without a body, and explained with one", async () => {
+  using listener = new NodeWebListener(anyPort, async ({ query, remoteAddress, isHttp10 }) => ({
+    status: 200,
+    headers: {},
+    body: new Blob([`${decodeURIComponent(query)} ${remoteAddress} ${isHttp10}`]).stream(),
+  }));
+  const send = (rest: string): Promise<string> =>
+    rawExchange(`http://127.0.0.1:${listener.port}`, `POST /a?filter=上海 HTTP/${rest}`);
+  expect(await send("1.1\r\nHost: a\r\n\r\n")).toContain("filter=上海 127.0.0.1 false");
+  expect(await send("1.0\r\nContent-Length: 0\r\n\r\n")).toContain("filter=上海 127.0.0.1 true");
+  expect(await send("1.0\r\nContent-Length: 1\r\n\r\n")).toContain("percent-encode");
 });
