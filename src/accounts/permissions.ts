@@ -10,7 +10,7 @@ import {
 } from "../config/options/user-options.ts";
 import { collide, intersection, isSubset, matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
-import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";
+import { SubscribeRules, subjectsOfEntries } from "../subjects/subscribe-rules.ts";
 import { confinedRequests, consumerCreations, subjectsOfGrant } from "./inspected-subjects.ts";
 
 /** The permissions that the fast path enforces, in the form that the fabric expects. */
@@ -45,7 +45,7 @@ export class Permissions {
     this.options = options;
     this.#subscribe = new SubscribeRules(options.subscribe.allow, options.subscribe.deny);
     this.isConfined = options.isConfined === true;
-    this.#publish = { allow: publishAllow(options), deny: options.publish.deny.flatMap(subjectOf) };
+    this.#publish = { allow: publishAllow(options), deny: subjectsOfEntries(options.publish.deny) };
     this.#granted = options.grants?.streams.flatMap(({ name }) => subjectsOfGrant(name)) ?? [];
   }
 
@@ -186,10 +186,4 @@ function publishAllow(options: PermissionOptions): readonly string[] | null {
     return options.responses === null ? null : [];
   }
   return allow.filter(isValidSubject);
-}
-
-/** Queue groups do not apply to publishing, so a deny entry that names one denies its subject. */
-function subjectOf(entry: string): readonly string[] {
-  const parsed = parseQueuePattern(entry);
-  return parsed.ok ? [parsed.value.subject] : [];
 }

@@ -80,7 +80,7 @@ export function parseMappingFunction(token: string): Parsed {
   const reader = readers.get(canonicalName(name));
   return reader === undefined || given === undefined
     ? refusal(mappingRefusal.unknownFunction, token)
-    : reader(token, given.split(/,\s*/));
+    : reader(token, given.split(/,[\t\n\f\r ]*/));
 }
 
 export function looksLikeFunction(token: string): boolean {

@@ -14,11 +14,22 @@ export interface QueuePattern {
 }
 
 export function parseQueuePattern(text: string): Result<QueuePattern, string> {
-  const [subject = "", queue = null, ...more] = text.trim().split(/\s+/);
+  const [subject = "", queue = null, ...more] = text.match(/\P{White_Space}+/gu) ?? [];
   if (!isValidSubject(subject) || (queue !== null && !isValidSubject(queue)) || more.length > 0) {
     return refused(`invalid subject-queue ${JSON.stringify(text)}`);
   }
   return accepted({ subject, queue });
+}
+
+/** Returns the subjects of the valid entries, for a list to which queue groups do not apply. */
+export function subjectsOfEntries(entries: readonly string[]): readonly string[] {
+  return entries.flatMap((entry) => {
+    if (isValidSubject(entry)) {
+      return [entry];
+    }
+    const parsed = parseQueuePattern(entry);
+    return parsed.ok ? [parsed.value.subject] : [];
+  });
 }
 
 export class SubscribeRules {
@@ -87,7 +98,10 @@ function isQueueNamed(queue: string, pattern: string): boolean {
 function parsedOf(entries: readonly string[]): readonly QueuePattern[] {
   return entries.flatMap((entry) => {
     const parsed = parseQueuePattern(entry);
-    return parsed.ok ? [parsed.value] : [];
+    const patterns = parsed.ok ? [parsed.value] : [];
+    // nats-server splits an entry at any Unicode space, but a subject may contain one too.
+    const isAmbiguous = isValidSubject(entry) && patterns[0]?.subject !== entry;
+    return isAmbiguous ? [...patterns, { subject: entry, queue: null }] : patterns;
   });
 }
 

@@ -8,7 +8,7 @@ import {
 } from "../../config/options/user-options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
-import { parseQueuePattern } from "../../subjects/subscribe-rules.ts";
+import { subjectsOfEntries } from "../../subjects/subscribe-rules.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";
 import { subjectListsJson } from "../subject-lists.ts";
 
@@ -78,7 +78,7 @@ export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: strin
 export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: string): boolean {
   const { allow, deny } = outgoing;
   const includes = (entries: readonly string[]): boolean =>
-    subjectsOf(entries).some((pattern) => matches(pattern, subject));
+    subjectsOfEntries(entries).some((pattern) => matches(pattern, subject));
   return (allow === null || includes(allow)) && !includes(deny);
 }
 
@@ -93,8 +93,8 @@ export function allowsAll(
   pattern: string,
 ): boolean {
   return (
-    (allow === null || subjectsOf(allow).some((allowed) => isSubset(pattern, allowed))) &&
-    !subjectsOf(deny).some((denied) => collide(denied, pattern))
+    (allow === null || subjectsOfEntries(allow).some((allowed) => isSubset(pattern, allowed))) &&
+    !subjectsOfEntries(deny).some((denied) => collide(denied, pattern))
   );
 }
 
@@ -104,18 +104,10 @@ export function fabricPermissions({
   responses,
 }: LeafnodePermissions): PermissionsSpec {
   return {
-    publishAllow: incoming.allow && subjectsOf(incoming.allow),
-    publishDeny: subjectsOf(incoming.deny),
-    subscribeAllow: outgoing.allow && subjectsOf(outgoing.allow),
-    subscribeDeny: subjectsOf(outgoing.deny),
+    publishAllow: incoming.allow && subjectsOfEntries(incoming.allow),
+    publishDeny: subjectsOfEntries(incoming.deny),
+    subscribeAllow: outgoing.allow && subjectsOfEntries(outgoing.allow),
+    subscribeDeny: subjectsOfEntries(outgoing.deny),
     responses,
   };
-}
-
-/** Drops queue groups, which have no meaning between servers, and skips invalid subjects. */
-function subjectsOf(entries: readonly string[]): readonly string[] {
-  return entries.flatMap((entry) => {
-    const parsed = parseQueuePattern(entry);
-    return parsed.ok ? [parsed.value.subject] : [];
-  });
 }

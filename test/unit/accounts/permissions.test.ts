@@ -85,3 +85,14 @@ describe("limits", () => {
     expect(subscriptionLimit(2, { ...noLimits, maxSubscriptions: 3 })).toBe(2);
   });
 });
+
+test.each(["\u3000", "\xa0", "\u2028", "\ufeff"])(
+  "a deny entry with the space %j denies its own subject",
+  (space) => {
+    const subject = `e.a${space}b`;
+    const lists = { allow: null, deny: [subject] };
+    const user = permissions({ publish: lists, subscribe: lists });
+    expect([user.mayPublish(subject), user.maySubscribe(subject, "")]).toEqual([false, false]);
+    expect([user.mayPublish("e.a"), user.maySubscribe("e.a", "")]).toEqual([true, true]);
+  },
+);

@@ -64,6 +64,7 @@ describe("a subject transform", () => {
 
   test("drops empty parts of a split, however many delimiters lead", () => {
     expect(transform("f.*", "o.{{split(1,-)}}").apply("f.--a--b--")).toBe("o.a.b");
+    expect(transform("f.*", "o.{{split(1,\u3000)}}").apply("f.山田\u3000太郎")).toBe("o.山田.太郎");
   });
 
   test("uses the random source that it is given", () => {
