@@ -86,6 +86,7 @@ export class WatermarkFile {
   readonly #bytes: Uint8Array = new Uint8Array(2 * format.length);
   readonly #view: DataView = new DataView(this.#bytes.buffer);
   #isDirty = false;
+  #isClosed = false;
   #syncing: Promise<void> | null = null;
 
   /** The value is durable when this returns. Throws DiskError. */
@@ -123,12 +124,14 @@ export class WatermarkFile {
     this.#deps.checksum.sealHeader(bytes, view, format);
     this.#deps.files.file(this.#path).write(bytes, 0, bytes.length, 0);
     this.#isDirty = true;
+    this.#stayClosed();
   }
 
   /** Blocks until the value is durable. Throws DiskError. */
   writeAndSync(): void {
     this.write();
     this.#deps.files.file(this.#path).syncNow();
+    this.#stayClosed();
   }
 
   /** Syncs in the background. Throws DiskError if the sync cannot start. */
@@ -141,6 +144,7 @@ export class WatermarkFile {
     });
     this.#isDirty = false;
     this.#syncing = promise;
+    this.#stayClosed();
   }
 
   /** Resolves when no background sync is running. */
@@ -151,6 +155,14 @@ export class WatermarkFile {
   }
 
   close(): void {
-    this.#deps.files.close(this.#path);
+    this.#isClosed = true;
+    this.#stayClosed();
+  }
+
+  /** A late change reopens the file. On Windows, that would block the removal of the store. */
+  #stayClosed(): void {
+    if (this.#isClosed) {
+      this.#deps.files.close(this.#path);
+    }
   }
 }
