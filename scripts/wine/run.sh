@@ -71,10 +71,11 @@ step_package() (
   npm="$WINEPATH\\node_modules\\npm\\bin"
   rm -rf "$drive/project" && mkdir "$drive/project" && cd "$drive/project" && echo '{}' >package.json
   # npm cannot download under Wine 8, so it only runs the install scripts and creates the commands.
+  # Wine cannot run npm's batch files either, so the last line runs what midge.cmd would.
   (cd "$root" && npm pack --silent --pack-destination "$drive/project") &&
     npm install --silent --os=win32 --cpu=x64 --ignore-scripts --no-bin-links ./midge-*.tgz &&
     windows node "$npm\\npm-cli.js" rebuild --offline midge &&
-    windows node "$npm\\npx-cli.js" --offline --no -- midge --version | grep 'midge: v' &&
+    grep -F '_prog=node' node_modules/.bin/midge.cmd &&
     windows node -e 'require("midge/node").startServer({ jetStream: { storeDir: "data" } }).then((server) => server.stop())' &&
     [ -f data/jetstream/.clean ] &&
     serves_until_ctrl_c node node_modules/midge/src/node/midge

@@ -115,7 +115,7 @@ test("a follower is lagging if it is behind by a second or by many entries, but 
   };
   const jetStream = {
     isRecovered: true,
-    context: { cluster: { status } },
+    context: { cluster: { status }, clock: {} },
     stores: { status: {} },
     accounts: [
       {
