@@ -31,7 +31,7 @@ prepare() {
   git fetch -q --depth=1 "$root" HEAD
   git -c core.autocrlf=true checkout -qf FETCH_HEAD
   # `bun install` fails under Wine 8, so Linux installs the packages for Windows, as setup.ts would.
-  npx -y "bun@$version" install --silent --frozen-lockfile --ignore-scripts --os=win32 --cpu=x64
+  (cd "$work" && npx -y "bun@$version" install --cwd "$clone" --silent --frozen-lockfile --ignore-scripts --os=win32 --cpu=x64)
   printf %s "$(sha256sum bun.lock | cut -d ' ' -f 1)" >node_modules/.midge-installed
 }
 

@@ -1,9 +1,9 @@
 // Defines the tests that every network implementation must pass, including the simulated one.
 
-import { lacks } from "../../support/system-features.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
+import { lacks } from "../../support/system-features.ts";
 import { Recorder, TestClient } from "./test-client.ts";
 
 interface Joined {

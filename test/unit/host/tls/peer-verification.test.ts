@@ -1,6 +1,5 @@
 // Certificate rules, checked with real handshakes on both sides of a connection and with both TLS versions.
 
-import { lacks } from "../../../support/system-features.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { createHash, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -25,6 +24,7 @@ import {
   localNames,
   sequence,
 } from "../../../support/certificate-authority.ts";
+import { lacks } from "../../../support/system-features.ts";
 
 type Version = "TLSv1.2" | "TLSv1.3";
 type Outcome = TlsSession | NetworkError;
