@@ -83,7 +83,7 @@ import { freeTrie, newTrie } from "./subject/trie";
 export { deliverBatch, targetsAddress } from "./consumer/deliver-batch";
 export { rangeCount, rangesAddress } from "./consumer/ranges";
 export { readAcks } from "./consumer/read-acks";
-export { replyStored } from "./consumer/reply-stored";
+export { sendStoredReplies, storedRepliesAddress } from "./consumer/reply-stored";
 export {
   answerNumber,
   answerRows,
@@ -98,7 +98,7 @@ export {
 export { takeFullLink } from "./delivery/deliver-links";
 export { awaitsResponse, takePassedTo } from "./delivery/gateway-replies";
 export { nameGateway } from "./delivery/gateway-wrap";
-export { plainRows } from "./delivery/handoff";
+export { plainGets, plainRows } from "./delivery/handoff";
 export { assignHold, beginRelease, endHeld } from "./delivery/holds";
 export {
   averageFanout,

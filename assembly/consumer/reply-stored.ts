@@ -1,11 +1,47 @@
-// Responds to a direct get with a stored message. It completes the header block with the message's subject, sequence and timestamp,
-// as src/jetstream/stream/message-metadata.ts does for the other kinds of response.
+// Responds to a run of direct gets with stored messages. It completes each header block with the
+// message's subject, sequence and timestamp, as src/jetstream/stream/message-metadata.ts does for
+// the other kinds of response.
 
 import { routeWithDisplaySubject } from "../delivery/internal";
 import { copyBytes } from "../memory/copy";
 import { writeEightDigits, writeNumber } from "../memory/digits";
 import { replaceSeparators } from "../protocol/fields";
 import { Account } from "../subject/account";
+
+/** A queued response. TypeScript writes the fields, which are addresses and whole numbers. */
+@unmanaged
+class StoredReply {
+  to: f64;
+  toLength: f64;
+  /** The lines with which the header block begins. */
+  lines: f64;
+  linesLength: f64;
+  /** The staged message. There is free space for the header block before it, and for CRLF after. */
+  subject: f64;
+  subjectLength: f64;
+  bodyOffset: f64;
+  bodyLength: f64;
+  sequence: f64;
+  timeMicros: f64;
+  restNanos: f64;
+  /** Negative unless the message is part of a batch. */
+  pending: f64;
+  lastSequence: f64;
+}
+
+const REPLY_BYTES: i32 = 13 * 8;
+if (offsetof<StoredReply>() != <usize>REPLY_BYTES) {
+  ERROR("a stored reply is 13 numbers");
+}
+
+/** Space for `maxStoredReplies` responses. */
+const replies: usize = memory.data(128 * REPLY_BYTES, 8);
+/** Space for the added header lines except the subject, and for what a write touches after them. */
+const METADATA_BYTES: usize = 208;
+
+export function storedRepliesAddress(): usize {
+  return replies;
+}
 
 /** "Nats-Subject: " */
 const subjectKey: usize = memory.data<u8>([
@@ -85,44 +121,38 @@ function writeTime(target: usize, micros: u64, restNanos: u32): usize {
   return pointer + 1;
 }
 
-/**
- * Returns the number of receivers. The reply subject and the first lines of the header block are staged at `to`, followed by free
- * space for the other lines. `subject` and `body` are staged after that space, and two more bytes are free for CRLF.
- * `pending` is negative unless the message is part of a batch.
- */
-export function replyStored(
-  account: Account,
-  to: usize,
-  toLength: u32,
-  linesLength: u32,
-  subject: usize,
-  subjectLength: u32,
-  body: usize,
-  bodyLength: u32,
-  sequence: f64,
-  timeMicros: f64,
-  restNanos: u32,
-  pending: f64,
-  lastSequence: f64,
-): u32 {
+/** Returns the total number of receivers. */
+export function sendStoredReplies(account: Account, count: u32): u32 {
+  let receivers: u32 = 0;
+  for (let index: u32 = 0; index < count; index++) {
+    receivers += send(account, changetype<StoredReply>(replies + index * REPLY_BYTES));
+  }
+  return receivers;
+}
+
+function send(account: Account, reply: StoredReply): u32 {
+  const subject = <usize>reply.subject;
+  const subjectLength = <usize>reply.subjectLength;
+  const linesLength = <usize>reply.linesLength;
+  const lines = subject - linesLength - subjectLength - METADATA_BYTES;
   replaceSeparators(subject, subjectLength);
-  const lines = to + toLength;
-  let pointer = put(put(lines + linesLength, subjectKey, 14), subject, subjectLength);
-  pointer = writeNumber(put(pointer, sequenceKey, 17), <u64>sequence);
-  pointer = writeTime(put(pointer, timeKey, 19), <u64>timeMicros, restNanos);
-  if (pending >= 0) {
-    pointer = writeNumber(put(pointer, pendingKey, 20), <u64>pending);
-    pointer = writeNumber(put(pointer, lastSequenceKey, 22), <u64>lastSequence);
+  let pointer = put(lines, <usize>reply.lines, linesLength);
+  pointer = put(put(pointer, subjectKey, 14), subject, subjectLength);
+  pointer = writeNumber(put(pointer, sequenceKey, 17), <u64>reply.sequence);
+  pointer = writeTime(put(pointer, timeKey, 19), <u64>reply.timeMicros, <u32>reply.restNanos);
+  if (reply.pending >= 0) {
+    pointer = writeNumber(put(pointer, pendingKey, 20), <u64>reply.pending);
+    pointer = writeNumber(put(pointer, lastSequenceKey, 22), <u64>reply.lastSequence);
   }
   store<u32>(pointer, HEADER_END);
   const headerLength = <u32>(pointer + 4 - lines);
-  const header = body - headerLength;
+  const header = subject + <usize>reply.bodyOffset - headerLength;
   memory.copy(header, lines, headerLength);
-  const payloadLength = headerLength + bodyLength;
+  const payloadLength = headerLength + <u32>reply.bodyLength;
   return routeWithDisplaySubject(
     account,
-    to,
-    toLength,
+    <usize>reply.to,
+    <u32>reply.toLength,
     header,
     0,
     0,

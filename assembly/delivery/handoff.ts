@@ -1,7 +1,8 @@
 // Builds the rows that hand messages to internal subscribers. A row names the receiver and locates the parts of the message.
 
+import { equalBytes } from "../memory/copy";
 import { ROW_BYTES, ROW_CAPACITY, rowsBase } from "../memory/layout";
-import { CR, lineStop } from "../protocol/scan";
+import { CR, hasWildcardToken, lineStop } from "../protocol/scan";
 import { Subscription } from "../subject/subscription";
 import { message } from "./message";
 
@@ -24,7 +25,10 @@ export class Row {
   /** The subject presented to receivers. Length 0 means the subject that was matched. */
   displaySubject: u32;
   displayLength: u32;
-  /** The message id within the header block. `plainRows` sets these for the rows that it counts. */
+  /**
+   * The message id within the header block. `plainRows` sets these for the rows that it counts, and
+   * the highest bit of the offset if the row has the subject of the previous one.
+   */
   idOffset: u32;
   idLength: u32;
 }
@@ -169,7 +173,41 @@ export function plainRows(index: u32, longest: u32, max: u32): u32 {
   const first = rowAt(index);
   const end = index + min(max, rows - index);
   let next = index;
-  while (next < end && isAlike(rowAt(next), first, longest)) {
+  for (; next < end && isAlike(rowAt(next), first, longest); next++) {
+    const row = rowAt(next);
+    if (next > index && hasSameSubject(row, rowAt(next - 1))) {
+      row.idOffset |= 1 << 31;
+    } else if (hasWildcardToken(row.subject, row.subject + row.subjectLength)) {
+      break;
+    }
+  }
+  return next - index;
+}
+
+function hasSameSubject(row: Row, other: Row): bool {
+  return (
+    row.subjectLength == other.subjectLength &&
+    equalBytes(row.subject, other.subject, row.subjectLength)
+  );
+}
+
+function isPlainGet(row: Row, first: Row, prefixLength: u32): bool {
+  return (
+    row.subscription == first.subscription &&
+    row.receiver == first.receiver &&
+    row.origin == first.origin &&
+    row.replyLength > 0 &&
+    row.headerLength + row.bodyLength == 0 &&
+    row.subjectLength > prefixLength &&
+    !hasWildcardToken(row.subject + prefixLength, row.subject + row.subjectLength)
+  );
+}
+
+/** Returns how many rows, from this one on, a stream can serve as one run. See HandoffRows. */
+export function plainGets(index: u32, prefixLength: u32, max: u32): u32 {
+  const end = index + min(max, rows - index);
+  let next = index;
+  while (next < end && isPlainGet(rowAt(next), rowAt(index), prefixLength)) {
     next++;
   }
   return next - index;

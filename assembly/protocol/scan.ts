@@ -4,6 +4,9 @@ import { maskOfByte, maskOfWhitespace } from "../memory/vector";
 
 const SPACE: u8 = 32;
 const TAB: u8 = 9;
+const STAR: u8 = 42;
+const DOT: u8 = 46;
+const GREATER: u8 = 62;
 export const CR: u8 = 13;
 export const LF: u8 = 10;
 
@@ -43,6 +46,24 @@ export function lineStop(start: usize, end: usize): usize {
     pointer += 16;
   }
   return end;
+}
+
+/** Whether a token of the subject is "*" or ">". */
+export function hasWildcardToken(start: usize, end: usize): bool {
+  for (let pointer = start; pointer < end; pointer += 16) {
+    let mask = maskOfByte(pointer, STAR) | maskOfByte(pointer, GREATER);
+    for (; mask != 0; mask &= mask - 1) {
+      const found = pointer + <usize>ctz(mask);
+      if (
+        found < end &&
+        (found == start || load<u8>(found - 1) == DOT) &&
+        (found + 1 == end || load<u8>(found + 1) == DOT)
+      ) {
+        return true;
+      }
+    }
+  }
+  return false;
 }
 
 export function skipWhitespace(start: usize, end: usize): usize {

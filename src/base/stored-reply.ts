@@ -1,5 +1,8 @@
 // Describes the parts of a direct get's response, which the fabric builds from a stored message without an intermediate copy.
 
+/** The most direct gets that are served as one run. */
+export const maxStoredReplies = 128;
+
 /** A stored message. Its subject, headers and body are contiguous in `bytes`. */
 export interface StoredParts {
   readonly sequence: number;

@@ -132,9 +132,13 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return count;
   }
 
-  /** Like `deliver`, for the response to a direct get. */
-  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    const receivers = this.#delivery.fabric.replyStored(this.account, to, lines, message);
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void {
+    this.#delivery.fabric.queueStoredReply(to, lines, message);
+  }
+
+  /** Like `deliver`, for the queued responses to direct gets. */
+  sendStoredReplies(): number {
+    const receivers = this.#delivery.fabric.sendStoredReplies(this.account);
     this.#delivery.wantFlush();
     return receivers;
   }

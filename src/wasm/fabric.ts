@@ -67,11 +67,20 @@ export interface HandoffRows {
    * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). All or
    * none of them have headers, and all or none have a message id. A header block has no status, and its lines end in CRLF. Except
    * for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O", "Nmqt" or "Midg", which streams may interpret.
+   * No subject has a wildcard token.
    */
   plainRows(row: number, longest: number, max: number): number;
+  /** Whether a row that `plainRows` has counted has the subject of the row before it in the run. */
+  repeatsSubject(row: number): boolean;
   /** The message id within the header block of a row that `plainRows` has counted. A length of 0 means none. */
   idOffset(row: number): number;
   idLength(row: number): number;
+  /**
+   * Counts the rows, from this one and up to `max`, that are key-value gets from one connection on
+   * one subscription. Such a row has a reply subject, but no headers or body. Its subject continues
+   * after `prefixLength` bytes, without a wildcard token.
+   */
+  plainGets(row: number, prefixLength: number, max: number): number;
   /**
    * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain acknowledgements on this row's
    * subscription: without a reply subject, with an empty body or "+ACK", and for a stream sequence from 1 up to `below`. The
@@ -394,10 +403,14 @@ export interface Fabric {
    */
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number;
   /**
-   * Responds to a direct get with a stored message's body, and returns the number of receivers. The header block consists of `lines`
-   * followed by Nats-Subject, Nats-Sequence, Nats-Time-Stamp and the headers of `to.batchProgress`.
+   * Queues the response to a direct get: a copy of a stored message's body, after a header block
+   * of `lines`, Nats-Subject, Nats-Sequence, Nats-Time-Stamp and the headers of `to.batchProgress`.
+   * An array that is passed as `lines` again must be unchanged. `sendStoredReplies` must follow
+   * after at most `maxStoredReplies` calls: before the rows are cleared or, without rows, at once.
    */
-  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number;
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void;
+  /** Like `deliver` for each queued response. Returns the total number of receivers. */
+  sendStoredReplies(account: AccountIndex): number;
   /**
    * Opens a queue of deferred replies, whose subjects are each used only once. `onLeft` is called when some may have been sent.
    */

@@ -6,7 +6,8 @@ import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric-handles.
 import type { OpKind, ParseError, PendingOp } from "./fabric-ops.ts";
 import type { FabricExports } from "./module.ts";
 
-const rowWords = 16;
+/** Log2 of the number of words per row. */
+const rowBits = 4;
 
 /** Each row is sixteen words, laid out as in assembly/delivery/handoff.ts. */
 export class WasmRows implements HandoffRows {
@@ -33,6 +34,10 @@ export class WasmRows implements HandoffRows {
     return this.#exports.plainRows(row, longest, max);
   }
 
+  plainGets(row: number, prefixLength: number, max: number): number {
+    return this.#exports.plainGets(row, prefixLength, max);
+  }
+
   readAcks(row: number, prefixLength: number, below: number): number {
     const count = this.#exports.readAcks(row, prefixLength, below);
     this.acknowledged.count = this.#exports.rangeCount();
@@ -40,7 +45,7 @@ export class WasmRows implements HandoffRows {
   }
 
   #word(row: number, column: number): number {
-    return this.#words[this.#base + row * rowWords + column] ?? 0;
+    return this.#words[((this.#base | 0) + (row << rowBits) + (column | 0)) | 0] ?? 0;
   }
 
   receiver(row: number): number {
@@ -104,7 +109,11 @@ export class WasmRows implements HandoffRows {
   }
 
   idOffset(row: number): number {
-    return this.#word(row, 14);
+    return this.#word(row, 14) & 0x7fffffff;
+  }
+
+  repeatsSubject(row: number): boolean {
+    return this.#word(row, 14) < 0;
   }
 
   idLength(row: number): number {

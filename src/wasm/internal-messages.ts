@@ -2,16 +2,12 @@
 // identified by the module's handles.
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
-import type { ReplyTo, StoredParts } from "../base/stored-reply.ts";
 import { textAt } from "../base/text.ts";
 import type { PublishOptions } from "./fabric.ts";
 import { noSlot, type SlotIndex } from "./fabric-handles.ts";
 import { type FieldGuard, refusedField } from "./field-guard.ts";
 import type { FabricExports } from "./module.ts";
 import { lengthOf, type Stage } from "./staged-text.ts";
-
-/** Space for the header lines of `replyStored` apart from the subject, and for the bytes that a write touches after them. */
-const metadataBytes = 208;
 
 export class InternalMessages {
   readonly #exports: FabricExports;
@@ -75,35 +71,6 @@ export class InternalMessages {
       );
       return 0;
     }
-    return receivers;
-  }
-
-  replyStored(account: number, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    const stage = this.#stage;
-    const { subjectStart, subjectLength, bodyLength } = message;
-    const bodyOffset = message.bodyStart - subjectStart;
-    const subjectOffset = to.replyLength + lines.length + subjectLength + metadataBytes;
-    const start = stage.allocate(subjectOffset + bodyOffset + bodyLength + 2);
-    const subject = start + subjectOffset;
-    stage.copy(start, to.bytes, to.replyStart, to.replyLength);
-    stage.put(start + to.replyLength, lines);
-    stage.copy(subject, message.bytes, subjectStart, bodyOffset + bodyLength);
-    const receivers = this.#exports.replyStored(
-      account | 0,
-      start | 0,
-      to.replyLength,
-      lines.length,
-      subject | 0,
-      subjectLength,
-      (subject + bodyOffset) | 0,
-      bodyLength,
-      message.sequence,
-      message.timeMicros,
-      message.restNanos,
-      to.batchProgress?.pending ?? -1,
-      to.batchProgress?.lastSequence ?? 0,
-    );
-    stage.clear();
     return receivers;
   }
 

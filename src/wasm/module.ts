@@ -81,6 +81,7 @@ export interface FabricExports {
   setMaxPending(bytes: number, linkBytes: number): void;
   takeOverflowed(): number;
   rowCount(): number;
+  plainGets(row: number, prefixLength: number, max: number): number;
   plainRows(row: number, longest: number, max: number): number;
   clearRows(): void;
   stage(length: number): number;
@@ -140,21 +141,8 @@ export interface FabricExports {
     targetCount: number,
     extraBytes: number,
   ): number;
-  replyStored(
-    account: number,
-    to: number,
-    toLength: number,
-    linesLength: number,
-    subject: number,
-    subjectLength: number,
-    body: number,
-    bodyLength: number,
-    sequence: number,
-    timeMicros: number,
-    restNanos: number,
-    pending: number,
-    lastSequence: number,
-  ): number;
+  storedRepliesAddress(): number;
+  sendStoredReplies(account: number, count: number): number;
   readAcks(row: number, prefixLength: number, below: number): number;
   targetsAddress(): number;
   rangesAddress(): number;

@@ -48,6 +48,7 @@ import { Ingress, maxChunkBytes } from "./ingress.ts";
 import { InternalMessages } from "./internal-messages.ts";
 import { type FabricExports, instantiate, unsigned, viewsOf } from "./module.ts";
 import { Stage } from "./staged-text.ts";
+import { StoredReplies } from "./stored-replies.ts";
 import { SubscriptionReader } from "./subscription-reader.ts";
 import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmBatches } from "./wasm-batches.ts";
@@ -79,6 +80,7 @@ export class WasmFabric implements Fabric {
   readonly #stage: Stage;
   readonly #ingress: Ingress;
   readonly #reader: SubscriptionReader;
+  readonly #replies: StoredReplies;
   readonly #inside: InternalMessages;
   readonly #batches: WasmBatches;
   readonly #answers: WasmAnswerTable;
@@ -112,6 +114,7 @@ export class WasmFabric implements Fabric {
     this.#stage = stage;
     this.#ingress = new Ingress(exports, bytes);
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
+    this.#replies = new StoredReplies(exports, stage, bytes);
     this.#inside = new InternalMessages(exports, stage, this.guard);
     const handleOf = (account: AccountIndex): number => this.#account(account);
     this.holds = new WasmHolds({ exports, bytes, stage, inside: this.#inside, handleOf });
@@ -528,8 +531,12 @@ export class WasmFabric implements Fabric {
     return this.#batches.deliver(this.#account(account), batch);
   }
 
-  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    return this.#inside.replyStored(this.#account(account), to, lines, message);
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void {
+    this.#replies.queue(to, lines, message);
+  }
+
+  sendStoredReplies(account: AccountIndex): number {
+    return this.#replies.send(this.#account(account));
   }
 
   openAnswers(account: AccountIndex, onLeft: () => void): Answers {

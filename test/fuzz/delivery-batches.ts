@@ -150,5 +150,9 @@ export function runBatch(fabric: Fabric, account: AccountIndex, step: BatchStep)
   const result = `batch sent ${count}: ${ranges.join()}; used ${used.join()}`;
   const subject = step.targets[0]?.[0] ?? "";
   const to = { bytes: bytes(`x${subject}`), replyStart: 1, replyLength: subject.length };
-  return `${result}; get reached ${fabric.replyStored(account, to, bytes("NATS/1.0\r\n"), first)}`;
+  const lines = bytes("NATS/1.0\r\n");
+  for (const own of [lines, lines, bytes("NATS/1.0\r\nA: b\r\n"), lines].slice(0, 1 + count)) {
+    fabric.queueStoredReply(to, own, first);
+  }
+  return `${result}; get reached ${fabric.sendStoredReplies(account)}`;
 }

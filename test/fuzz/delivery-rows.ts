@@ -77,6 +77,8 @@ export class DeliveryRows {
     this.#transcript.note(
       `${rows.plainRows(index, 50, 1000)} plain, ${rows.plainRows(index, 500, 2)} of two`,
     );
+    const repeats = rows.plainRows(index, 500, 2) === 2 && rows.repeatsSubject(index + 1);
+    this.#transcript.note(`${rows.plainGets(index, index % 3, 5)} gets, repeated: ${repeats}`);
     if (rows.plainRows(index, 500, 1) === 1) {
       this.#transcript.note(`id ${rows.idOffset(index)} ${rows.idLength(index)}`);
     }

@@ -66,6 +66,7 @@ type Address = Pick<
 
 export class PlainFabric implements Fabric {
   readonly #state: PlainState;
+  readonly #storedReplies: OutgoingMessage[] = [];
   readonly #ingress: PlainIngress;
   readonly guard: FieldGuard = new FieldGuard();
   readonly links: PlainLinks;
@@ -534,8 +535,14 @@ export class PlainFabric implements Fabric {
     );
   }
 
-  replyStored(account: AccountIndex, to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    return this.deliver(account, storedReplyOf(to, lines, message));
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void {
+    this.#storedReplies.push(storedReplyOf(to, lines, message));
+  }
+
+  sendStoredReplies(account: AccountIndex): number {
+    return this.#storedReplies
+      .splice(0)
+      .reduce((sum, reply) => sum + this.deliver(account, reply), 0);
   }
 
   openAnswers(account: AccountIndex, onLeft: () => void): Answers {

@@ -23,6 +23,8 @@ export interface PlainRow {
 
 const idLine = /\nNats-Msg-Id: ([^ \n][^\n]*)\r(?=\n)/d;
 
+const wildcardToken = /(?:^|\.)[*>](?:\.|$)/;
+
 function arePlain(headers: string): boolean {
   const isWellFormed = /^NATS\/1\.0\r\n(?:[^\n]*\r\n)*$/.test(headers);
   const interpreted = headers.match(/\n(?:Nats|KV-O|Nmqt|Midg)/g)?.length ?? 0;
@@ -134,13 +136,35 @@ export class PlainRows implements HandoffRows {
     const first = this.row(row);
     const candidates = this.#rows.slice(row, row + max).map((one) => one.row);
     const other = candidates.findIndex(
-      ({ subscription, headers, body, reply }) =>
+      ({ subscription, subject, headers, body, reply }) =>
+        wildcardToken.test(subject) ||
         subscription !== first.subscription ||
         !arePlain(headers) ||
         (headers === "") !== (first.headers === "") ||
         idLine.test(headers) !== idLine.test(first.headers) ||
         headers.length + body.length > longest ||
         /.\.\$FI$/s.test(reply),
+    );
+    return other < 0 ? candidates.length : other;
+  }
+
+  repeatsSubject(row: number): boolean {
+    return this.row(row).subject === this.row(row - 1).subject;
+  }
+
+  plainGets(row: number, prefixLength: number, max: number): number {
+    const first = this.row(row);
+    const candidates = this.#rows.slice(row, row + max).map((one) => one.row);
+    const other = candidates.findIndex(
+      (one) =>
+        one.subscription !== first.subscription ||
+        one.receiver !== first.receiver ||
+        one.origin !== first.origin ||
+        Boolean(one.isOfFarLeaf) !== Boolean(first.isOfFarLeaf) ||
+        one.reply === "" ||
+        one.headers + one.body !== "" ||
+        one.subject.length <= prefixLength ||
+        wildcardToken.test(one.subject.slice(prefixLength)),
     );
     return other < 0 ? candidates.length : other;
   }

@@ -22,13 +22,11 @@ export function storedReplyOf(
     `${textOf(lines)}Nats-Subject: ${labelField(subject)}\r\nNats-Sequence: ${message.sequence}\r\nNats-Time-Stamp: ${time}\r\n${progress}\r\n`,
   );
   return Object.assign(new OutgoingMessage(), {
-    toBytes: to.bytes,
-    toStart: to.replyStart,
+    toBytes: to.bytes.slice(to.replyStart, to.replyStart + to.replyLength),
     toLength: to.replyLength,
     headerBytes: headers,
     headerLength: headers.length,
-    bodyBytes: bytes,
-    bodyStart,
+    bodyBytes: bytes.slice(bodyStart, bodyStart + bodyLength),
     bodyLength,
   });
 }

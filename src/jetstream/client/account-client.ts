@@ -48,8 +48,9 @@ export interface AccountClient {
   deliver(message: OutgoingMessage): number;
   /** Sends a consumer's batch of stored messages, as `Fabric.deliverBatch` describes. Returns how many were sent. */
   deliverBatch(batch: DeliveryBatch): number;
-  /** Responds to a direct get, as `Fabric.replyStored` describes. Returns the number of receivers. */
-  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number;
+  /** These respond to direct gets, as `Fabric.queueStoredReply` describes. */
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void;
+  sendStoredReplies(): number;
   /** Opens a buffer for replies that are held back until what they confirm is certain. */
   openAnswers(): Answers;
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
@@ -111,7 +112,8 @@ export const nullAccountClient: AccountClient = {
   linkBacklogMillis: () => 0,
   publish: () => 0,
   deliver: () => 0,
-  replyStored: () => 0,
+  queueStoredReply: () => undefined,
+  sendStoredReplies: () => 0,
   deliverBatch: () => 0,
   openAnswers: () => noAnswers,
   subscribe: () => noSubscription,

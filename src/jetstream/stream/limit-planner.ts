@@ -92,18 +92,15 @@ export class LimitPlanner {
       !(this.#isBehind || this.#mustFindSubjects) &&
       this.#subjectsOver.length === 0 &&
       this.#scanAfter === null;
-    if (
-      !(this.#keepsOnlyLast && isWithinLimits && this.#committer.takesReplacing && draft.isPlain)
-    ) {
-      return false;
-    }
-    for (const group = draft.groups(); group.next(); ) {
-      // A client may publish to a subject with a literal "*", which the retry of a failed removal would take for a pattern.
-      if (hasWildcardBytes(group.subject)) {
-        return false;
-      }
-    }
-    return true;
+    return (
+      this.#keepsOnlyLast &&
+      isWithinLimits &&
+      this.#committer.takesReplacing &&
+      draft.isPlain &&
+      // A client may publish to a subject with a literal "*", which the retry of a failed removal
+      // would take for a pattern. `HandoffRows.plainRows` keeps such subjects out of longer runs.
+      !hasWildcardBytes(draft.subjectBytes)
+    );
   }
 
   #enforceAfter(entry: MessageDraft | BatchEntry): void {

@@ -167,7 +167,8 @@ describeFabrics("batches", (implementation) => {
       };
       const target = purpose === "batch" ? { ...to, batchProgress } : to;
       const lines = metadata.firstLines(message.bytes, 3, own.length, purpose);
-      expect(here.fabric.replyStored(here.account, target, lines, message)).toBe(1);
+      here.fabric.queueStoredReply(target, lines, message);
+      expect(here.fabric.sendStoredReplies(here.account)).toBe(1);
       metadata.begin(message.bytes, 3, own.length, purpose);
       metadata.subjectText("key");
       metadata.sequence(message.sequence);

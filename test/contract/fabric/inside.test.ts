@@ -49,6 +49,26 @@ describeFabrics("rows", (implementation) => {
     return ids;
   }
 
+  test.each([
+    ["PUB get.a* r 0\r\n", 3, 3],
+    ["PUB get.a-key-of-more-than-16-bytes.>b r 0\r\n", 3, 3],
+    ["PUB get.* r 0\r\n", 1, 1],
+    ["PUB get.a-key-of-more-than-16-bytes.>.b r 0\r\n", 1, 1],
+    ["PUB get.b 0\r\n", 1, 3],
+    ["PUB get.b r 1\r\nx", 1, 3],
+    ["HPUB get.b r 12 12\r\nNATS/1.0\r\n\r\n", 1, 1],
+  ])("with %j in the middle, a run has %d gets or %d publishes", (frame, gets, publishes) => {
+    const here = stage();
+    here.fabric.subscribeInternal(here.account, "get.>", "", 1);
+    const { rows } = here.fabric;
+    const lengths: number[][] = [];
+    here.onRow = (_row, index) => {
+      lengths.push([rows.plainGets(index, 4, 10), rows.plainRows(index, 1000, 10)]);
+    };
+    here.client().send(`PUB get.a r 0\r\n\r\n${frame}\r\nPUB get.c r 0\r\n\r\n`);
+    expect(lengths[0]).toEqual([gets, publishes]);
+  });
+
   test("a run includes application headers, before and after a message id", () => {
     expect(runOf("Nats-Msg-Id: 1", "A: b\r\nNats-Msg-Id: 22\r\nC: d", "A: b")).toEqual(["1", "22"]);
     expect(runOf("A: b", "C: Nats-Msg-Id: 1", "Nats-Msg-Id: 1")).toEqual(["", ""]);

@@ -33,6 +33,7 @@ export class FakeAccountClient implements AccountClient {
   /** Simulates a full receiver. makeRoom() calls the waiting senders. */
   isFull = false;
   readonly #listeners: Map<string, (heard: Heard) => void> = new Map();
+  readonly #storedReplies: OutgoingMessage[] = [];
   readonly #subscribers: Map<
     object,
     { readonly pattern: string; readonly subscriber: Subscriber }
@@ -95,8 +96,12 @@ export class FakeAccountClient implements AccountClient {
     );
   }
 
-  replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    return this.deliver(storedReplyOf(to, lines, message));
+  queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void {
+    this.#storedReplies.push(storedReplyOf(to, lines, message));
+  }
+
+  sendStoredReplies(): number {
+    return this.#storedReplies.splice(0).reduce((sum, reply) => sum + this.deliver(reply), 0);
   }
 
   openAnswers(): Answers {

@@ -3,7 +3,6 @@
 import type { Answers } from "../../../src/base/answers.ts";
 import type { DeliveryBatch } from "../../../src/base/delivery-batch.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
-import type { ReplyTo, StoredParts } from "../../../src/base/stored-reply.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import { PlainAnswers } from "../../reference/plain-answers.ts";
 
@@ -20,8 +19,8 @@ export class RoutingClient extends InternalClient {
     return count;
   }
 
-  override replyStored(to: ReplyTo, lines: Uint8Array, message: StoredParts): number {
-    const receivers = super.replyStored(to, lines, message);
+  override sendStoredReplies(): number {
+    const receivers = super.sendStoredReplies();
     this.router.route();
     return receivers;
   }

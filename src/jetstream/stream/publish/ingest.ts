@@ -1,7 +1,6 @@
 // Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at a message
 // and the plain ones that directly follow it, without copying them, and passes the draft to Publishing.
 
-import { TextBytes } from "../../../base/text-bytes.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
@@ -20,9 +19,6 @@ const carriageReturn = 0x0d;
 const traceDisabled = "trace disabled";
 /** Larger messages cost so much individually that a run gains nothing. */
 const maxRunMessageBytes = maxHeaderBytes;
-
-/** The published subject of the last message that was added to a run. The router delivers to one stream at a time. */
-const lastSubject: TextBytes = new TextBytes();
 
 export class Ingest implements Subscriber {
   readonly #draft: MessageDraft = new MessageDraft();
@@ -161,19 +157,16 @@ export class Ingest implements Subscriber {
 /** Adds the rows after the delivered one to the draft, until it has `total` messages. */
 function extendRun(draft: MessageDraft, message: PassingMessage, total: number): void {
   const { rows, row: firstRow, isSubjectOverridden } = message;
-  const { bytes } = rows;
   let subject = draft.subjectBytes.start;
   let subjectLength = draft.subjectBytes.length;
-  lastSubject.point(bytes, rows.subjectStart(firstRow), rows.subjectLength(firstRow));
   for (let row = firstRow + 1; row < firstRow + total; row++) {
-    if (!lastSubject.equalsAt(bytes, rows.subjectStart(row), rows.subjectLength(row))) {
+    if (!rows.repeatsSubject(row)) {
       if (isSubjectOverridden) {
         // An import has renamed only the first subject.
         return;
       }
       subject = rows.subjectStart(row);
       subjectLength = rows.subjectLength(row);
-      lastSubject.point(bytes, subject, subjectLength);
     }
     draft.add(
       subject,

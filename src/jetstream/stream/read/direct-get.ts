@@ -1,7 +1,8 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
 import { required } from "../../../base/assert.ts";
-import type { ReplyTo } from "../../../base/stored-reply.ts";
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { maxStoredReplies, type ReplyTo } from "../../../base/stored-reply.ts";
 import { textAt, utf8Length } from "../../../base/text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -41,8 +42,6 @@ const noResponders = "503";
 /** The requests of one turn wait together, in groups that are small against the limits of the read gate. */
 const maxRequestsPerWait = 1024;
 const maxBytesPerWait = 1024 * 1024;
-const star = 0x2a;
-const tail = 0x3e;
 
 /** How often the origin's configuration is checked, because the origin may be on another server. */
 const checkMillis = 1000;
@@ -61,6 +60,7 @@ export class DirectGet {
   readonly #responder: DirectResponder;
   readonly #message: MessageView = new MessageView("background");
   readonly #headers: NatsHeaders = new NatsHeaders();
+  readonly #replyTo = { bytes: noBytes, replyStart: 0, replyLength: 0 };
   #own: Disposable | null = null;
   #isOwnWanted = false;
   #isWithheld = false;
@@ -173,25 +173,15 @@ export class DirectGet {
    * subject, or 0 if the request is entirely in the body.
    */
   #take(passing: PassingMessage, lastOfStart: number): void {
-    const { readGate, store, waitingGets, publishing, isReplicated } = this.#stream;
+    const { readGate, waitingGets, publishing, isReplicated } = this.#stream;
     const followsWrites = publishing.waiting.isLoading && !isReplicated;
     const isHeld = followsWrites || this.#held !== null || readGate.mustWait();
     if (waitingGets.has(passing.origin)) {
       waitingGets.applyBackPressure(passing.origin);
-    } else if (!isHeld && lastOfStart > 0 && isPlainGet(passing, lastOfStart)) {
-      const start = passing.subjectStart + lastOfStart;
-      const length = passing.subjectLength - lastOfStart;
-      const result = readLastAt(store, passing.bytes, start, length, this.#message);
-      if (result === "unavailable") {
-        this.#serveInOrder(passing, passing.origin, passing.subject.slice(lastOfStart));
-      } else if (this.#isRejected(result, this.#message)) {
-        this.#serveLocated(passing, passing.origin, passing.subject.slice(lastOfStart));
-      } else {
-        this.#sendResult(passing, result, this.#message, true);
-      }
+    } else if (!isHeld && lastOfStart > 0 && this.#serveRun(passing, lastOfStart)) {
       return;
     }
-    const lastOf = lastOfStart === 0 ? null : passing.subject.slice(lastOfStart);
+    const lastOf = lastOfStart === 0 ? null : subjectAfter(passing, lastOfStart);
     if (lastOf === "") {
       this.#refuse(passing, badRequest);
     } else if (followsWrites) {
@@ -205,6 +195,45 @@ export class DirectGet {
     } else {
       this.#respond(passing, lastOf);
     }
+  }
+
+  /**
+   * Serves a key-value get and those that directly follow it, without strings or objects. The run
+   * ends with the first get that has to wait. Returns false if the request is of another kind.
+   */
+  #serveRun(passing: PassingMessage, keyOffset: number): boolean {
+    const { rows, row: first, isSubjectOverridden } = passing;
+    const count = isSubjectOverridden ? 0 : rows.plainGets(first, keyOffset, maxStoredReplies);
+    if (count === 0) {
+      return false;
+    }
+    const { bytes } = rows;
+    const { store } = this.#stream;
+    const message = this.#message;
+    const to = this.#replyTo;
+    to.bytes = bytes;
+    this.#responder.beginRun();
+    for (let row = first; row < first + count; row++) {
+      const start = rows.subjectStart(row) + keyOffset;
+      const length = rows.subjectLength(row) - keyOffset;
+      const result = readLastAt(store, bytes, start, length, message);
+      to.replyStart = rows.replyStart(row);
+      to.replyLength = rows.replyLength(row);
+      if (result === "unavailable" || this.#isRejected(result, message)) {
+        this.#responder.endRun();
+        passing.take(row - first);
+        if (result === "unavailable") {
+          this.#serveInOrder(to, passing.origin, textAt(bytes, start, length));
+        } else {
+          this.#serveLocated(to, passing.origin, textAt(bytes, start, length));
+        }
+        return true;
+      }
+      this.#sendResult(to, result, message, true);
+    }
+    this.#responder.endRun();
+    passing.take(count - 1);
+    return true;
   }
 
   /** On an unreplicated stream, a get sees all earlier publishes, including those that wait for the disk. */
@@ -455,18 +484,13 @@ function wantsMetadata(wanted: DirectGetRequest | string): boolean {
   return typeof wanted === "string" || !wanted.no_hdr;
 }
 
-/** Whether the request is only a literal subject appended to the API subject, as in a key-value get. It then needs no strings. */
-function isPlainGet(passing: PassingMessage, lastOfStart: number): boolean {
-  if (passing.headerLength > 0 || passing.bodyLength > 0 || passing.isSubjectOverridden) {
-    return false;
+/** Returns the message's subject without its first `offset` bytes. */
+function subjectAfter(passing: PassingMessage, offset: number): string {
+  if (!passing.isSubjectOverridden) {
+    return passing.textAt(passing.subjectStart + offset, passing.subjectLength - offset);
   }
-  const { bytes, subjectStart, subjectLength } = passing;
-  for (let at = subjectStart + lastOfStart; at < subjectStart + subjectLength; at++) {
-    if (bytes[at] === star || bytes[at] === tail) {
-      return false;
-    }
-  }
-  return subjectLength > lastOfStart;
+  const bytes = utf8Bytes(passing.subject);
+  return textAt(bytes, offset, bytes.length - offset);
 }
 
 /**

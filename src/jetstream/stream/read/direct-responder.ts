@@ -20,12 +20,16 @@ export const missingStatus = {
   unavailable: "500 Message Can Not Be Read Now",
 } as const;
 const damagedStatus = "500 Message Is In A Damaged Object";
+/** The responses to a run of gets are sent in parts of this size, which stay in the CPU cache. */
+const maxQueuedReplyBytes = 64 * 1024;
 
 export class DirectResponder {
   readonly stream: StreamCore;
   readonly #queue: AckQueue;
   readonly #metadata: MessageMetadata;
   readonly #outgoing: OutgoingMessage = new OutgoingMessage();
+  #isInRun = false;
+  #queuedBytes = 0;
 
   constructor(stream: StreamCore, queue: AckQueue) {
     this.stream = stream;
@@ -36,6 +40,23 @@ export class DirectResponder {
   /** Whether the message must become durable before it is sent. */
   isHeld(sequence: number): boolean {
     return !this.stream.isReplicated && sequence > this.stream.visibleSequence;
+  }
+
+  /** Until `endRun`, which must follow within the same delivery, messages are sent together. */
+  beginRun(): void {
+    this.#isInRun = true;
+  }
+
+  endRun(): void {
+    this.#isInRun = false;
+    this.#sendQueued();
+  }
+
+  #sendQueued(): void {
+    if (this.#queuedBytes > 0) {
+      this.#queuedBytes = 0;
+      this.stream.accountClient.sendStoredReplies();
+    }
   }
 
   /** Sends a message with its metadata. */
@@ -50,7 +71,11 @@ export class DirectResponder {
     const purpose = batchProgress === undefined ? "get" : "batch";
     if (!isHeld) {
       const lines = metadata.firstLines(bytes, headerStart, headerLength, purpose);
-      this.stream.accountClient.replyStored(to, lines, message);
+      this.stream.accountClient.queueStoredReply(to, lines, message);
+      this.#queuedBytes += lines.length + message.bodyLength;
+      if (!this.#isInRun || this.#queuedBytes >= maxQueuedReplyBytes) {
+        this.#sendQueued();
+      }
       return;
     }
     metadata.begin(bytes, headerStart, headerLength, purpose);
@@ -90,6 +115,7 @@ export class DirectResponder {
   send(to: ReplyTo, headers: Uint8Array, body: Body, isHeld: boolean): void {
     const { accountClient, store } = this.stream;
     const { bytes, bodyStart, bodyLength } = body;
+    this.#sendQueued();
     if (isHeld && store.durable < store.written) {
       if (store.failure !== null) {
         this.sendStatus(to, missingStatus.unavailable);

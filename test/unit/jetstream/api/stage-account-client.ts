@@ -69,7 +69,9 @@ export class StageAccountClient implements AccountClient {
     return 0;
   }
 
-  replyStored(): number {
+  queueStoredReply(): void {}
+
+  sendStoredReplies(): number {
     return 0;
   }
 

@@ -53,6 +53,31 @@ describe("a direct get of one message", () => {
     ]);
   });
 
+  test("finds its subject after a stream name that is not ASCII", () => {
+    const rig = new StreamRig({ name: "größe", allowDirect: true });
+    rig.publish("s.ä", "1");
+    const bodyOf = (subject: string, request = ""): string =>
+      rig.publish(`$JS.API.DIRECT.GET.größe.${subject}`, request);
+    const found = [bodyOf("s.ä"), bodyOf("s.*"), bodyOf("s.ä", '{"no_hdr":true}')];
+    expect(found).toEqual(["1", "1", "1"]);
+  });
+
+  test("gets one response, also if an unreadable message ends its run", () => {
+    const rig = filled();
+    const replies = rig.listen("reply.*");
+    const subjects = ["s.none", "s.a", "s.other", "s.b"];
+    rig.store.isUnreadable = true;
+    rig.askTogether(
+      subjects.map((key, at) => ({ subject: `${get}.${key}`, body: "", reply: `reply.${at}` })),
+    );
+    rig.time.advance(10_000);
+    rig.store.isUnreadable = false;
+    const statuses = replies.map(
+      ({ subject, headers }) => `${subject} ${new TextDecoder().decode(headers.subarray(9, 12))}`,
+    );
+    expect(statuses.sort()).toEqual(["reply.0 404", "reply.1 500", "reply.2 404", "reply.3 500"]);
+  });
+
   test("selects the last message, the next one, or the first after a time", () => {
     const rig = filled();
     expect(bodies(rig, { last_by_subj: "s.a" })).toEqual(["3"]);
