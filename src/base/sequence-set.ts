@@ -63,7 +63,7 @@ export class SequenceSet {
   }
 
   has(sequence: number): boolean {
-    const piece = this.#pieceOf(keyOf(sequence));
+    const piece = this.#size === 0 ? undefined : this.#pieceOf(keyOf(sequence));
     return piece !== undefined && holds(piece, lowOf(sequence));
   }
 

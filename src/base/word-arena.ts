@@ -56,6 +56,10 @@ export class WordArena {
     return this.#bytes[reference >>> pageBits] ?? noBytes;
   }
 
+  static page(reference: number): number {
+    return reference >> pageBits;
+  }
+
   /** Returns a record's offset within its page, in words. */
   static offset(reference: number): number {
     return reference & (pageWords - 1);

@@ -10,8 +10,8 @@ export const leafKind = 1;
 export const sparseKind = 2;
 export const denseKind = 3;
 const kindMask = 3;
-export const staleFirst = 4;
-export const staleLast = 8;
+const staleFirst = 4;
+const staleLast = 8;
 export const lengthShift = 4;
 
 export const leafWords = 6;
@@ -30,6 +30,11 @@ export function kindOf(head: number): number {
 
 export function lengthOf(head: number): number {
   return head >>> lengthShift;
+}
+
+/** The number of words before a node's bytes. */
+export function fixedWordsOf(head: number): number {
+  return kindOf(head) === leafKind ? leafWords : forkWords;
 }
 
 export function wordsFor(byteCount: number): number {
@@ -103,21 +108,22 @@ export function keyIndexOf(bytes: Uint8Array, keys: number, count: number, byte:
 
 /** Returns the page offset of the word that references the child for `byte`, or -1 if there is no such child. */
 export function childOffset(words: Uint32Array, at: number, byte: number): number {
-  const head = words[at] ?? 0;
-  const prefixEnd = at + forkWords + (((head >>> lengthShift) + 3) >>> 2);
+  const head = (words[at | 0] ?? 0) | 0;
+  const prefixEnd = ((at | 0) + forkWords + (((head >>> lengthShift) + 3) >>> 2)) | 0;
   if ((head & kindMask) === denseKind) {
-    return words[prefixEnd + byte] === 0 ? -1 : prefixEnd + byte;
+    const offset = (prefixEnd + byte) | 0;
+    return words[offset] === 0 ? -1 : offset;
   }
-  const counts = words[at + 1] ?? 0;
+  const counts = (words[(at + 1) | 0] ?? 0) | 0;
   const count = counts & 0xffff;
   // Compare four keys at a time: a byte of `odd` is zero where the key matches.
-  const wanted = byte * 0x01010101;
-  for (let position = 0, word = prefixEnd; position < count; position += 4, word++) {
-    const odd = (words[word] ?? 0) ^ wanted;
+  const wanted = Math.imul(byte, 0x01010101);
+  for (let position = 0; position < count; position += 4) {
+    const odd = (words[(prefixEnd + (position >> 2)) | 0] ?? 0) ^ wanted;
     const zeros = (odd - 0x01010101) & ~odd & 0x80808080;
     if (zeros !== 0) {
       const found = position + ((31 - Math.clz32(zeros & -zeros)) >>> 3);
-      return found < count ? prefixEnd + (((counts >>> 16) + 3) >>> 2) + found : -1;
+      return found < count ? (prefixEnd + (((counts >>> 16) + 3) >>> 2) + found) | 0 : -1;
     }
   }
   return -1;
@@ -131,30 +137,57 @@ function joined(low: number, high: number): number {
   return high === 0 ? low : low + high * twoTo32;
 }
 
-export function messagesOf(words: Uint32Array, at: number): number {
-  return joined(words[at + 1] ?? 0, (words[at + 4] ?? 0) >>> highBits);
-}
-
 export function firstOf(words: Uint32Array, at: number): number {
-  return joined(words[at + 2] ?? 0, (words[at + 4] ?? 0) & highMask);
+  return joined(words[(at + 2) | 0] ?? 0, (words[(at + 4) | 0] ?? 0) & highMask);
 }
 
 export function lastOf(words: Uint32Array, at: number): number {
-  return joined(words[at + 3] ?? 0, words[at + 5] ?? 0);
+  return joined(words[(at + 3) | 0] ?? 0, (words[(at + 5) | 0] ?? 0) | 0);
 }
 
-export function writeNumbers(
-  words: Uint32Array,
-  at: number,
-  messages: number,
-  first: number,
-  last: number,
-): void {
-  words[at + 1] = messages >>> 0;
-  words[at + 2] = first >>> 0;
-  words[at + 3] = last >>> 0;
-  const messagesHigh = messages < twoTo32 ? 0 : Math.floor(messages / twoTo32);
-  const firstHigh = first < twoTo32 ? 0 : Math.floor(first / twoTo32);
-  words[at + 4] = (messagesHigh << highBits) | firstHigh;
-  words[at + 5] = last < twoTo32 ? 0 : Math.floor(last / twoTo32);
+/** The decoded numbers and flags of a leaf. */
+export class SubjectEntry {
+  messages = 0;
+  first = 0;
+  last = 0;
+  isFirstStale = false;
+  isLastStale = false;
+
+  read(words: Uint32Array, at: number): void {
+    const head = (words[at | 0] ?? 0) | 0;
+    this.messages = joined(words[(at + 1) | 0] ?? 0, (words[(at + 4) | 0] ?? 0) >>> highBits);
+    this.first = firstOf(words, at);
+    this.last = lastOf(words, at);
+    this.isFirstStale = (head & staleFirst) !== 0;
+    this.isLastStale = (head & staleLast) !== 0;
+  }
+
+  /** Updates this entry and the leaf from which it was read. */
+  writeNumbers(
+    words: Uint32Array,
+    at: number,
+    messages: number,
+    first: number,
+    last: number,
+  ): void {
+    words[(at + 1) | 0] = messages | 0;
+    words[(at + 2) | 0] = first | 0;
+    words[(at + 3) | 0] = last | 0;
+    // The high words stay zero in almost every stream.
+    if (messages + first + last + this.messages + this.first + this.last >= twoTo32) {
+      words[at + 4] = (Math.floor(messages / twoTo32) << highBits) | Math.floor(first / twoTo32);
+      words[at + 5] = Math.floor(last / twoTo32);
+    }
+    this.messages = messages;
+    this.first = first;
+    this.last = last;
+  }
+
+  /** Like `writeNumbers`, for the flags. */
+  writeFlags(words: Uint32Array, at: number, isFirstStale: boolean, isLastStale: boolean): void {
+    const flags = (isFirstStale ? staleFirst : 0) | (isLastStale ? staleLast : 0);
+    words[at] = ((words[at] ?? 0) & ~(staleFirst | staleLast)) | flags;
+    this.isFirstStale = isFirstStale;
+    this.isLastStale = isLastStale;
+  }
 }

@@ -12,20 +12,16 @@ import type { Gradual } from "../base/gradual.ts";
 import { TextBytes } from "../base/text-bytes.ts";
 import { WordArena } from "../base/word-arena.ts";
 import type { PatternSteps } from "./pattern-steps.ts";
+import { LowerBoundSearch } from "./subject-bounds.ts";
 import {
   childOffset,
-  firstOf,
-  forkWords,
+  fixedWordsOf,
   kindOf,
-  lastOf,
   leafKind,
   leafWords,
   lengthOf,
-  messagesOf,
-  staleFirst,
-  staleLast,
+  SubjectEntry,
   terminalWord,
-  writeNumbers,
 } from "./subject-node.ts";
 import { SubjectRecords } from "./subject-records.ts";
 import { type SubjectVisit, WalkPosition, walkSubjects } from "./subject-walk.ts";
@@ -43,6 +39,9 @@ export class SubjectTree {
   #known: TextBytes | null = null;
   #knownVersion = 0;
   #knownEntry = 0;
+  /** The entry that was read last, and its handle or 0. A put consults one entry several times. */
+  readonly #decoded: SubjectEntry = new SubjectEntry();
+  #decodedHandle = 0;
   readonly #key: TextBytes = new TextBytes();
   /** The location of the reference to the current record: the parent record (0 for the root) and a word offset in its page. */
   #linkRecord = 0;
@@ -84,6 +83,7 @@ export class SubjectTree {
   insertBytes(subject: TextBytes): number {
     if (this.findBytes(subject) === 0) {
       this.#size++;
+      this.#decodedHandle = 0;
       this.#knownEntry = this.#add(subject.bytes, subject.start, subject.start + subject.length);
     }
     return this.#knownEntry;
@@ -100,6 +100,7 @@ export class SubjectTree {
       return false;
     }
     this.#size--;
+    this.#decodedHandle = 0;
     if (this.#size === 0) {
       this.clear();
     } else if (this.#isSparse()) {
@@ -108,44 +109,58 @@ export class SubjectTree {
     return true;
   }
 
+  /** The result is valid until the next call with another handle. */
+  entry(handle: number): Readonly<SubjectEntry> {
+    if (handle !== this.#decodedHandle) {
+      this.#decodedHandle = handle;
+      this.#decoded.read(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
+    }
+    return this.#decoded;
+  }
+
   messages(handle: number): number {
-    return messagesOf(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
+    return this.entry(handle).messages;
   }
 
   first(handle: number): number {
-    return firstOf(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
+    return this.entry(handle).first;
   }
 
   last(handle: number): number {
-    return lastOf(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
+    return this.entry(handle).last;
   }
 
   isFirstStale(handle: number): boolean {
-    return (this.#head(handle) & staleFirst) !== 0;
+    return this.entry(handle).isFirstStale;
   }
 
   isLastStale(handle: number): boolean {
-    return (this.#head(handle) & staleLast) !== 0;
+    return this.entry(handle).isLastStale;
   }
 
   set(handle: number, messages: number, first: number, last: number): void {
-    this.#records.arena.willChange(handle, leafWords);
-    writeNumbers(
-      this.#records.arena.wordsOf(handle),
-      WordArena.offset(handle),
-      messages,
-      first,
-      last,
-    );
+    const { arena } = this.#records;
+    arena.willChange(handle, leafWords);
+    const words = arena.wordsOf(handle);
+    this.entry(handle).writeNumbers(words, WordArena.offset(handle), messages, first, last);
   }
 
   /** Sets the flags that mark an entry's first and last sequence as stale. The tree only stores them. */
   setStale(handle: number, isFirstStale: boolean, isLastStale: boolean): void {
-    this.#records.arena.willChange(handle, 1);
-    const words = this.#records.arena.wordsOf(handle);
-    const at = WordArena.offset(handle);
-    const staleFlags = (isFirstStale ? staleFirst : 0) | (isLastStale ? staleLast : 0);
-    words[at] = ((words[at] ?? 0) & ~(staleFirst | staleLast)) | staleFlags;
+    const entry = this.entry(handle);
+    if (entry.isFirstStale !== isFirstStale || entry.isLastStale !== isLastStale) {
+      const { arena } = this.#records;
+      arena.willChange(handle, 1);
+      entry.writeFlags(arena.wordsOf(handle), WordArena.offset(handle), isFirstStale, isLastStale);
+    }
+  }
+
+  /**
+   * Returns a lower bound for the first sequence from `from` on of any matching subject, or
+   * Infinity if there is none. It gives up after about `maxNodes` nodes, and then returns `from`.
+   */
+  lowerBound(patterns: PatternSteps, from: number, maxNodes: number): number {
+    return new LowerBoundSearch(this.#records.arena, patterns, from).run(this.#root, maxNodes);
   }
 
   /** Returns whether the tree is non-empty and every subject starts with this text. Only the root is examined. */
@@ -178,6 +193,7 @@ export class SubjectTree {
     this.#records.arena.clear();
     this.#root = 0;
     this.#size = 0;
+    this.#decodedHandle = 0;
     this.#knownEntry = 0;
   }
 
@@ -198,42 +214,36 @@ export class SubjectTree {
   }
 
   findAt(bytes: Uint8Array, start: number, length: number): number {
-    const end = start + length;
-    let at = start;
-    let record = this.#root;
+    const { arena } = this.#records;
+    const end = (start + length) | 0;
+    let at = start | 0;
+    let record = this.#root | 0;
+    let words = arena.wordsOf(record);
     while (record !== 0) {
-      const words = this.#records.arena.wordsOf(record);
       const offset = WordArena.offset(record);
-      const head = words[offset] ?? 0;
+      const head = (words[offset] ?? 0) | 0;
       const known = lengthOf(head);
-      if (known > end - at) {
-        return 0;
-      }
       const isLeaf = kindOf(head) === leafKind;
-      const page = this.#records.arena.bytesOf(record);
-      const rest = (offset + (isLeaf ? leafWords : forkWords)) * 4;
-      if (!areSame(page, rest, bytes, at, known)) {
+      const rest = offset + fixedWordsOf(head);
+      if (known > 0 && (known > end - at || !areSame(words, rest, bytes, at, known))) {
         return 0;
       }
-      at += known;
-      if (isLeaf) {
-        return at === end ? record : 0;
-      }
+      at = (at + known) | 0;
       if (at === end) {
-        return words[offset + terminalWord] ?? 0;
+        return isLeaf ? record : (words[offset + terminalWord] ?? 0) | 0;
       }
-      const linkOffset = childOffset(words, offset, bytes[at] ?? 0);
+      const linkOffset = isLeaf ? -1 : childOffset(words, offset, bytes[at] ?? 0) | 0;
       if (linkOffset < 0) {
         return 0;
       }
-      record = words[linkOffset] ?? 0;
-      at++;
+      const child = (words[linkOffset] ?? 0) | 0;
+      if (WordArena.page(child) !== WordArena.page(record)) {
+        words = arena.wordsOf(child);
+      }
+      record = child;
+      at = (at + 1) | 0;
     }
     return 0;
-  }
-
-  #head(record: number): number {
-    return this.#records.head(record);
   }
 
   #setLink(record: number, word: number): void {
@@ -342,15 +352,21 @@ export class SubjectTree {
   }
 }
 
+/** Compares `count` bytes with those that begin at a word of a page. Words are little-endian. */
 function areSame(
-  page: Uint8Array,
-  rest: number,
+  words: Uint32Array,
+  firstWord: number,
   bytes: Uint8Array,
-  at: number,
+  start: number,
   count: number,
 ): boolean {
-  for (let index = 0; index < count; index++) {
-    if (page[rest + index] !== bytes[at + index]) {
+  const first = firstWord | 0;
+  const at = start | 0;
+  const length = count | 0;
+  let word = 0;
+  for (let index = 0; index < length; index++) {
+    word = (index & 3) === 0 ? (words[(first + (index >> 2)) | 0] ?? 0) | 0 : word >> 8;
+    if ((word & 0xff) !== bytes[(at + index) | 0]) {
       return false;
     }
   }

@@ -109,6 +109,31 @@ describe("a tree of subjects", () => {
     expect([new SubjectTree().allBegin("a"), treeOf("a").allBegin(null)]).toEqual([false, false]);
   });
 
+  test("gives the lower bound that a walk finds, or a safe one if it gives up", () => {
+    const entries = fc.array(fc.tuple(subjectText, fc.nat(99), fc.nat(9)), { maxLength: 60 });
+    const patterns = fc.array(patternText, { minLength: 1, maxLength: 2 });
+    const wide = Array.from({ length: 0x7f }, (_, code) => String.fromCharCode(code + 1));
+    const base = fc.constantFrom(0, 2 ** 32 - 50);
+    fc.assert(
+      fc.property(entries, patterns, fc.nat(99), base, (all, wanted, distance, offset) => {
+        const tree = new SubjectTree();
+        const dense = offset > 0 ? wide.map((subject, at) => [subject, 200 - at, 0] as const) : [];
+        for (const [subject, first, span] of [...dense, ...all]) {
+          tree.set(tree.insert(subject), 1, offset + first, offset + first + span);
+        }
+        const [steps, from] = [new PatternSteps(wanted), offset + distance];
+        let lowest = Number.POSITIVE_INFINITY;
+        tree.match(steps, (handle) => {
+          const { first, last } = tree.entry(handle);
+          lowest = last < from ? lowest : Math.min(lowest, Math.max(first, from));
+          return true;
+        });
+        expect(tree.lowerBound(steps, from, 10_000)).toBe(lowest);
+        expect([from, lowest]).toContain(tree.lowerBound(steps, from, 3));
+      }),
+    );
+  });
+
   test("can be walked starting from any subject", () => {
     fc.assert(
       fc.property(

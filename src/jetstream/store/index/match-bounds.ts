@@ -60,15 +60,8 @@ export function* lowerBound(
 
 /** Like `lowerBound`, from one short walk that reads no record. Returns `from` if that is not enough. */
 export function quickLowerBound(index: MessageIndex, filter: SubjectFilter, from: number): number {
-  let lowest = index.state.lastSequence + 1;
-  const position = new WalkPosition().allow(firstStepNodes);
-  index.eachBounds(filter, position, (_messages, first, last) => {
-    if (last >= from) {
-      lowest = Math.min(lowest, first);
-    }
-    return lowest > from;
-  });
-  return position.isComplete ? Math.max(lowest, from) : from;
+  const bound = filter.isAll ? from : index.lowerBound(filter, from, firstStepNodes);
+  return Math.max(from, Math.min(bound, index.state.lastSequence + 1));
 }
 
 /** Like `firstLinked`, but pauses at cold records. */

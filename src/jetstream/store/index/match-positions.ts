@@ -15,6 +15,8 @@ interface Known {
   readonly from: number;
   /** The sequences, in ascending order. */
   readonly sequences: Float64Array;
+  /** The index of the last result. A reader usually asks for that sequence or the next one. */
+  cursor: number;
 }
 
 const nothing: Float64Array = new Float64Array(0);
@@ -48,7 +50,12 @@ export class MatchPositions {
     if (known === undefined || from < known.from) {
       return 0;
     }
-    return known.sequences[countBelow(known.sequences, from)] ?? 0;
+    const { sequences, cursor } = known;
+    const current = sequences[cursor] ?? 0;
+    if (from !== current || current === 0) {
+      known.cursor = current > 0 && from === current + 1 ? cursor + 1 : countBelow(sequences, from);
+    }
+    return sequences[known.cursor] ?? 0;
   }
 
   /**
@@ -66,7 +73,7 @@ export class MatchPositions {
     if (oldest !== undefined && this.#known.size >= maxCachedFilters) {
       this.#known.delete(oldest);
     }
-    this.#known.set(key, { from, sequences });
+    this.#known.set(key, { from, sequences, cursor: 0 });
     return sequences[0] ?? 0;
   }
 }

@@ -384,10 +384,15 @@ export class MessageIndex implements StoreIndex {
   /** Like `lastOf`, for a subject in a byte array. */
   lastAt(bytes: Uint8Array, start: number, length: number): number {
     const entry = this.#subjects.findAt(bytes, start, length);
-    if (entry !== 0 && this.#subjects.isLastStale(entry)) {
-      this.#settle(entry, this.#key.copy(bytes, start, length));
+    if (entry === 0) {
+      return 0;
     }
-    return entry === 0 ? 0 : this.#subjects.last(entry);
+    const { last, isLastStale } = this.#subjects.entry(entry);
+    if (!isLastStale) {
+      return last;
+    }
+    this.#settle(entry, this.#key.copy(bytes, start, length));
+    return this.#subjects.last(entry);
   }
 
   /** Like `totals(...).messages` without allocating; 0 if no message has the subject. */
@@ -434,10 +439,17 @@ export class MessageIndex implements StoreIndex {
     const subjects = this.#subjects;
     this.#eachEntry(
       filter,
-      (entry, subject) =>
-        visit(subjects.messages(entry), subjects.first(entry), subjects.last(entry), subject),
+      (entry, subject) => {
+        const { messages, first, last } = subjects.entry(entry);
+        return visit(messages, first, last, subject);
+      },
       position,
     );
+  }
+
+  /** See `SubjectTree.lowerBound`. */
+  lowerBound(filter: SubjectFilter, from: number, maxNodes: number): number {
+    return this.#subjects.lowerBound(filter.steps, from, maxNodes);
   }
 
   /** Returns a lower bound for the literal subject's first message at or after `from`, or Infinity if there is none. */
@@ -590,7 +602,7 @@ export class MessageIndex implements StoreIndex {
   #count(subject: TextBytes, sequence: number, count: number): number {
     const subjects = this.#subjects;
     const entry = subjects.insertBytes(subject);
-    const messages = subjects.messages(entry);
+    const { messages, first, last: former, isFirstStale, isLastStale } = subjects.entry(entry);
     const last = sequence + count - 1;
     if (messages === 0) {
       subjects.set(entry, count, sequence, last);
@@ -598,12 +610,11 @@ export class MessageIndex implements StoreIndex {
       this.state.subjects = subjects.size;
       return 0;
     }
-    const before = subjects.isLastStale(entry) ? unknownNeighbour : subjects.last(entry);
-    if (before === unknownNeighbour) {
-      subjects.setStale(entry, subjects.isFirstStale(entry), false);
+    if (isLastStale) {
+      subjects.setStale(entry, isFirstStale, false);
     }
-    subjects.set(entry, messages + count, subjects.first(entry), last);
-    return before;
+    subjects.set(entry, messages + count, first, last);
+    return isLastStale ? unknownNeighbour : former;
   }
 
   /** Widens the subject's bounds to include the sequence, and adds `added` to its count. */
@@ -626,20 +637,17 @@ export class MessageIndex implements StoreIndex {
     const { bytes, subjectStart, subjectLength, sequence } = view;
     // A limit on a subject removes the first message of the subject that was just looked up.
     const found = subjects.lastFound;
-    const isFound =
-      found !== 0 && subjects.first(found) === sequence && !subjects.isFirstStale(found);
+    const known = found === 0 ? null : subjects.entry(found);
+    const isFound = known !== null && known.first === sequence && !known.isFirstStale;
     const entry = isFound ? found : subjects.findAt(bytes, subjectStart, subjectLength);
     assert(entry !== 0, "the subject of a message is not in the index");
-    const messages = subjects.messages(entry) - 1;
+    let { messages, first, last, isFirstStale, isLastStale } = subjects.entry(entry);
+    messages--;
     if (messages === 0) {
       subjects.removeAt(bytes, subjectStart, subjectLength);
       this.state.subjects = subjects.size;
       return;
     }
-    let first = subjects.first(entry);
-    let last = subjects.last(entry);
-    let isFirstStale = subjects.isFirstStale(entry);
-    let isLastStale = subjects.isLastStale(entry);
     if (sequence === first) {
       isFirstStale = next <= 0;
       first = isFirstStale ? sequence + 1 : next;
@@ -663,8 +671,7 @@ export class MessageIndex implements StoreIndex {
    */
   #settle(entry: number, subject: TextBytes): void {
     const subjects = this.#subjects;
-    const isFirstStale = subjects.isFirstStale(entry);
-    const isLastStale = subjects.isLastStale(entry);
+    const { isFirstStale, isLastStale } = subjects.entry(entry);
     if (!isFirstStale && !isLastStale) {
       return;
     }
