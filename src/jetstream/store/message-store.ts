@@ -238,6 +238,12 @@ export interface MessageStore {
   removeBelow(first: number): number;
   /** Announces that the messages below this sequence will be removed one by one, so that the store can read them as one range. */
   prepareRemoval?(below: number): void;
+  /**
+   * Enclose the removals of one entry. The store then frees its leading segments and reads the new
+   * first message's timestamp only once, at the end. Neither method throws UnreadableError.
+   */
+  beginRemovals?(): void;
+  endRemovals?(): void;
   /** Writes `index.shifts` soon. Absent for a store in memory. */
   saveShifts?(): void;
   readonly written: number;

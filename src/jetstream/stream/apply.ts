@@ -139,6 +139,9 @@ export class Apply {
     const firstNew =
       state.lastSequence < draft.sequence ? 0 : state.lastSequence + 1 - draft.sequence;
     let cost = 0;
+    if (draft.replaces) {
+      store.beginRemovals?.();
+    }
     for (const group = draft.groups(); group.next(firstNew); ) {
       const { subject, lastSequence, count } = group;
       const isNew = group.first >= firstNew;
@@ -153,6 +156,9 @@ export class Apply {
       if (draft.replaces) {
         removal.replace(subject, lastSequence, isNew);
       }
+    }
+    if (draft.replaces) {
+      store.endRemovals?.();
     }
     if (firstNew < draft.total) {
       visibility.stored(store.written, state.lastSequence, cost, draft.total - firstNew);

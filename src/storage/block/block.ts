@@ -46,6 +46,9 @@ export class Block implements Cached {
   #sequences: Float64Array = noSequences;
   #offsets: Uint32Array = noOffsets;
   #count = 0;
+  /** The first message's sequence, and the number of messages that follow from it without a gap. */
+  #firstSequence = 0;
+  #denseCount = 0;
   #indexed = 0;
   /** The size up to which the block can grow. */
   readonly #max: number;
@@ -134,6 +137,11 @@ export class Block implements Cached {
 
   /** Returns the offset of a message, even an erased one, or -1 if it is not in this block. */
   find(sequence: number): number {
+    // Reading `#sequences` would often be a cache miss.
+    const distance = sequence - this.#firstSequence;
+    if (distance >= 0 && distance < this.#denseCount) {
+      return (this.#offsets[distance | 0] ?? -1) | 0;
+    }
     const index = this.#lowerBound(sequence);
     return index < this.#count && this.#sequences[index] === sequence
       ? (this.#offsets[index] ?? -1)
@@ -199,6 +207,12 @@ export class Block implements Cached {
   #note(sequence: number, offset: number): void {
     if (this.#count === this.#offsets.length) {
       this.#resize(this.#count * 2);
+    }
+    if (this.#count === 0) {
+      this.#firstSequence = sequence;
+    }
+    if (this.#denseCount === this.#count && sequence === this.#firstSequence + this.#count) {
+      this.#denseCount++;
     }
     this.#sequences[this.#count] = sequence;
     this.#offsets[this.#count] = offset;

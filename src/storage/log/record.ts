@@ -124,7 +124,7 @@ export function readMicros(view: DataView, at: number): number {
 }
 
 /** Up to this length, a loop is cheaper than a call to the copy function. */
-const shortCopy = 16;
+const shortCopy = 12;
 
 /**
  * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences directly before it that hold no
@@ -154,7 +154,11 @@ export function writeMessage(
   view.setUint16(at + fieldOffset.leftOut, leftOut, true);
   view.setUint32(at + fieldOffset.back, back, true);
   let offset = at + fieldOffset.content;
-  subject.writeTo(bytes, offset);
+  if (subjectLength > shortCopy) {
+    copy(subject.bytes, subject.start, subject.start + subjectLength, bytes, offset);
+  } else {
+    subject.writeTo(bytes, offset);
+  }
   offset += subjectLength;
   if (headerLength > 0) {
     const { headerBytes, headerStart } = content;

@@ -33,7 +33,7 @@ export class SegmentList {
   }
 
   get last(): Segment | undefined {
-    return this.segments.at(-1);
+    return this.segments[this.segments.length - 1];
   }
 
   /** The total size of the live records. */

@@ -71,6 +71,8 @@ export class FileStore implements MessageStore {
   readonly #records: RecordReader;
   #pins: PinnedMessages | null = null;
   #removalLoads: FileRemovalLoads | null = null;
+  /** The first sequence at `beginRemovals`, or 0 after `endRemovals`. */
+  #firstBeforeRemovals = 0;
   #isClosed = false;
 
   /** A failed recovery leaves the store in the failed state. */
@@ -366,6 +368,19 @@ export class FileStore implements MessageStore {
     this.#removal.prepare(below);
   }
 
+  beginRemovals(): void {
+    this.#firstBeforeRemovals = this.state.firstSequence;
+  }
+
+  endRemovals(): void {
+    const isHeadMoved = this.state.firstSequence > this.#firstBeforeRemovals;
+    this.#firstBeforeRemovals = 0;
+    if (isHeadMoved && this.#log.failure === null) {
+      this.#log.dropHead();
+      this.#readFirstTime();
+    }
+  }
+
   removeBelow(first: number): number {
     const { state } = this.index;
     if (this.#log.failure !== null) {
@@ -641,6 +656,9 @@ export class FileStore implements MessageStore {
     this.#lost.release(sequence);
     if (isFirst) {
       this.#log.removeBelow(state.firstSequence);
+    }
+    const isSingle = this.#firstBeforeRemovals === 0;
+    if (isFirst && isSingle) {
       this.#log.dropHead();
     }
     const isHeadMoved = isFirst && state.messages > 0;
@@ -650,7 +668,7 @@ export class FileStore implements MessageStore {
       this.tier.active?.onErased(sequence);
       this.#log.erase(sequence);
     }
-    if (isHeadMoved) {
+    if (isHeadMoved && isSingle) {
       this.#readFirstTime();
     }
   }

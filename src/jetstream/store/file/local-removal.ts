@@ -65,10 +65,12 @@ export class LocalRemoval {
     if (head === null) {
       return false;
     }
-    if (isFirst) {
-      this.#removeRange(head, below);
-    } else {
+    if (!isFirst) {
       log.remove(sequence, this.#unindex(head));
+    } else if (below === sequence + 1) {
+      log.uncount(sequence, this.#unindex(head));
+    } else {
+      this.#removeRange(head, below);
     }
     return true;
   }

@@ -210,7 +210,7 @@ export class MessageDraft {
     idOffset: number,
     idLength: number,
   ): void {
-    const at = (this.total++ - 1) * columns;
+    const at = ((this.total++ - 1) * columns) | 0;
     if (at < 0) {
       this.subjectBytes.point(this.bodyBytes, subject, subjectLength);
       this.headerStart = header;
@@ -362,7 +362,7 @@ export class MessageDraft {
       message.bodyLength = this.bodyLength;
     } else {
       const rows = this.#rows;
-      const at = (index - 1) * columns;
+      const at = ((index - 1) * columns) | 0;
       message.headerStart = rows[at + column.header] ?? 0;
       message.headerLength = rows[at + column.headerLength] ?? 0;
       message.bodyStart = rows[at + column.body] ?? 0;
@@ -372,7 +372,7 @@ export class MessageDraft {
   }
 
   #cell(index: number, of: number): number {
-    return this.#rows[(index - 1) * columns + of] ?? 0;
+    return this.#rows[(Math.imul(index - 1, columns) + of) | 0] ?? 0;
   }
 }
 
