@@ -5,6 +5,14 @@ import { isSegmentFull, type SegmentLimits } from "../segment/segment-size.ts";
 import { SegmentTable } from "../segment/segment-table.ts";
 import type { SegmentedLogContext } from "./log-owner.ts";
 
+/**
+ * A new segment stalls its log for about ten device waits. Above this latency, segments therefore
+ * age more slowly, by up to `maxAgeFactor`, unless disk space is low.
+ */
+const slowDeviceMillis = 4;
+/** On a slow device, the minimum age of a full segment is up to this many times as high. */
+const maxAgeFactor = 8;
+
 export class ActiveSegment {
   /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
   segment: Segment;
@@ -29,7 +37,10 @@ export class ActiveSegment {
   }
 
   isFull(limits: SegmentLimits, liveBytes: number): boolean {
-    const age = this.#log.deps.clock.monotonicMillis() - this.#begunAtMillis;
+    const { clock, group, space } = this.#log.deps;
+    const slowness = (group.redo?.baseMillis ?? 0) / slowDeviceMillis;
+    const factor = slowness <= 1 || space.isLow ? 1 : Math.min(maxAgeFactor, slowness);
+    const age = (clock.monotonicMillis() - this.#begunAtMillis) / factor;
     return !this.isNew && (isSegmentFull(limits, this.segment, liveBytes, age) || this.mustRoll);
   }
 

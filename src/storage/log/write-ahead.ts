@@ -10,6 +10,8 @@ const maxBatchBytes = 32 * 1024;
 /** Batches count as frequent after this many, each within `soonMillis` of the previous one. */
 const minBatches = 8;
 const soonMillis = 250;
+/** On a slow device, a gap of this many waits is short too: a log's new segment causes one. */
+const soonWaits = 32;
 const firstStep = 16 * 1024;
 const maxStep = 256 * 1024;
 
@@ -31,8 +33,9 @@ export class BatchPace {
     return this.#batches >= minBatches;
   }
 
-  note(nowMillis: number): void {
-    this.#batches = nowMillis - this.#lastMillis < soonMillis ? this.#batches + 1 : 1;
+  note(nowMillis: number, deviceLatencyMillis = 0): void {
+    const maxGapMillis = Math.max(soonMillis, soonWaits * deviceLatencyMillis);
+    this.#batches = nowMillis - this.#lastMillis < maxGapMillis ? this.#batches + 1 : 1;
     this.#lastMillis = nowMillis;
   }
 

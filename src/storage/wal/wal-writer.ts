@@ -245,7 +245,7 @@ export class WalWriter {
       this.#deps.progress.begin(write);
     }
     if (write.kind === "batch") {
-      this.#pace.note(write.sinceMillis);
+      this.#pace.note(write.sinceMillis, this.baseMillis ?? 0);
       this.#deps.group.onSyncStarted();
     }
   }

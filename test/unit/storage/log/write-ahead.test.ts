@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { WriteAhead } from "../../../../src/storage/log/write-ahead.ts";
+import { BatchPace, WriteAhead } from "../../../../src/storage/log/write-ahead.ts";
 import { storageRig } from "../storage-rig.ts";
 
 const batch = new Uint8Array(100).fill(1);
@@ -25,6 +25,18 @@ function writeMany(sizeOf: (count: number) => number, everyMillis: number): numb
   expect(file.size()).toBe(end);
   return slack;
 }
+
+test.each([
+  [1, false],
+  [20, true],
+])("at a latency of %d ms, a stall of 400 ms leaves batches frequent: %p", (latency, expected) => {
+  const pace = new BatchPace();
+  for (let count = 0; count <= 10; count++) {
+    pace.note(count * 20, latency);
+  }
+  pace.note(600, latency);
+  expect(pace.isFrequent).toBe(expected);
+});
 
 test("a log that is synced every few messages gets zeros written ahead of it", () => {
   expect(writeMany(() => 100, 1)).toBeGreaterThan(10_000);
