@@ -2,8 +2,10 @@
 // is dist/midge for this machine, or dist/midge-TARGET with --target. --outfile sets another path.
 // Where possible, the code is compiled ahead of time (decision 0102). With --jit, it is always compiled at run time.
 // --emulator names a program that runs the compiler of another architecture, such as qemu-aarch64.
+// --ordered compiles twice, and places the code together that a recorded run has used. That saves
+// resident memory. It affects only an executable that is compiled ahead of time for this machine.
 
-import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { commitDefinition } from "../src/host/build-commit.ts";
@@ -52,6 +54,7 @@ function jitCommand(target: string | null): readonly string[] {
 
 interface CompileOptions {
   readonly jit?: boolean | undefined;
+  readonly ordered?: boolean | undefined;
   readonly emulator?: string | undefined;
 }
 
@@ -59,11 +62,37 @@ interface CompileOptions {
 export function compile(
   target: string | null,
   path: string,
-  { jit, emulator }: CompileOptions = {},
+  { jit, ordered, emulator }: CompileOptions = {},
 ): void {
   const platform = target ?? ownTarget();
   const isAheadOfTime = !jit && canCompileAheadOfTime(platform, emulator !== undefined);
   const command = isAheadOfTime ? aheadOfTimeCommand(platform, emulator) : jitCommand(target);
+  if (ordered && isAheadOfTime && platform === ownTarget()) {
+    buildOrdered(command, platform, path);
+  } else {
+    build(command, platform, path);
+  }
+}
+
+function buildOrdered(command: readonly string[], platform: string, path: string): void {
+  const directory = mkdtempSync(join(root, "build", "order-"));
+  try {
+    const recording = join(directory, "midge");
+    build([...command, "--aot-record-order"], platform, recording);
+    const run = Bun.spawnSync([process.execPath, "scripts/record-order.ts", recording, directory], {
+      cwd: root,
+      stdio: ["ignore", "pipe", 2],
+    });
+    if (!run.success) {
+      throw new Error("recording the order of the code failed");
+    }
+    build([...command, `--aot-order=${run.stdout.toString()}`], platform, path);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+function build(command: readonly string[], platform: string, path: string): void {
   // Build in a temporary directory and then rename, because a running executable cannot be overwritten.
   const directory = join(dirname(path), `.aside-${process.pid}`);
   const aside = join(directory, executableName("midge", platform));
@@ -100,6 +129,7 @@ if (import.meta.main) {
         outfile: { type: "string" },
         emulator: { type: "string" },
         jit: { type: "boolean" },
+        ordered: { type: "boolean" },
       },
     });
     const target = values.target === undefined ? null : targetNamed(values.target);

@@ -25,7 +25,7 @@ function run(cwd: string, ...command: string[]): void {
 
 function buildArchive(target: string): void {
   const name = `midge-${version}-${target}`;
-  compile(target, join(directory, name, executableName("midge", target)));
+  compile(target, join(directory, name, executableName("midge", target)), { ordered: true });
   for (const path of enclosed) {
     copyFileSync(join(root, path), join(directory, name, basename(path)));
   }
