@@ -1,7 +1,7 @@
 // Implements the OCSP port with PKI.js. This file is imported only when a configuration enables `ocsp_peer`.
 
 import { createHash, X509Certificate } from "node:crypto";
-import { fromBER, Integer, Sequence } from "asn1js";
+import { fromBER, Integer } from "asn1js";
 import {
   BasicOCSPResponse,
   CertID,
@@ -32,6 +32,7 @@ const maxOcspResponseBytes = 64 * 1024;
 const maxParsedIssuers = 64;
 const basicResponseId = "1.3.6.1.5.5.7.48.1.1";
 const ocspSigningId = "1.3.6.1.5.5.7.3.9";
+const versionTag = 0xa0;
 const responderPrefix = "OCSP - URI:";
 /** Indexed by the tag of a CertStatus. */
 const statuses: readonly OcspStatus[] = ["good", "revoked", "unknown"];
@@ -40,7 +41,6 @@ export class BunOcsp implements Ocsp {
   readonly #http: BunHttpClient = new BunHttpClient();
   /** By fingerprint. Parsing a certificate costs more than a TLS handshake. */
   readonly #issuers: Map<string, Issuer> = new Map();
-  readonly #serialNumbers: WeakMap<OcspCertificate, Integer> = new WeakMap();
 
   describe(der: Uint8Array): OcspCertificate {
     const { subject, issuer, infoAccess, ca } = new X509Certificate(der);
@@ -108,10 +108,7 @@ export class BunOcsp implements Ocsp {
   }
 
   #idOf(link: ChainLink, hashName: string): Promise<CertID> {
-    const { certificate } = link;
-    const serialNumber = this.#serialNumbers.get(certificate) ?? serialNumberOf(certificate);
-    this.#serialNumbers.set(certificate, serialNumber);
-    return this.#issuerOf(link).idOf(serialNumber, hashName);
+    return this.#issuerOf(link).idOf(serialNumberOf(link.certificate), hashName);
   }
 
   #issuerOf({ issuer: { fingerprint, der } }: ChainLink): Issuer {
@@ -150,18 +147,24 @@ function linesOf(text: string | undefined): readonly string[] {
   return text ? text.split("\n") : [];
 }
 
-/** The serial number is the only untagged integer among the signed fields (RFC 5280, 4.1). */
+/**
+ * Parses only the serial number of a certificate that `describe` has accepted. It is the first
+ * signed field, after an optional version (RFC 5280, 4.1).
+ */
 function serialNumberOf({ der }: OcspCertificate): Integer {
-  const [signed] = fieldsOf(fromBER(new Uint8Array(der)).result);
-  const serialNumber = fieldsOf(signed).find((field) => field instanceof Integer);
-  if (serialNumber === undefined) {
+  const fields = contentOffset(der, contentOffset(der, 0));
+  const versionBytes = der[fields] === versionTag ? 2 + (der[fields + 1] ?? 0) : 0;
+  const { result } = fromBER(new Uint8Array(der.subarray(fields + versionBytes)));
+  if (!(result instanceof Integer)) {
     throw new Error("the certificate has no serial number");
   }
-  return serialNumber;
+  return result;
 }
 
-function fieldsOf(element: unknown): readonly unknown[] {
-  return element instanceof Sequence ? element.valueBlock.value : [];
+/** Skips the tag and the length of the DER element at `at`. */
+function contentOffset(der: Uint8Array, at: number): number {
+  const length = der[at + 1] ?? 0;
+  return at + 2 + (length < 0x80 ? 0 : length - 0x80);
 }
 
 function parseResponse(bytes: Uint8Array): BasicOCSPResponse {
