@@ -25,6 +25,7 @@ import type {
   FileAccess,
   FileLock,
   OnSynced,
+  Preallocation,
 } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { hasReader, PipeWriter } from "../logging/pipe-writer.ts";
@@ -39,6 +40,7 @@ import { startFileCall } from "./disk-threads.ts";
 import { BunFileLock, type LockOptions } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
+import { preallocation } from "./preallocation.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
 
@@ -104,6 +106,7 @@ export class BunDisk implements Disk {
   /** Prefetches run one at a time, so that they leave the other threads of the pool to syncs. */
   #prefetches: Promise<void> = Promise.resolve();
   readonly syncsReachDisk: boolean = syncsReachDisk();
+  readonly preallocation: Preallocation | null = preallocation;
   readonly #limit: OpenLimit = new OpenLimit();
   readonly #directorySyncs: SharedSyncs = new SharedSyncs();
   readonly #removal: FileRemoval = new FileRemoval(this.#limit.max);
