@@ -265,9 +265,16 @@ export class StreamBudget implements StorageBudget, Disposable {
     if (space === null) {
       return true;
     }
-    return isRemoval
-      ? bytes <= space.availableFor("removal")
-      : space.roomBytes > 0 && bytes <= space.availableFor("lastMessage");
+    if (isRemoval) {
+      return bytes <= space.availableFor("removal");
+    }
+    // A stream that is stopped just short of its `max_bytes` would never discard a message.
+    const isBounded = this.#reserved > 0 && !this.#hasTier;
+    const restBytes = Math.max(this.#reserved - this.#bytes, 0);
+    return (
+      (space.roomBytes > 0 && bytes <= space.availableFor("lastMessage")) ||
+      (isBounded && restBytes + bytes <= space.availableFor("bounded"))
+    );
   }
 
   changed(_messages: number, bytes: number): void {

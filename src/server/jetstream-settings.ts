@@ -19,6 +19,7 @@ import {
 import { allowsExtension } from "../links/leafnode/hub-extension.ts";
 import type { Host } from "../ports/host.ts";
 import { treeBytes } from "../storage/file/tree-size.ts";
+import { reserveBytesOf } from "../storage/space/reserve-size.ts";
 
 /** The directory within `store_dir` into which a nats-server store is imported. It has the layout of a `store_dir` itself. */
 export const importedName = "midge-data";
@@ -163,12 +164,17 @@ export function maxStoreOf(options: JetStreamOptions, directory: string, host: H
   const { disk, process } = host;
   return (
     options.maxStore ??
-    defaultMaxStore(
-      options.isInMemory
-        ? process.memoryBytes
-        : disk.space(directory).free + ownBytes(disk, directory),
-    )
+    defaultMaxStore(options.isInMemory ? process.memoryBytes : usableBytes(disk, directory))
   );
+}
+
+/**
+ * A limit that was derived from a full volume would outlast the foreign file that filled it. The
+ * whole volume counts then, and the disk budget keeps the streams within the real free space.
+ */
+function usableBytes(disk: Host["disk"], directory: string): number {
+  const { free, total } = disk.space(directory);
+  return free < reserveBytesOf(total, 0) / 2 ? total : free + ownBytes(disk, directory);
 }
 
 /** The cluster's directory has the journal and the set-aside data. */

@@ -12,7 +12,13 @@ import { coldRead } from "../segment/cold-reads.ts";
 import { Segment } from "../segment/segment.ts";
 import type { SegmentList } from "../segment/segment-list.ts";
 import { SegmentRewriter } from "../segment/segment-rewriter.ts";
-import { copiedBytesOf, isRemnant, isSparse, wouldShrink } from "../segment/segment-size.ts";
+import {
+  copiedBytesOf,
+  hasGaps,
+  isRemnant,
+  isSparse,
+  wouldShrink,
+} from "../segment/segment-size.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
@@ -171,7 +177,7 @@ export class LogCompaction {
     if (last !== undefined && last.end >= minReclaimedBytes && isSparse(last)) {
       this.#attempt(() => this.#log.finish(last));
     }
-    if (this.#head !== null) {
+    if (this.#head !== null || segments.some((one) => this.#isSqueezed(one, one.liveBytes))) {
       this.#schedule(delayMillis);
     }
   }
@@ -336,7 +342,9 @@ export class LogCompaction {
     }
     const { space } = this.#deps;
     const available = space.availableFor("compaction") - space.compactionBytes;
-    while (sources.length > 2 && copiedBytesOf(sources) > available) {
+    const minSources = this.#isCandidate(first) ? 1 : 2;
+    const maxCopiedBytes = Math.min(available, space.maxSegmentBytes);
+    while (sources.length > minSources && copiedBytesOf(sources) > maxCopiedBytes) {
       sources.pop();
     }
     if (copiedBytesOf(sources) > Math.max(available, 0)) {
@@ -348,13 +356,13 @@ export class LogCompaction {
 
   /** Returns the index of the first segment that would shrink, alone or with the previous one, and need not wait for a checkpoint; or -1. */
   #firstReady(): number {
-    const { list, firstSequence } = this.#log;
+    const { list } = this.#log;
     const checkpointed = this.keeper?.checkpointed ?? null;
     let deferredBytes = 0;
     for (const [index, segment] of list.segments.entries()) {
       if (this.#isCandidate(segment) && !this.#isSpared(segment)) {
         const liveBytes = checkpointed?.liveBytes.get(segment);
-        const wasSparse = liveBytes !== undefined && wouldShrink(segment, liveBytes, firstSequence);
+        const wasSparse = liveBytes !== undefined && this.#wouldShrink(segment, liveBytes);
         if (checkpointed === null || wasSparse || this.#wanted.has(segment)) {
           return index;
         }
@@ -424,15 +432,32 @@ export class LogCompaction {
   #isCandidate(segment: Segment): boolean {
     return (
       this.#isMergeable(segment) &&
-      (this.#wanted.has(segment) ||
-        wouldShrink(segment, segment.liveBytes, this.#log.firstSequence))
+      (this.#wanted.has(segment) || this.#wouldShrink(segment, segment.liveBytes))
+    );
+  }
+
+  #wouldShrink(segment: Segment, liveBytes: number): boolean {
+    return (
+      wouldShrink(segment, liveBytes, this.#log.firstSequence) ||
+      this.#isSqueezed(segment, liveBytes)
+    );
+  }
+
+  /** Scattered deletions make no segment sparse, but they must free space on a full volume. */
+  #isSqueezed(segment: Segment, liveBytes: number): boolean {
+    const { space } = this.#deps;
+    return (
+      space.isFull && hasGaps(segment, liveBytes) && liveBytes <= space.availableFor("compaction")
     );
   }
 
   #isMergeable(segment: Segment): boolean {
     // The owner deletes a segment that it has given up, once it knows that the messages are safe elsewhere.
     const isGivenUp = segment.firstSequence < (this.#log.remote?.firstLocal ?? 0);
-    const isWasteful = isSparse(segment) || isRemnant(this.#deps.segmentLimits, segment);
+    const isWasteful =
+      isSparse(segment) ||
+      this.#isSqueezed(segment, segment.liveBytes) ||
+      isRemnant(this.#deps.segmentLimits, segment);
     const isWorthIt = (isWasteful && !isGivenUp) || this.#wanted.has(segment);
     return isWorthIt && !this.#log.isUnfinished(segment) && !this.#refused.has(segment);
   }

@@ -24,6 +24,8 @@ const share = 4;
 const fullTombstones = 65_536;
 /** A segment is sparse when less than 1/`sparseShare` of its bytes are live. */
 const sparseShare = 2;
+/** On a full volume, a segment is compacted when this share of it is removed messages. */
+const minGapShare = 1 / 16;
 /** Smaller segments are not worth compacting. */
 const minSparseBytes = 4096;
 /** A compacted segment is a remnant below 1/`remnantShare` of the smallest full segment. */
@@ -45,6 +47,11 @@ export function isSegmentFull(
 /** What a compaction has left counts however small it is, so that such files are merged. */
 export function isSparse({ liveBytes, keptBytes, end }: Segment): boolean {
   return liveBytes * sparseShare < end && (end >= minSparseBytes || keptBytes > 0);
+}
+
+/** Whether a segment that is not sparse is still worth compacting on a full volume. */
+export function hasGaps({ keptBytes, end }: Segment, liveBytes: number): boolean {
+  return end - liveBytes - keptBytes > Math.max(end * minGapShare, minSparseBytes);
 }
 
 /** The size of a copy of the live records. In a compressed segment they may exceed its file. */

@@ -10,6 +10,8 @@ import { preallocatedBytesOf, reserveBytesOf } from "./reserve-size.ts";
 const keptShares = {
   /** A message that was admitted while the volume had room for a part of it. */
   lastMessage: 0.75,
+  /** The rest of a stream that stops growing at its `max_bytes`. */
+  bounded: 0.5625,
   /** A message that removes others, such as the marker of a deleted key. */
   removal: 0.5,
   /** A snapshot for a replica that the quorum needs. */
@@ -21,6 +23,8 @@ const keptShares = {
 
 export type ReserveUse = keyof typeof keptShares;
 
+/** With more room than this, a leader could admit more than the reserves of full followers take. */
+const maxBoundedRoomShare = 1 / 4;
 /** The volume is measured again when this share of its room was written, or `minMeasureBytes`. */
 const measureShare = 1 / 8;
 const minMeasureBytes = 64 * 1024;
@@ -110,6 +114,9 @@ export class DiskBudget {
 
   /** The room, and the part of the reserve that this kind of write may use. */
   availableFor(use: ReserveUse): number {
+    if (use === "bounded" && this.roomBytes > this.#reserveBytes * maxBoundedRoomShare) {
+      return 0;
+    }
     return this.#freeBytes - this.#reserveBytes * keptShares[use];
   }
 

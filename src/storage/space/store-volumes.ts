@@ -17,6 +17,8 @@ const growthMillis = 20;
 const stalledMillis = 100;
 /** A volume counts as full in the log until it has had room for this many seconds. */
 const recoveredRounds = 10;
+/** A stopping server releases the reserve file of a volume that has this much room. */
+const spareRoomBytes = 1024 * 1024 * 1024;
 
 export interface StoreVolumesDeps extends Pick<DiskBudgetDeps, "streamBytes" | "buffers"> {
   readonly host: Pick<Host, "disk" | "timers"> & { readonly log: Log };
@@ -68,7 +70,17 @@ export class StoreVolumes implements Disposable {
   start(): void {
     const { timers } = this.#deps.host;
     this.#timers.use(timers.every(maintenanceMillis, () => this.#maintain(), "shared"));
+    this.#timers.defer(() => this.#releaseSpareReserves());
     this.#growth.start(timers, growthMillis, () => this.#adjust());
+  }
+
+  /** The stores that tests and development leave behind must not each keep a reserve. */
+  #releaseSpareReserves(): void {
+    for (const budget of this.#isStalled ? [] : this.#budgets) {
+      if (budget.roomBytes >= spareRoomBytes) {
+        budget.release(Number.POSITIVE_INFINITY);
+      }
+    }
   }
 
   [Symbol.dispose](): void {

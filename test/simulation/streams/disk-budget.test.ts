@@ -196,3 +196,23 @@ test("set-aside data is reported after a restart, and does not lower the default
   await world.run(15_000);
   await world.expectHealthy();
 });
+
+test("a stream whose max_bytes reaches into the reserve keeps discarding old messages", () =>
+  onVolumes([64], async (world) => {
+    await world.create(["LOG"], { max_bytes: 50 * mebibyte });
+    for (let count = 0; count < 150; count++) {
+      await world.soon("a publish", async () => (await world.publish("LOG", 500_000)) === 0);
+    }
+    world.stored = world.stored.slice(-100);
+  }));
+
+test("deleting every fifth key of a full bucket restores publishing", () =>
+  onVolumes([64], async (world) => {
+    await world.create(["KV_K"]);
+    await world.fill(["KV_K"]);
+    const kept = world.stored.filter((_, at) => at % 5 !== 0);
+    world.stored = world.stored.filter((_, at) => at % 5 === 0);
+    await world.empty("KV_K", "drain");
+    world.stored = kept;
+    await world.untilAccepted(["KV_K"]);
+  }));
