@@ -3,9 +3,16 @@
 import { apiErrorCode } from "../client/api-request.ts";
 import { isDirectRequest, parseOrigin } from "../formats/http-origin.ts";
 import type { WebRequest, WebResponse } from "../ports/http.ts";
+import { violation } from "../protocol/violation.ts";
 import { Call } from "./call.ts";
 import { callerAddress, type ProxySettings } from "./caller-address.ts";
-import { failureStatuses, HttpFailure, reasonHeader, shuttingDown } from "./http-failure.ts";
+import {
+  failureStatuses,
+  HttpFailure,
+  hasStatus,
+  reasonHeader,
+  shuttingDown,
+} from "./http-failure.ts";
 import { openApiDescription } from "./openapi.ts";
 import { jsonReply, type Reply } from "./route.ts";
 import { isDownload, type Match, matchRequest, methods } from "./router.ts";
@@ -42,6 +49,11 @@ const preflightReply: Reply = {
 };
 
 const rateLimited = new HttpFailure(429, "rate limit exceeded");
+const indirectCaller = new HttpFailure(
+  401,
+  `${violation.secretRequired.text}: the request may have passed a proxy, because it uses ` +
+    "HTTP/1.0, has a proxy's headers, names the server by a domain or comes from another machine",
+);
 const foreignOrigin = new HttpFailure(403, "the page's origin is not in allowed_origins");
 /** Synadia's client matches this reason. */
 const bucketNotFound = new HttpFailure(404, "bucket not found", {
@@ -132,6 +144,9 @@ export class HttpGateway {
       }
       reply = await route.handle(call);
       return reply;
+    } catch (error) {
+      const needsSecret = hasStatus(error, 401) && error.message === violation.secretRequired.text;
+      throw needsSecret && !isDirect ? indirectCaller : error;
     } finally {
       if (!(reply?.body instanceof ReadableStream)) {
         call.end();

@@ -11,6 +11,8 @@ import { deliveryHeaders } from "./webhooks.ts";
 const headerPrefix = "natsh-";
 /** By default, nginx rejects a response with more than 4 KiB of headers. */
 const maxReplyHeaderBytes = 3072;
+/** Python rejects a response with 100 headers, and the gateway and proxies add their own. */
+const maxReplyHeaders = 64;
 /** The words that the server's own headers have in capitals. */
 const acronyms: ReadonlySet<string> = new Set(["kv", "ttl"]);
 
@@ -51,16 +53,17 @@ function capitalized(name: string): string {
 /** Returns a reply's headers with the prefix `NatsH-`, so that none of them has an effect in HTTP. */
 export function responseHeaders(block: Uint8Array): Record<string, string[]> {
   const fields = new Map<string, string[]>();
-  let [bytes, omitted] = [0, 0];
+  let [bytes, count, omitted] = [0, 0, 0];
   for (const [key, text] of headerEntries(block)) {
     const name =
       headerPrefix + (isHeaderName(key) ? key : key.replace(/[^\w.-]/gu, percentEncoded));
     const value = text.replace(/\p{Cc}/gu, percentEncoded);
     const size = utf8Bytes(`${name}: ${value}\r\n`).length;
-    if (bytes + size > maxReplyHeaderBytes) {
+    if (bytes + size > maxReplyHeaderBytes || count === maxReplyHeaders) {
       omitted += 1;
     } else {
       bytes += size;
+      count += 1;
       fields.getOrInsert(name.toLowerCase(), []).push(value);
     }
   }

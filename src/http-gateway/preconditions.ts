@@ -8,6 +8,8 @@ export interface Version {
   /** With its quotes. */
   readonly etag: string;
   readonly modifiedSeconds?: number | null;
+  /** Whether the previous version may have the same date. Undefined if that was not recorded. */
+  readonly sharesDate?: boolean | undefined;
 }
 
 export interface ByteRange {
@@ -51,9 +53,12 @@ export function isNotModified(call: Call, current: Version | null): boolean {
       `the condition in ${wanted === "" ? "If-Unmodified-Since" : "If-Match"} is not met`,
     );
   }
-  return known === ""
-    ? isModifiedSince(call.text("If-Modified-Since"), current) === false
-    : matches(known, current);
+  if (known !== "") {
+    return matches(known, current);
+  }
+  const since = call.text("If-Modified-Since");
+  const isAmbiguous = current?.sharesDate === true && isDateOf(since, current);
+  return !isAmbiguous && isModifiedSince(since, current) === false;
 }
 
 /** `current` is null if the key or object does not exist. */
@@ -81,9 +86,18 @@ export function requestedRange(call: Call, current: Version, size: number): Byte
   return { start, end: first === "" || last === "" ? size : Math.min(size, Number(last) + 1) };
 }
 
-/** A caller with a weak tag may have compressed bytes, which a range cannot continue. */
-function isSameVersion(ifRange: string, { etag, modifiedSeconds }: Version): boolean {
+/**
+ * A caller with a weak tag may have compressed bytes, which a range cannot continue. A date must be
+ * known to identify one version (RFC 9110, section 8.8.2.2).
+ */
+function isSameVersion(ifRange: string, version: Version): boolean {
   return (
-    ifRange === "" || ifRange === etag || (parseHttpDate(ifRange) ?? Number.NaN) === modifiedSeconds
+    ifRange === "" ||
+    ifRange === version.etag ||
+    (version.sharesDate === false && isDateOf(ifRange, version))
   );
+}
+
+function isDateOf(header: string, { modifiedSeconds }: Version): boolean {
+  return (parseHttpDate(header) ?? Number.NaN) === modifiedSeconds;
 }

@@ -2,6 +2,7 @@
 // creation time, which reveals a stream that was deleted and created again.
 
 import { parseGoTime } from "../formats/go-time.ts";
+import { lastSequenceOf } from "./account-streams.ts";
 import type { Call } from "./call.ts";
 import { callApi, fieldsAt } from "./jetstream-api.ts";
 import type { Delivery } from "./puller.ts";
@@ -18,19 +19,27 @@ export interface Feed extends Pick<Selection, "stream" | "filters"> {
   readonly event: string;
   /** The caller continues from an earlier state, which a removed message may have changed. */
   readonly reportsGap?: boolean;
+  /** IDs advance past messages that the filters exclude, so that their removal is not a gap. */
+  readonly skipsExcluded?: boolean;
   /** Returns null to omit the message. */
   dataOf(delivery: Delivery): object | null;
 }
 
 export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
   const { stream, filters, event, dataOf } = feed;
-  const { created, start, isReset } = await positionOf(call, feed);
+  const { created, start, isReset, lastSequence } = await positionOf(call, feed);
+  // The consumer's pending count cannot replace this request, because its replica may lag.
+  const lastSelected = feed.skipsExcluded
+    ? await lastSequenceOf(call, stream, filters)
+    : lastSequence;
+  const idAfter = (sequence: number): string =>
+    `${sequence < lastSelected ? sequence : Math.max(sequence, lastSequence)}-${created}`;
   let { permissions } = call.connection;
   let position = start;
   let reader = await StreamReader.follow(call, { stream, filters, start });
   const firstSequence = typeof start === "number" ? start : 0;
   // With this ID, a caller that reconnects before the first message misses nothing.
-  const startId = firstSequence > 0 ? `${firstSequence - 1}-${created}` : "";
+  const startId = firstSequence > 0 ? idAfter(firstSequence - 1) : "";
   const isResumed = feed.reportsGap === true && !isReset && firstSequence > 1;
   const hasGap = isResumed && (await mayHaveGap(call, stream, firstSequence, reader.pending));
   const first = eventText(isReset ? "reset" : "ready", hasGap ? { gap: true } : {}, startId);
@@ -49,7 +58,7 @@ export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
       if (typeof position !== "number" || delivery.sequence >= position) {
         const data = dataOf(delivery);
         position = delivery.sequence + 1;
-        text += data === null ? "" : eventText(event, data, `${delivery.sequence}-${created}`);
+        text += data === null ? "" : eventText(event, data, idAfter(delivery.sequence));
       }
     }
     return text;
@@ -86,17 +95,22 @@ async function mayHaveGap(
 async function positionOf(
   call: Call,
   { stream, start }: Feed,
-): Promise<{ created: string; start: Selection["start"]; isReset: boolean }> {
+): Promise<{ created: string; start: Selection["start"]; isReset: boolean; lastSequence: number }> {
   const info = await callApi(call, `STREAM.INFO.${stream}`);
   const created = String(parseGoTime(info.string("created", "")) ?? 0);
   const lastSequence = fieldsAt(info, "state").number("last_seq", 0);
   const [seen = "", seenCreated = created] = call.text("Last-Event-ID").split("-");
   if (seen === "") {
-    return { created, start: start === "new" ? lastSequence + 1 : start, isReset: false };
+    return {
+      created,
+      start: start === "new" ? lastSequence + 1 : start,
+      isReset: false,
+      lastSequence,
+    };
   }
   // An unreplicated stream that ends before the event has lost messages. The info of a replicated one may just be stale.
   const isRewound =
     Number(seen) > lastSequence && fieldsAt(info, "config").number("num_replicas", 1) === 1;
   const isReset = seenCreated !== created || isRewound;
-  return { created, start: isReset ? 1 : Number(seen) + 1, isReset };
+  return { created, start: isReset ? 1 : Number(seen) + 1, isReset, lastSequence };
 }

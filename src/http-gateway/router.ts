@@ -59,7 +59,9 @@ export function matchRequest({ method, headers, path, query }: WebRequest): Matc
   for (const name of route.headers ?? []) {
     const value = headers.get(name.toLowerCase());
     if (value !== undefined && !(value === "" && name === "Last-Event-ID")) {
-      given.set(name, checked(name, value));
+      // A read also accepts an ETag whose quotes the shell has removed.
+      const isBareTag = name === "If-Match" && route.method === "GET" && /^[\w.-]+$/.test(value);
+      given.set(name, checked(name, isBareTag ? `"${value}"` : value));
     }
   }
   checkWriteHeaders(route, headers, given);

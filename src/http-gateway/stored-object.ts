@@ -48,6 +48,8 @@ export interface ObjectInfo {
   readonly revision: number;
   readonly options: JsonObject;
   readonly headers?: unknown;
+  /** The time of the replaced version, or "" if there was none. Only the gateway writes it. */
+  readonly previous_mtime?: unknown;
 }
 
 /** Stored info is a user's input. A message that is not JSON counts as a deleted object. */
@@ -74,10 +76,20 @@ export function objectInfoOf(bucket: string, message: StoredMessage): ObjectInfo
 }
 
 /** The chunks' ID keeps the ETag unique when a bucket is deleted and created again. */
-export function versionOf({ revision, nuid, mtime }: ObjectInfo): Version {
+export function versionOf({
+  revision,
+  nuid,
+  mtime,
+  previous_mtime: previous,
+}: ObjectInfo): Version {
+  const modifiedSeconds = wholeSecondsOf(mtime);
   return {
     etag: `"${revision}.${nuid.slice(0, maxTagIdLength)}"`,
-    modifiedSeconds: wholeSecondsOf(mtime),
+    modifiedSeconds,
+    sharesDate:
+      typeof previous === "string"
+        ? (wholeSecondsOf(previous) ?? 0) >= (modifiedSeconds ?? 0)
+        : undefined,
   };
 }
 
@@ -180,7 +192,7 @@ export class StoredObject {
   }
 
   /** Stores the request's body. The earlier version remains until the new one is complete. */
-  async write(contentType: string | null): Promise<ObjectInfo> {
+  async write(headers: Record<string, string[]>): Promise<ObjectInfo> {
     const { host, connection } = this.#call;
     const chunkBytes = Math.max(1, Math.min(maxChunkBytes, connection.maxPayload));
     this.#call.reserve(chunkBytes * maxChunksInFlight);
@@ -202,11 +214,12 @@ export class StoredObject {
       mtime: goTime(host.clock.wallNanos()),
       deleted: false,
       options: { max_chunk_size: chunkBytes },
-      ...(contentType !== null && { headers: { "Content-Type": [contentType] } }),
+      ...(Object.keys(headers).length > 0 && { headers }),
     };
     try {
       return { ...info, revision: await this.#commit(info, former) };
     } catch (error) {
+      await this.#rejectIfMirror(error);
       if (!asFailure(error).mayBeStored) {
         await purgeOwnChunks(this.#call, this.#stream, this.#chunkSubject(nuid));
       }
@@ -342,7 +355,7 @@ export class StoredObject {
         const { seq } = await store(this.#call, this.#stream, {
           subject: this.#infoSubject(this.#nameBytes),
           headers,
-          payload: jsonBytes(info),
+          payload: jsonBytes({ ...info, previous_mtime: former?.mtime ?? "" }),
         });
         await this.#purgeChunks(former?.nuid ?? "");
         return seq;

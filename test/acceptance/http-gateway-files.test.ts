@@ -72,6 +72,34 @@ test("conditions and ranges follow RFC 9110", async () => {
   expect((await gateway.call("GET /objm/buckets/o")).json).toMatchObject({ values: 2 });
 });
 
+test("a date that two versions share validates neither", async () => {
+  await using gateway = await TestGateway.start();
+  const store = await new Objm(await gateway.client()).create("o");
+  const dateOf = async () =>
+    (await gateway.call("HEAD /obj/o/x")).headers.get("last-modified") ?? "";
+  const put = () => gateway.call("PUT /obj/o/x", {}, "0123").then(dateOf);
+  const resume = async () =>
+    gateway.status("GET /obj/o/x", { range: "bytes=2-", "if-range": await dateOf() });
+  await waitUntil("two versions in one second", async () => {
+    const first = await put();
+    return first === (await put());
+  });
+  expect(await resume()).toBe(200);
+  expect(await gateway.status("GET /obj/o/x", { "if-modified-since": await dateOf() })).toBe(200);
+  await store.putBlob({ name: "x" }, patterned(4));
+  expect(await resume()).toBe(200);
+});
+
+test("an object keeps its encoding", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /objm/buckets/o");
+  await gateway.call("PUT /obj/o/x", { "content-encoding": "gzip" }, Bun.gzipSync("text"));
+  expect((await gateway.call("GET /obj/o/x")).text).toBe("text");
+  expect((await gateway.call("GET /obj/o/x?metaOnly=true")).json).toMatchObject({
+    headers: { "Content-Encoding": ["gzip"] },
+  });
+});
+
 test("a range is exact however the chunks are cut and interleaved, and fails if one is lost", async () => {
   await using gateway = await TestGateway.start();
   await gateway.call("POST /objm/buckets/o");

@@ -15,7 +15,7 @@ import { parameters } from "../../src/http-gateway/parameters.ts";
 import { pathNamesOf, routes } from "../../src/http-gateway/router.ts";
 import { createCluster } from "../../src/index.ts";
 import { isValidSubject } from "../../src/subjects/subject.ts";
-import { patterned, TestGateway, utf8Header } from "../support/http-gateway.ts";
+import { patterned, rawExchange, TestGateway, utf8Header } from "../support/http-gateway.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const json = { accept: "application/json" };
@@ -416,6 +416,19 @@ test("a reply has its headers, and a service's error an error status", async () 
     "natsh-a%28b": "c%00d",
     "x-nats-omitted-headers": "1",
   });
+  const many = await ask(
+    Object.fromEntries(Array.from({ length: 110 }, (_, at) => [`a${at}`, "1"])),
+  );
+  expect(many.headers.get("x-nats-omitted-headers")).toBe("46");
+  for (const [suffix, value, status] of [
+    ["-Code", "200", 200],
+    ["-Code", "0", 200],
+    ["-Code", "404", 404],
+    ["", "", 200],
+    ["", "failed", 502],
+  ] as const) {
+    expect((await ask({ [`Nats-Service-Error${suffix}`]: value })).status).toBe(status);
+  }
   for (const [code, status] of [
     ["402", 402],
     ["500", 500],
@@ -443,6 +456,8 @@ test("conditions on a key take lists, * and the tags of a compressing proxy", as
     ["PUT", "if-match", 'W/"2"', 201],
     ["PUT", "if-match", '"3-gzip"', 201],
     ["GET", "if-match", '"3"', 412],
+    ["GET", "if-match", "3", 412],
+    ["GET", "if-match", "4", 200],
     ["HEAD", "if-none-match", '"1", W/"4"', 304],
     ["DELETE", "if-match", "*", 200],
     ["PUT", "if-match", "*", 412],
@@ -480,6 +495,72 @@ test("a resumed watch reports a gap, and replays nothing", async () => {
   await gateway.call("PUT /kv/b/d");
   expect(await resume("?resumeRevision=5", {})).toEqual([{ gap: true }, "d"]);
   expect(await resume("?resumeRevision=6", {})).toEqual([{}, "d"]);
+});
+
+test("a filtered watch does not keep reporting other keys' revisions as a gap", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  const put = (...keys: string[]) =>
+    Array.fromAsync(keys, (key) => gateway.call(`PUT /kv/b/${key}`));
+  const watch = async (count: number, after?: { id: string }) => {
+    using events = await gateway.events("/kvm/buckets/b/watch?filter=ann.>&filter=none", {
+      "last-event-id": after?.id ?? "",
+    });
+    return await Array.fromAsync({ length: count }, () => events.next());
+  };
+  await put("ann.a", "ann.b", "bob.a", "bob.a");
+  const [, first, last] = await watch(3);
+  expect((await watch(2, first))[1]?.data["key"]).toBe("ann.b");
+  expect((await watch(1, last))[0]?.data).toEqual({});
+  await gateway.call("DELETE /kv/b/ann.a");
+  await gateway.call("DELETE /kvm/buckets/b/purge");
+  const [ready] = await watch(1, last);
+  expect(ready?.data).toEqual({ gap: true });
+  expect((await watch(1, ready))[0]?.data).toEqual({});
+});
+
+test("a retry with a list of ETags gets the first result, even after another write", async () => {
+  await using gateway = await TestGateway.start();
+  await gateway.call("POST /kvm/buckets/b");
+  await gateway.call("PUT /kv/b/k");
+  const put = (id: string) =>
+    gateway.call("PUT /kv/b/k", { "if-match": '"1","999"', "idempotency-key": id });
+  expect([(await put("a")).json, (await put("a")).json]).toEqual([2, 2]);
+  await gateway.call("PUT /kv/b/k", {}, "later");
+  expect((await put("a")).json).toBe(2);
+  expect([(await put("b")).status, (await put("b")).status]).toEqual([412, 412]);
+  expect((await gateway.call("GET /kv/b/k")).text).toBe("later");
+});
+
+test.each([
+  [1024, 2048],
+  [-1, 1024],
+])("Midge-Expect-Once does not reduce max_msg_size %d or max_payload %d", async (size, payload) => {
+  await using gateway = await TestGateway.start(`max_payload: ${payload}`);
+  const { streams } = await jetstreamManager(await gateway.client());
+  await streams.add({ name: "M", subjects: ["m"], max_msg_size: size });
+  await streams.add({
+    name: "S",
+    subjects: ["s"],
+    max_msg_size: size,
+    republish: { src: "s", dest: "t" },
+  });
+  await streams.add({ name: "T", subjects: ["t"] });
+  for (const [path, length, status] of [
+    ["M/messages/m", 987, 201],
+    ["M/messages/m", 988, 413],
+    ["S/messages/m", 987, 400],
+    ["S/messages/s", 987, 201],
+  ] as const) {
+    expect(await gateway.status(`POST /streams/${path}`, {}, patterned(length))).toBe(status);
+  }
+  await waitUntil("the copy", async () => (await streams.info("T")).state.messages === 1);
+});
+
+test("an anonymous caller that looks proxied learns why it needs credentials", async () => {
+  await using gateway = await TestGateway.startDirect();
+  const response = await rawExchange(gateway.url, "GET /v1/kvm/buckets HTTP/1.0\r\n\r\n");
+  expect(response).toMatch(/ 401 .*may have passed a proxy/s);
 });
 
 test("every filter applies, and other parameters cannot be repeated", async () => {
@@ -534,6 +615,7 @@ test.each(["kv", "obj"])("mirrors of a bucket can be read under /%s", async (kin
     // A mirror could respond to a direct get in the origin's place.
     (await gateway.call(`GET /${kind}m/buckets/origin/keys`)).json,
   ]).toEqual(kind === "kv" ? [201, ["k", "new"]] : [400, ["k"]]);
+  expect(await gateway.status(`PUT /${kind}/m/empty`)).toBe(kind === "kv" ? 201 : 400);
 });
 
 test.each(["münchen", "上张", "😀"])("%s works as a name, key and header value", async (word) => {

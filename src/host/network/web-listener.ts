@@ -22,6 +22,8 @@ import { withEscapedUrl } from "./unescaped-urls.ts";
 
 /** A connection is closed if no byte has moved for this long. */
 const maxIdleMillis = 75_000;
+/** Replaces `maxIdleMillis` while a closing connection discards the rest of a request. */
+const maxLingerIdleMillis = 2000;
 const beyondAscii = /[^\0-\x7f]/;
 
 const serverOptions = {
@@ -234,7 +236,17 @@ class Exchange implements WebRequest {
     if (status !== 204 && status !== 304) {
       fields["content-length"] ??= `${Buffer.byteLength(body ?? "")}`;
     }
-    outgoing.writeHead(status, fields).end(body ?? undefined);
+    outgoing.writeHead(status, fields);
+    const willClose = this.isHttp10 || /\bclose\b/i.test(this.headers.get("connection") ?? "");
+    if (this.#incoming.complete || !willClose || body === null) {
+      outgoing.end(body ?? undefined);
+      return;
+    }
+    // Ending the response closes the connection, and a caller that still sends would get a reset.
+    outgoing.write(body);
+    const linger = (): void => void this.#incoming.socket.setTimeout(maxLingerIdleMillis);
+    this.#incoming.on("data", linger).once("end", () => outgoing.end());
+    linger();
   }
 
   async #stream(body: ReadableStream<Uint8Array>): Promise<void> {

@@ -199,6 +199,7 @@ async function watch(kind: BucketKind, call: Call): Promise<Reply> {
     filters: await filtersOf(kind, call),
     start: call.number("resumeRevision") || watchStarts[call.text("include")] || "last_per_subject",
     event: "update",
+    skipsExcluded: call.filters.some((filter) => filter !== ">"),
     reportsGap:
       !call.flag("ignoreDeletes") &&
       (call.text("Last-Event-ID") !== "" || Boolean(call.number("resumeRevision"))),

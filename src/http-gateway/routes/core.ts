@@ -68,13 +68,14 @@ async function request(call: Call): Promise<Reply> {
 
 function rawReply({ header, payload }: ReceivedMessage): Reply {
   const headers = responseHeaders(header);
-  const message = headerValue(header, "Nats-Service-Error");
+  const message = headerValue(header, "Nats-Service-Error") ?? "";
   const code = headerValue(header, "Nats-Service-Error-Code") ?? "";
-  if (message === null && code === "") {
+  // Either header signals an error, but some services send a code with every reply.
+  if (message === "" && /^(?:0|2\d\d)?$/.test(code)) {
     return bytesReply(payload, headers);
   }
   const status = /^[45]\d\d$/.test(code) && !reservedStatuses.has(code) ? Number(code) : 502;
-  const error = { message: message ?? "", may_be_stored: true };
+  const error = { message, may_be_stored: true };
   return {
     ...(payload.length > 0 ? bytesReply(payload, headers) : jsonReply(error, headers)),
     status,

@@ -30,6 +30,7 @@ import {
 
 /** Attempts of a write whose condition remains true while other writers change the key. */
 const maxWriteAttempts = 64;
+const impossibleRevision = 999_999_999_999_999;
 const keyNotFound = new HttpFailure(404, "key not found");
 
 const kind: BucketKind = {
@@ -234,7 +235,11 @@ async function writeByHeaders(change: Write): Promise<Reply> {
   const layout = await layoutOf(call, bucketOf(kind, call));
   for (let attempt = 0; attempt < maxWriteAttempts; attempt++) {
     const last = await latestForCondition(call, layout);
-    checkWrite(call, last && operationOf(last) === "PUT" ? { etag: `"${last.sequence}"` } : null);
+    try {
+      checkWrite(call, last && operationOf(last) === "PUT" ? { etag: `"${last.sequence}"` } : null);
+    } catch (error) {
+      return acknowledgeIfDuplicate({ ...change, layout }, error);
+    }
     try {
       return await write({ ...change, layout }, last?.sequence ?? 0);
     } catch (error) {
@@ -244,6 +249,19 @@ async function writeByHeaders(change: Write): Promise<Reply> {
     }
   }
   throw new HttpFailure(503, "the key changes too often to evaluate the condition");
+}
+
+/**
+ * A retry's condition fails if the first attempt was stored. A stream detects a duplicate before it
+ * checks the revision, so a write that cannot be stored returns the first attempt's result.
+ */
+function acknowledgeIfDuplicate(change: Write, unmet: unknown): Promise<Reply> {
+  if (change.call.text("Idempotency-Key") === "") {
+    throw unmet;
+  }
+  return write(change, impossibleRevision).catch((error: unknown) =>
+    Promise.reject(hasStatus(error, 409) ? unmet : error),
+  );
 }
 
 /** Prefers the leader of the origin, because a replica or mirror may have an older revision. */

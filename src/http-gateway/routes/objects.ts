@@ -5,7 +5,7 @@ import { Fields } from "../../formats/json-fields.ts";
 import type { Call } from "../call.ts";
 import { HttpFailure } from "../http-failure.ts";
 import { fieldsAt } from "../jetstream-api.ts";
-import { contentHeaders, mediaTypeOf } from "../media-types.ts";
+import { contentHeaders, headersToStore } from "../media-types.ts";
 import { parameters } from "../parameters.ts";
 import { isNotModified, requestedRange } from "../preconditions.ts";
 import { emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
@@ -43,9 +43,7 @@ function routesAt(
   putResult: "Revision" | "ObjectInfo",
 ): readonly Route[] {
   const put = async (call: Call): Promise<Reply> => {
-    const info = await new StoredObject(call).write(
-      mediaTypeOf(call.request.headers.get("content-type") ?? ""),
-    );
+    const info = await new StoredObject(call).write(headersToStore(call.request.headers));
     return jsonReply(putResult === "Revision" ? info.revision : info, {
       etag: versionOf(info).etag,
     });

@@ -4,9 +4,11 @@ import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { expectOnceHeader } from "../../protocol/expectation-scope.ts";
+import { isSubset } from "../../subjects/overlap.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
+import { streamConfigOf } from "../account-streams.ts";
 import type { Call } from "../call.ts";
-import { HttpFailure } from "../http-failure.ts";
+import { HttpFailure, hasStatus } from "../http-failure.ts";
 import { explained, store } from "../jetstream-api.ts";
 import { messageHeaders, messageJson } from "../messages.ts";
 import { defaultWaitMillis } from "../parameters.ts";
@@ -68,8 +70,28 @@ export const streamRoutes: readonly Route[] = [
 async function publish(call: Call): Promise<Reply> {
   const stream = call.text("stream");
   const subject = call.literal("subject");
-  const headers = messageHeaders(call, { "Nats-Expected-Stream": stream, [expectOnceHeader]: "1" });
-  return jsonReply(await store(call, stream, { subject, headers, payload: await call.body() }));
+  const payload = await call.body();
+  const expectation = { "Nats-Expected-Stream": stream };
+  const storeWith = async (own: Record<string, string>): Promise<Reply> =>
+    jsonReply(await store(call, stream, { subject, headers: messageHeaders(call, own), payload }));
+  try {
+    return await storeWith({ ...expectation, [expectOnceHeader]: "1" });
+  } catch (error) {
+    if (!hasStatus(error, 413)) {
+      throw error;
+    }
+    // The message may fit without `expectOnceHeader`.
+    const config = await streamConfigOf(call, stream).catch(() => Promise.reject(error));
+    const maxBytes = config.number("max_msg_size", -1);
+    if (maxBytes > 0 && messageHeaders(call, expectation).length + payload.length > maxBytes) {
+      throw error;
+    }
+    // A republished copy would then keep the expectation, so the subject is checked here instead.
+    const isCaptured = config
+      .array("subjects")
+      .some((one) => typeof one === "string" && isSubset(subject, one));
+    return storeWith(config.has("republish") && isCaptured ? {} : expectation);
+  }
 }
 
 function read(call: Call): Promise<Reply> {

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { connect } from "node:net";
 import { NodeWebListener } from "../../../../src/host/network/web-listener.ts";
 import { rawExchange } from "../../../support/http-gateway.ts";
 
@@ -55,3 +56,20 @@ test("unescaped UTF-8 in a URL is accepted without a body, and explained with on
   expect(await send("1.0\r\nContent-Length: 0\r\n\r\n")).toContain("filter=上海 127.0.0.1 true");
   expect(await send("1.0\r\nContent-Length: 1\r\n\r\n")).toContain("percent-encode");
 });
+
+test("a closing connection accepts the whole body after an early response", async () => {
+  using listener = new NodeWebListener(anyPort, async () => ({
+    status: 401,
+    headers: {},
+    body: "log in",
+  }));
+  const body = new Uint8Array(20_000_000);
+  const head = `PUT / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`;
+  const socket = connect(listener.port, "127.0.0.1");
+  const received = socket.toArray();
+  socket.write(head);
+  expect(await new Promise((resolve) => socket.write(body, resolve))).toBeFalsy();
+  expect((await received).join("")).toEndWith("log in");
+  // A caller that stops sending is disconnected.
+  expect(await rawExchange(`http://127.0.0.1:${listener.port}`, head)).toEndWith("log in");
+}, 30_000);
