@@ -68,6 +68,10 @@ test.each(seeds(8))("clients can free full volumes, and lose nothing, seed %d", 
       await world.empty(stream, random.pick(["drain", "drain", "purge", "delete"] as const));
     }
     await world.untilAccepted(kinds);
+    for (const at of isForeign ? [] : full) {
+      // The simulated disk has no sparse files, so the journal's unwritten end takes this much.
+      world.occupy(at, cluster.machine(at).disk.space().free + 4 * mebibyte);
+    }
     await untilHealthy(cluster);
     await world.verify();
     for (const stream of servers.length > 1 ? kinds : []) {
